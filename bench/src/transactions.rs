@@ -30,6 +30,8 @@ const END_TXN_VERSION: i16 = 5;
 const ID: &str = "bench";
 /// The pause before a request is repeated. Clients wait longer.
 const PAUSE: Duration = Duration::from_millis(1);
+/// The longest time for which a request is repeated.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Measures all servers. The columns are those of [`crate::section::TRANSACTIONS`].
 pub fn run(plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
@@ -119,10 +121,11 @@ impl Producer {
 
 /// Repeats a request while its error is a retriable one.
 fn until_ready<T>(mut ask: impl FnMut() -> io::Result<(ErrorCode, T)>) -> io::Result<T> {
+    let deadline = Instant::now() + PATIENCE;
     loop {
         match ask()? {
             (ErrorCode::NONE, answer) => return Ok(answer),
-            (error, _) if error.is_retriable() => std::thread::sleep(PAUSE),
+            (error, _) if error.is_retriable() && Instant::now() < deadline => std::thread::sleep(PAUSE),
             (error, _) => return Err(io::Error::other(format!("a transaction ended with {error:?}"))),
         }
     }

@@ -10,7 +10,9 @@ use controller::format::{FormatArgs, bootstrap_records, format_with_metadata};
 use controller::migration::Departure;
 use metadata::config::node::NodeConfig;
 use metadata::zookeeper::migration;
-use protocol::features::{FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, feature};
+use protocol::features::{
+    FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, SHARE_VERSION, feature,
+};
 use protocol::records::Record;
 use raft::{Endpoint, ReplicaKey, Voter, VoterSet};
 use storage::StorageError;
@@ -52,8 +54,11 @@ pub(crate) fn by_options(
     say: impl Fn(&str),
 ) -> Result<(), FormatError> {
     let voters = initial_voters(config, &options.quorum)?;
-    let levels = parse_levels(&options.feature)?;
+    let mut levels = parse_levels(&options.feature)?;
     let version = release(options.release_version.as_deref(), &levels)?;
+    if options.release_version.is_none() && !levels.contains_key(METADATA_VERSION) {
+        levels = newest_levels().into_iter().chain(levels).collect();
+    }
     check_levels(version, &levels, voters.is_some())?;
     let mut credentials = Vec::new();
     for text in &options.add_scram {
@@ -127,9 +132,15 @@ pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Resul
     if all.iter().any(|directory| Path::new(directory).join("meta.properties").exists()) {
         return Ok(());
     }
-    let bootstrap = bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &BTreeMap::new(), []);
+    let bootstrap = bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &newest_levels(), []);
     let plan = Plan { cluster_id, metadata_id: None, bootstrap, voters: None, metadata: None, sync };
     write(config, &all.into_iter().collect::<Vec<_>>(), &plan)
+}
+
+/// What a cluster has beyond the defaults of its metadata version, unless somebody asks for a release. Clients expect share
+/// groups since Apache Kafka 4.2, and brokers of 4.1 can serve them.
+fn newest_levels() -> BTreeMap<String, i16> {
+    BTreeMap::from([(SHARE_VERSION.to_owned(), 1)])
 }
 
 /// The content of the new files.

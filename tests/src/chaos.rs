@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   plan (by the seed)  ->  breaker: kill, freeze, cut, fill, wipe, mend
-//!   producers, readers, librdkafka, a maker of topics, an observer  ->  history  ->  rules
+//!   our library, librdkafka, raw clients, a maker of topics, an observer  ->  history  ->  rules
 //! ```
 //!
 //! A round has its own topic. It starts the load, causes one or two faults, repairs them, waits for the recovery,
@@ -32,6 +32,7 @@ use crate::wire::Wire;
 pub mod breaker;
 pub mod directory;
 pub mod foreign;
+pub mod library;
 pub mod observer;
 pub mod plan;
 pub mod producer;
@@ -40,6 +41,7 @@ pub mod reader;
 use breaker::Breaker;
 use directory::Addresses;
 use foreign::Foreign;
+use library::Work;
 use observer::Asked;
 use plan::{Step, plan};
 use producer::{Care, Producer};
@@ -54,10 +56,9 @@ pub const APART: &[Role] =
 const PARTITIONS: i32 = 4;
 /// How long the recovery may take.
 const PATIENCE_S: u64 = 60;
-/// The partition and the kind of each producer.
+/// The partition and the kind of each raw producer.
 const PRODUCERS: &[(i32, Care)] = &[
     (0, Care::Idempotent),
-    (1, Care::Idempotent),
     (2, Care::Idempotent),
     (0, Care::Once),
     (3, Care::Once),
@@ -211,12 +212,17 @@ impl Run {
         let brokers = &self.brokers.clone();
         let nodes = self.nodes();
         self.foreign.begin(topic, PARTITIONS);
+        // ZooKeeper mode has only classic groups.
+        let is_classic = round.is_multiple_of(2) || self.breaker.cluster.has_zookeeper();
+        let protocol = if is_classic { "classic" } else { "consumer" };
         let mut recovered = Duration::ZERO;
         std::thread::scope(|scope| {
             let (stop, watched, ends) = (&writing_ends, &watching_ends, &ends);
             // The flags must also be set if this thread panics. Otherwise the other threads never end.
             let _end = AtEnd { flags: [stop, watched], ends };
-            let mut writers = Vec::new();
+            let work = Work { brokers, topic, partitions: PARTITIONS, history };
+            let mut writers = vec![scope.spawn(move || work.produce(stop))];
+            scope.spawn(move || work.consume(protocol, ends));
             for (process, (partition, care)) in (1..).zip(PRODUCERS) {
                 let (place, random) = (Place::new(topic, *partition), random.fork());
                 let mut producer = Producer::new(process, place, *care, brokers, history, random);

@@ -69,6 +69,8 @@ pub const MORE_CLIENTS: &[Client] = &[
         traits: Traits::ALL,
         command: || with_cooperation(go("franz-go")),
     },
+    Client { name: "sarama-cooperative", traits: Traits::ALL, command: || with_cooperation(go("sarama")) },
+    Client { name: "franz-go-848", traits: Traits::ALL, command: || with_new_groups(go("franz-go")) },
 ];
 
 /// The consumers of the program use the protocol of KIP-848.

@@ -1,6 +1,6 @@
 //! Runs commands of Apache Kafka's own tools, and compares their output.
 //!
-//! A script (`testdata/commands-4.1.2.txt`) has the commands, and the output that they had with
+//! A script (see [`RECORDINGS`]) has the commands, and the output that they had with
 //! Apache Kafka. Its lines are:
 //!
 //! | line | meaning |
@@ -25,6 +25,47 @@ mod member;
 mod normal;
 mod script;
 
-pub use bench::{Whose, classes, run};
-pub use differences::{Differences, recorded};
+use std::path::PathBuf;
+
+pub use bench::{Whose, classes};
+pub use differences::Differences;
 pub use script::{CommandOutput, Line, Script};
+
+use crate::node::{Node, Target};
+use crate::setup;
+
+/// A script with the output of Apache Kafka.
+pub struct Recording {
+    /// Its file in `testdata`.
+    file: &'static str,
+    /// Additional properties of its node.
+    settings: &'static [(&'static str, &'static str)],
+}
+
+/// All scripts.
+pub const RECORDINGS: &[Recording] = &[
+    Recording { file: "commands-4.1.2.txt", settings: &[] },
+    Recording {
+        file: "commands-with-acls-4.1.2.txt",
+        settings: &[
+            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("allow.everyone.if.no.acl.found", "true"),
+        ],
+    },
+];
+
+impl Recording {
+    /// The file of the script.
+    pub fn path(&self) -> PathBuf {
+        setup::root().join("tests/testdata").join(self.file)
+    }
+
+    /// Runs every command with a new node. Returns the script as it was recorded, and with the output of this run.
+    pub fn run(&self, target: Target, whose: Whose) -> (Script, Script) {
+        let script = Script::parse(&std::fs::read_to_string(self.path()).expect("the script can be read"));
+        let mut node = Node::as_recorded(target, self.settings);
+        let answered = bench::run(&script, &node, whose);
+        node.stop();
+        (script, answered)
+    }
+}

@@ -2,32 +2,51 @@
 //! brokers. In the end, every record must count exactly once.
 //!
 //! A program gets four words: the topic to read, the topic to write, the id of its group and its transactions, and the
-//! bootstrap addresses. When it fails, it may end: it is started again.
+//! bootstrap addresses. `APPLICATION_STATE` names a directory for its files. When it fails, it may end: it is started again.
+//!
+//! A kill proves something only if it meets work. So the source grows during the whole run, and each kill waits until the
+//! program has committed something since the one before.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use client::{Client, IsolationLevel, NewTopic, OffsetAt, Record, TopicPartition};
+use tempfile::TempDir;
 
 use crate::cluster::{Cluster, Mode, Role};
 use crate::node::{Node, Target};
 use crate::random::Random;
 
-/// The number of records in the source. Each has its own text, which begins with a word.
-pub const RECORDS: usize = 10_000;
+pub mod applications;
+
 /// The number of different words.
-pub const WORDS: usize = 10;
+const WORDS: usize = 10;
 /// The topic that programs read.
-pub const SOURCE: &str = "source";
+const SOURCE: &str = "source";
 /// The topic that most programs write.
-pub const TARGET: &str = "target";
+const TARGET: &str = "target";
 
 const PARTITIONS: i32 = 3;
-/// How often something is killed in one run.
-const KILLS: u32 = 8;
-/// The time for the work after the last kill. An abandoned transaction ends after 10 s.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// The time for the next progress after a kill. An abandoned transaction ends after 10 s, or after 60 s with Flink.
+const PATIENCE: Duration = Duration::from_secs(150);
+
+/// The size of a run.
+#[derive(Clone, Copy)]
+pub struct Extent {
+    /// The number of records in the source. Each has its own text, which begins with a word.
+    records: usize,
+    /// How often something is killed: the program and a broker in turn.
+    kills: usize,
+}
+
+impl Extent {
+    /// For every run of the tests.
+    pub const SHORT: Extent = Extent { records: 20_000, kills: 4 };
+    /// For `cargo xtask applications`.
+    pub const LONG: Extent = Extent { records: 100_000, kills: 20 };
+}
 
 /// A streams group removes a killed member sooner than by default.
 const STREAMS_GROUPS: [(&str, &str); 5] = [
@@ -99,17 +118,20 @@ impl Nodes {
 struct Program {
     command: fn() -> Command,
     words: [String; 4],
+    state: TempDir,
     child: Child,
 }
 
 impl Program {
     fn start(command: fn() -> Command, words: [String; 4]) -> Program {
-        let child = Self::spawn(command, &words);
-        Program { command, words, child }
+        let state = tempfile::tempdir().expect("a temporary directory");
+        let child = Self::spawn(command, &words, state.path());
+        Program { command, words, state, child }
     }
 
-    fn spawn(command: fn() -> Command, words: &[String; 4]) -> Child {
+    fn spawn(command: fn() -> Command, words: &[String; 4], state: &Path) -> Child {
         let mut command = command();
+        command.env("APPLICATION_STATE", state);
         let child = command.args(words).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
         child.unwrap_or_else(|e| panic!("{command:?} cannot be started: {e}"))
     }
@@ -122,7 +144,7 @@ impl Program {
 
     fn keep_alive(&mut self) {
         if self.child.try_wait().expect("the state of a child").is_some() {
-            self.child = Self::spawn(self.command, &self.words);
+            self.child = Self::spawn(self.command, &self.words, self.state.path());
         }
     }
 }
@@ -133,9 +155,28 @@ impl Drop for Program {
     }
 }
 
-/// A program that works on [`SOURCE`], with its cluster.
+/// A program under test.
+#[derive(Clone, Copy)]
+pub struct Application {
+    /// Its name in messages, and its id.
+    pub name: &'static str,
+    /// Its command, without the four words.
+    pub command: fn() -> Command,
+    /// The topic that it writes.
+    pub target: &'static str,
+}
+
+impl Application {
+    /// A program that writes to the usual topic.
+    pub const fn new(name: &'static str, command: fn() -> Command) -> Application {
+        Application { name, command, target: TARGET }
+    }
+}
+
+/// A program that works on the source, with its cluster.
 pub struct Run {
     name: &'static str,
+    extent: Extent,
     nodes: Nodes,
     program: Program,
     target: &'static str,
@@ -147,13 +188,9 @@ pub struct Run {
 }
 
 impl Run {
-    /// Writes the records of the source, and starts the program, which writes to `target`.
-    pub async fn start(
-        name: &'static str,
-        program: fn() -> Command,
-        target: &'static str,
-        nodes: Nodes,
-    ) -> Run {
+    /// Creates the topics, and starts the program.
+    pub async fn start(application: Application, nodes: Nodes, extent: Extent) -> Run {
+        let Application { name, command, target } = application;
         let of = |isolation| {
             let builder = Client::builder().bootstrap_servers(nodes.bootstrap()).isolation_level(isolation);
             builder.build().expect("a client")
@@ -161,23 +198,34 @@ impl Run {
         let (client, all) = (of(IsolationLevel::ReadCommitted), of(IsolationLevel::ReadUncommitted));
         let topics = [SOURCE, target].map(|topic| NewTopic::new(topic, PARTITIONS, nodes.replicas()));
         client.admin().create_topics(&topics).await.expect("an answer").all().expect("new topics");
-        write(&client, (0..RECORDS).map(|number| format!("w{} {number}", number % WORDS))).await;
         let random = Random::from_env(name);
-        let id = format!("{name}-{}", std::process::id());
-        let words = [SOURCE.to_owned(), target.to_owned(), id, nodes.bootstrap()];
-        Run { name, nodes, program: Program::start(program, words), target, client, all, random }
+        let words = [SOURCE.to_owned(), target.to_owned(), name.to_owned(), nodes.bootstrap()];
+        Run { name, extent, nodes, program: Program::start(command, words), target, client, all, random }
     }
 
-    /// Kills the program and the brokers in turn.
+    /// Writes the records of the source, and kills the program and the brokers in turn while the program works on them.
     pub async fn disturb(&mut self) {
-        for round in 0..KILLS {
-            let until = Instant::now() + Duration::from_millis(self.random.between(500, 3_000));
-            while Instant::now() < until {
-                self.program.keep_alive();
-                tokio::time::sleep(Duration::from_millis(50)).await;
+        let Extent { records, kills } = self.extent;
+        let mut source = (0..records).map(|number| format!("w{} {number}", number % WORDS));
+        let portion = records / kills / 2;
+        for round in 0..kills {
+            let before = ends(&self.all, self.target).await;
+            write(&self.client, source.by_ref().take(portion)).await;
+            let deadline = Instant::now() + PATIENCE;
+            while !self.has_committed_after(&before).await {
+                self.go_on(deadline).await;
             }
+            write(&self.client, source.by_ref().take(portion)).await;
+            // Not a wait for a state: the kill meets another step of the work each time.
+            tokio::time::sleep(Duration::from_millis(self.random.between(0, 40))).await;
             if round % 2 == 0 { self.program.kill() } else { self.nodes.kill_one(&mut self.random) }
         }
+        write(&self.client, source).await;
+    }
+
+    /// Whether the target has a committed record from these offsets on.
+    async fn has_committed_after(&self, offsets: &BTreeMap<TopicPartition, i64>) -> bool {
+        !read(&self.client, self.target, offsets).await.is_empty()
     }
 
     /// Waits until the group of the program has read everything, and all transactions have ended.
@@ -217,7 +265,7 @@ impl Run {
 
     /// The keys and values that the program has written and committed.
     pub async fn written(&self) -> Vec<(String, String)> {
-        read(&self.client, self.target).await
+        read(&self.client, self.target, &BTreeMap::new()).await
     }
 
     /// Checks that the target has every record of the source exactly once.
@@ -229,7 +277,7 @@ impl Run {
             .for_each(|value| *copied.entry(value).or_default() += 1);
         let odd: Vec<_> = copied.iter().filter(|(_, times)| **times != 1).take(5).collect();
         assert!(
-            odd.is_empty() && copied.len() == RECORDS,
+            odd.is_empty() && copied.len() == self.extent.records,
             "{}: {} records, {odd:?}",
             self.name,
             copied.len()
@@ -238,11 +286,32 @@ impl Run {
 }
 
 /// Copies all records while the copier and the brokers are killed.
-pub async fn copies_exactly_once(name: &'static str, copier: fn() -> Command, nodes: Nodes) {
-    let mut run = Run::start(name, copier, TARGET, nodes).await;
+pub async fn copies_exactly_once(copier: Application, nodes: Nodes, extent: Extent) {
+    let mut run = Run::start(copier, nodes, extent).await;
     run.disturb().await;
     run.finish().await;
     run.assert_copied_once().await;
+}
+
+/// Counts words while the program and the brokers are killed. Kafka Streams keeps the counts in topics of its own.
+pub async fn counts_exactly_once(counter: Application, nodes: Nodes, extent: Extent) {
+    let mut run = Run::start(counter, nodes, extent).await;
+    run.disturb().await;
+    let each = extent.records / WORDS;
+    let expected: BTreeMap<String, String> =
+        (0..WORDS).map(|word| (format!("w{word}"), each.to_string())).collect();
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        run.finish().await;
+        // The last count of a word is the newest.
+        let counts: BTreeMap<String, String> = run.written().await.into_iter().collect();
+        if counts == expected {
+            return;
+        }
+        let is_too_much = |count: &String| count.parse::<usize>().is_ok_and(|count| count > each);
+        assert!(!counts.values().any(is_too_much) && Instant::now() < deadline, "{counts:?}");
+        run.go_on(deadline).await;
+    }
 }
 
 /// Writes records to the partitions of the source in turn.
@@ -272,12 +341,14 @@ async fn is_done(client: &Client, group: &str) -> bool {
     ends.iter().all(|(partition, end)| committed.get(partition).is_some_and(|found| found.offset == *end))
 }
 
-/// The keys and values in the committed part of a topic.
-async fn read(client: &Client, topic: &str) -> Vec<(String, String)> {
+/// The keys and values in the committed part of a topic. A partition without an offset in `from` is read from its start.
+async fn read(client: &Client, topic: &str, from: &BTreeMap<TopicPartition, i64>) -> Vec<(String, String)> {
     let ends = ends(client, topic).await;
     let mut consumer = client.consumer().expect("a consumer");
     consumer.assign(ends.keys());
-    ends.keys().for_each(|partition| consumer.seek(partition, 0).expect("an assigned partition"));
+    for partition in ends.keys() {
+        consumer.seek(partition, from.get(partition).copied().unwrap_or(0)).expect("an assigned partition");
+    }
     let text = |bytes: Option<bytes::Bytes>| String::from_utf8_lossy(&bytes.unwrap_or_default()).into_owned();
     let mut records = Vec::new();
     while ends.iter().any(|(partition, end)| consumer.position(partition).is_none_or(|at| at < *end)) {

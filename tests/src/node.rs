@@ -131,6 +131,13 @@ impl Node {
         node.started()
     }
 
+    /// Like [`Node::fresh`], with exactly the features of Apache Kafka [`setup::KAFKA`]. For comparisons with its recordings.
+    pub fn as_recorded(target: Target, extra: &[(&str, &str)]) -> Node {
+        let node = Node::prepared(target, extra);
+        node.format_as(&["--standalone", "--release-version", "4.1"]);
+        node.started()
+    }
+
     /// Like [`Node::fresh`], but neither formatted nor started. This is for directories that another program made.
     pub fn prepared(target: Target, extra: &[(&str, &str)]) -> Node {
         let temporary =

@@ -475,7 +475,7 @@ fn a_broker_stays_ready_without_controllers() {
     }
 }
 
-/// Sends requests of share groups. They fail, because `share.version` is 0.
+/// Sends requests of share groups that fail.
 fn ask_for_share_groups(wire: &mut Wire) {
     let group = || GroupId("g".into());
     /// A request about the state of one partition.

@@ -3,22 +3,21 @@
 //!
 //! With `MINIKAFKA_TEST_TARGET=apache`, the tools talk to Apache Kafka.
 
-use minikafka_tests::command_lines::{self, Differences, Script, Whose};
-use minikafka_tests::node::{Node, Target};
+use minikafka_tests::command_lines::{Differences, RECORDINGS, Whose};
+use minikafka_tests::node::Target;
 use minikafka_tests::wanted::Wanted;
 
 fn main() {
     let target = Target::from_env();
-    let text = std::fs::read_to_string(command_lines::recorded()).expect("the script can be read");
-    let script = Script::parse(&text);
-    let mut node = Node::fresh(target, &[]);
-    let answered = command_lines::run(&script, &node, Whose::Ours);
-    node.stop();
     let mut wanted = [
         Wanted::below("## Intended differences of commands", target),
         Wanted::below("## Intended differences of minikafka's own tools", Target::Ours),
     ];
-    let found = Differences::print(&script, &answered, &mut wanted);
+    let mut unwanted = 0;
+    for recording in RECORDINGS {
+        let (script, answered) = recording.run(target, Whose::Ours);
+        unwanted += Differences::print(&script, &answered, &mut wanted).unwanted;
+    }
     wanted[1].assert_met();
-    assert_eq!(found.unwanted, 0, "every difference has a reason in tests/compat/README.md");
+    assert_eq!(unwanted, 0, "every difference has a reason in tests/compat/README.md");
 }

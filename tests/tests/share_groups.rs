@@ -1,8 +1,9 @@
-//! Share groups with the Java client. Members and brokers are killed with -9 while they work. In the end, the group has
+//! Share groups with the Java client and with franz-go. Members and brokers are killed with -9 while they work. In the end, the group has
 //! finished every record, and each was processed by somebody.
 
 use std::collections::HashSet;
 use std::io::{BufRead, BufReader};
+use std::ops::Range;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -23,11 +24,11 @@ use protocol::messages::{AlterConfigsRequest, DescribeShareGroupOffsetsRequest, 
 
 const TOPIC: &str = "work";
 const GROUP: &str = "workers";
-const RECORDS: usize = 5_000;
+const RECORDS: usize = 20_000;
 const PARTITIONS: i32 = 3;
 const MEMBERS: usize = 2;
 /// How often something is killed in one run.
-const KILLS: u32 = 6;
+const KILLS: usize = 4;
 /// The time for the rest of the work after the last kill. A record that a killed member has is free when its connection has ended.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -77,21 +78,20 @@ impl Nodes {
 
 /// A program that takes part in the group. It is started again whenever it ends.
 struct Member {
+    command: fn() -> Command,
     bootstrap: String,
     processed: Arc<Mutex<HashSet<String>>>,
     child: Child,
 }
 
 impl Member {
-    fn start(bootstrap: &str, processed: &Arc<Mutex<HashSet<String>>>) -> Member {
-        let child = Self::spawn(bootstrap, processed);
-        Member { bootstrap: bootstrap.to_owned(), processed: processed.clone(), child }
+    fn start(command: fn() -> Command, bootstrap: &str, processed: &Arc<Mutex<HashSet<String>>>) -> Member {
+        let child = Self::spawn(command(), bootstrap, processed);
+        Member { command, bootstrap: bootstrap.to_owned(), processed: processed.clone(), child }
     }
 
-    fn spawn(bootstrap: &str, processed: &Arc<Mutex<HashSet<String>>>) -> Child {
-        let words = java(setup::KAFKA);
-        let mut command = Command::new(&words[0]);
-        command.args(&words[1..]).arg(setup::client("java/Sharer.java")).args([TOPIC, GROUP, bootstrap]);
+    fn spawn(mut command: Command, bootstrap: &str, processed: &Arc<Mutex<HashSet<String>>>) -> Child {
+        command.args([TOPIC, GROUP, bootstrap]);
         let mut child =
             command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().expect("a Java virtual machine");
         let lines = BufReader::new(child.stdout.take().expect("its output")).lines();
@@ -112,7 +112,7 @@ impl Member {
 
     fn keep_alive(&mut self) {
         if self.child.try_wait().expect("the state of a child").is_some() {
-            self.child = Self::spawn(&self.bootstrap, &self.processed);
+            self.child = Self::spawn((self.command)(), &self.bootstrap, &self.processed);
         }
     }
 }
@@ -123,16 +123,30 @@ impl Drop for Member {
     }
 }
 
-/// Switches share groups on, and lets the group begin at the first record.
+fn java_member() -> Command {
+    let words = java(setup::KAFKA);
+    let mut command = Command::new(&words[0]);
+    command.args(&words[1..]).arg(setup::client("java/Sharer.java"));
+    command
+}
+
+fn go_member() -> Command {
+    Command::new(setup::fetched("go/sharer"))
+}
+
+/// Switches share groups on in Apache Kafka, and lets the group begin at the first record.
 fn prepare(address: &str) {
     let mut wire = Wire::connect(address).expect("a connection");
-    let update = FeatureUpdateKey::default()
-        .with_feature(text("share.version"))
-        .with_max_version_level(1)
-        .with_upgrade_type(1);
-    let request = UpdateFeaturesRequest::default().with_feature_updates(vec![update]).with_timeout_ms(10_000);
-    let answer = wire.call(1, &request).expect("an answer");
-    assert_eq!(ErrorCode(answer.error_code), ErrorCode::NONE, "{answer:?}");
+    if Target::from_env() == Target::Apache {
+        let update = FeatureUpdateKey::default()
+            .with_feature(text("share.version"))
+            .with_max_version_level(1)
+            .with_upgrade_type(1);
+        let request =
+            UpdateFeaturesRequest::default().with_feature_updates(vec![update]).with_timeout_ms(10_000);
+        let answer = wire.call(1, &request).expect("an answer");
+        assert_eq!(ErrorCode(answer.error_code), ErrorCode::NONE, "{answer:?}");
+    }
 
     let config = AlterableConfig::default()
         .with_name(text("share.auto.offset.reset"))
@@ -146,13 +160,11 @@ fn prepare(address: &str) {
     assert!(answer.responses.iter().all(|result| result.error_code == 0), "{answer:?}");
 }
 
-async fn fill(bootstrap: &str, replicas: i16) {
-    let client = Client::builder().bootstrap_servers(bootstrap).build().expect("a client");
-    let topic = NewTopic::new(TOPIC, PARTITIONS, replicas);
-    client.admin().create_topics(&[topic]).await.expect("an answer").all().expect("a new topic");
+/// Writes the records with these numbers.
+async fn fill(client: &Client, numbers: Range<usize>) {
     let producer = client.producer().expect("a producer");
-    let mut sent = Vec::with_capacity(RECORDS);
-    for number in 0..RECORDS {
+    let mut sent = Vec::with_capacity(numbers.len());
+    for number in numbers {
         let partition = (number % PARTITIONS as usize) as i32;
         let value = number.to_string();
         let record = Record::to(TOPIC).value(&value).partition(partition);
@@ -180,24 +192,30 @@ fn progress(addresses: &[String]) -> Option<(i64, i64)> {
     Some(each.fold((0, 0), |(finished, left), (start, lag)| (finished + start, left + lag)))
 }
 
-/// Processes all records while members and brokers are killed.
-async fn every_record_is_processed(mut nodes: Nodes) {
+/// Processes all records while members and brokers are killed. Each kill comes when the members have begun with new records.
+async fn every_record_is_processed(member: fn() -> Command, mut nodes: Nodes) {
     let addresses = nodes.addresses();
     let bootstrap = addresses.join(",");
     prepare(&addresses[0]);
-    fill(&bootstrap, i16::try_from(addresses.len()).expect("few brokers")).await;
+    let client = Client::builder().bootstrap_servers(&bootstrap).build().expect("a client");
+    let topic = NewTopic::new(TOPIC, PARTITIONS, i16::try_from(addresses.len()).expect("few brokers"));
+    client.admin().create_topics(&[topic]).await.expect("an answer").all().expect("a new topic");
     let processed = Arc::new(Mutex::new(HashSet::new()));
-    let mut members: Vec<Member> = (0..MEMBERS).map(|_| Member::start(&bootstrap, &processed)).collect();
+    let mut members: Vec<Member> =
+        (0..MEMBERS).map(|_| Member::start(member, &bootstrap, &processed)).collect();
     let mut random = Random::from_env("share groups");
+    let portion = RECORDS / KILLS;
     for round in 0..KILLS {
-        let until = Instant::now() + Duration::from_millis(random.between(1_000, 4_000));
-        while Instant::now() < until {
+        fill(&client, round * portion..(round + 1) * portion).await;
+        let deadline = Instant::now() + PATIENCE;
+        while processed.lock().expect("no panic").len() <= round * portion {
+            assert!(Instant::now() < deadline, "the members make no progress after {round} kills");
             members.iter_mut().for_each(Member::keep_alive);
-            tokio::time::sleep(Duration::from_millis(50)).await;
+            tokio::time::sleep(Duration::from_millis(2)).await;
         }
         match round % 2 {
-            0 => members[random.between(0, MEMBERS as u64) as usize].kill(),
-            _ => nodes.kill_one(&mut random),
+            0 => nodes.kill_one(&mut random),
+            _ => members[random.between(0, MEMBERS as u64) as usize].kill(),
         }
     }
     let deadline = Instant::now() + PATIENCE;
@@ -217,12 +235,22 @@ async fn every_record_is_processed(mut nodes: Nodes) {
 
 #[tokio::test]
 async fn java_on_one_node() {
-    every_record_is_processed(Nodes::one()).await;
+    every_record_is_processed(java_member, Nodes::one()).await;
 }
 
 #[tokio::test]
 async fn java_on_three_nodes() {
-    every_record_is_processed(Nodes::three()).await;
+    every_record_is_processed(java_member, Nodes::three()).await;
+}
+
+#[tokio::test]
+async fn franz_go_on_one_node() {
+    every_record_is_processed(go_member, Nodes::one()).await;
+}
+
+#[tokio::test]
+async fn franz_go_on_three_nodes() {
+    every_record_is_processed(go_member, Nodes::three()).await;
 }
 
 /// A member asks for an exact number of records, and works on them for longer than the group allows without news.

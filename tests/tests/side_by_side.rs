@@ -14,7 +14,7 @@ use minikafka_tests::wanted::Wanted;
 
 fn main() {
     let target = Target::from_env();
-    let mut node = Node::fresh(target, &[("group.min.session.timeout.ms", "10")]);
+    let mut node = Node::as_recorded(target, &[("group.min.session.timeout.ms", "10")]);
     let answers = parity::answers(&node);
     node.stop();
     if std::env::var_os("MINIKAFKA_RECORD").is_some() {

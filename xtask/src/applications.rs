@@ -1,5 +1,5 @@
 //! `cargo xtask applications`: tests the node with applications of other projects that need transactions, such as Kafka Connect
-//! and Flink. They are downloaded from Maven into `target/test-setup/applications`.
+//! and Flink. They are downloaded from Maven and PyPI into `target/test-setup/applications`.
 
 use std::fs;
 use std::path::Path;
@@ -55,9 +55,12 @@ pub(crate) fn run(shell: &Shell, names: &[&str]) -> Result<(), Failed> {
         })?;
         compile(shell, &dir, &shell.root().join("tests/clients/applications").join(source))?;
     }
+    let quix = shell.setup_dir().join("applications/quix");
+    setup::virtual_environment(shell, &quix, "tests/clients/applications/requirements.txt")?;
     shell.run("cargo", &["build", "--release", "-p", "minikafka-node"])?;
     let mut test = vec!["test", "-p", "minikafka-tests", "--test", "applications", "--"];
-    test.extend(["--ignored", "--nocapture", "--test-threads=1"]);
+    // The tests mostly wait for the end of a session.
+    test.extend(["--ignored", "--test-threads=3"]);
     test.extend(names);
     shell.run("cargo", &test)
 }

@@ -38,7 +38,7 @@ pub(crate) fn run(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
     if wants("rdkafka") {
         rdkafka(shell)?;
     }
-    if wants("kafka") || wants("kafka-admin") || wants("kafka-security") {
+    if ["kafka", "kafka-admin", "kafka-security", "kafka-streams"].into_iter().any(wants) {
         apache_kafka::fetch(shell, &folder(shell, "kafka"))?;
     }
     shell.run("cargo", &["build", "--release", "-p", "minikafka-node"])?;

@@ -18,7 +18,7 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 public class FlinkCopier {
     public static void main(String[] words) throws Exception {
         String from = words[0], to = words[1], id = words[2], bootstrap = words[3];
-        Path checkpoints = Path.of(System.getenv("COPIER_STATE"), id);
+        Path checkpoints = Path.of(System.getenv("APPLICATION_STATE"), id);
         Files.createDirectories(checkpoints);
         Configuration flink = new Configuration();
         flink.setString("execution.checkpointing.interval", "500 ms");

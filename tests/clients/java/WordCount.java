@@ -15,7 +15,7 @@ public class WordCount {
         p.put("bootstrap.servers", bootstrap);
         p.put("processing.guarantee", "exactly_once_v2");
         p.put("commit.interval.ms", 100);
-        p.put("state.dir", Path.of(System.getenv("WORD_COUNT_STATE"), id).toString());
+        p.put("state.dir", Path.of(System.getenv("APPLICATION_STATE"), id).toString());
         p.put("default.key.serde", Serdes.StringSerde.class);
         p.put("default.value.serde", Serdes.StringSerde.class);
         p.put("consumer.session.timeout.ms", 6000);

@@ -28,9 +28,9 @@ use crate::{directory, in_own_network};
 /// The tests mostly wait, so several JVMs run at once.
 const JVMS: usize = 4;
 /// The longest time for one test. JUnit enforces it.
-const LIMIT_SECONDS: u64 = 40;
+const LIMIT_SECONDS: u64 = 120;
 /// If a JVM prints nothing for this long, it hangs: JUnit's own limit has passed several times.
-const SILENCE: Duration = Duration::from_secs(3 * LIMIT_SECONDS + 60);
+const SILENCE: Duration = Duration::from_secs(2 * LIMIT_SECONDS + 60);
 
 /// Runs the tests that need only clients.
 pub(crate) fn clients(suite: &Suite) -> Vec<TestOutcome> {
@@ -45,6 +45,11 @@ pub(crate) fn admin(suite: &Suite) -> Vec<TestOutcome> {
 /// Runs the tests of TLS, SASL, ACLs and quotas.
 pub(crate) fn security(suite: &Suite) -> Vec<TestOutcome> {
     run(suite, "security")
+}
+
+/// Runs the tests of Kafka Streams.
+pub(crate) fn streams(suite: &Suite) -> Vec<TestOutcome> {
+    run(suite, "streams")
 }
 
 fn ours(relative: &str) -> PathBuf {

@@ -113,6 +113,13 @@ pub(crate) const SUITES: &[Suite] = &[
         node: &[],
         run: apache_kafka::security,
     },
+    Suite {
+        name: "kafka-streams",
+        what: "Apache Kafka 4.3.1, integration tests of Kafka Streams",
+        checkout: None,
+        node: &[],
+        run: apache_kafka::streams,
+    },
 ];
 
 impl Suite {

@@ -136,7 +136,7 @@ pub enum Whose {
 }
 
 /// Runs every command with a new node. Returns the script with the output of this run.
-pub fn run(script: &Script, node: &Node, whose: Whose) -> Script {
+pub(super) fn run(script: &Script, node: &Node, whose: Whose) -> Script {
     let directory = tempfile::Builder::new().prefix("minikafka-commands-").tempdir().expect("a directory");
     let controller = format!("127.0.0.1:{}", node.controller_port());
     let old = directory.path().join("old");

@@ -1,15 +1,7 @@
 //! Compares the output of a run with the recorded one.
 
-use std::path::PathBuf;
-
 use super::script::{CommandOutput, Line, Script};
-use crate::setup;
 use crate::wanted::Wanted;
-
-/// The script with the output of Apache Kafka.
-pub fn recorded() -> PathBuf {
-    setup::root().join("tests/testdata/commands-4.1.2.txt")
-}
 
 /// What a comparison has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

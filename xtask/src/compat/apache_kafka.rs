@@ -55,7 +55,10 @@ fn jars(shell: &Shell, dir: &Path, version: &str) -> Result<(), Failed> {
         artifacts.push(format!("org.apache.kafka:{name}:{version}"));
     }
     if version != "4.1.2" {
-        artifacts.push(format!("org.apache.kafka:kafka-clients-integration-tests:{version}:test"));
+        for name in ["kafka-clients-integration-tests", "kafka-streams-integration-tests"] {
+            artifacts.push(format!("org.apache.kafka:{name}:{version}:test"));
+        }
+        artifacts.push(format!("org.apache.kafka:kafka-streams-test-utils:{version}"));
     }
     let artifacts: Vec<&str> = artifacts.iter().map(String::as_str).collect();
     let pom = pom(&artifacts);

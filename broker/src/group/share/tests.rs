@@ -13,6 +13,8 @@ use super::*;
 use crate::group::consumer::Refused;
 use crate::group::{ClientContext, Now};
 
+mod histories;
+
 const TOPIC: Uuid = Uuid::from_u128(7);
 const SETTINGS: Settings = Settings { max_size: 3, session_timeout_ms: 45_000, heartbeat_interval_ms: 5_000 };
 const CLIENT: ClientContext<'_> =

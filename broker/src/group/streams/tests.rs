@@ -15,6 +15,8 @@ use super::*;
 use crate::group::consumer::Refused;
 use crate::group::{ClientContext, Now};
 
+mod histories;
+
 const SETTINGS: Settings = Settings {
     max_size: 3,
     session_timeout_ms: 45_000,

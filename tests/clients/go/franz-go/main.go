@@ -1,4 +1,5 @@
 // A test client with franz-go. With GROUP_PROTOCOL=cooperative, members keep their partitions during a rebalance.
+// With GROUP_PROTOCOL=consumer, they use the protocol of KIP-848.
 package main
 
 import (
@@ -105,13 +106,17 @@ func (c *client) Join(r driver.Request) error {
 		owned = slices.DeleteFunc(owned, func(p int32) bool { return slices.Contains(gone[r.Topic], p) })
 		driver.Assigned(r.Member, owned)
 	}
-	cl, err := c.open(kgo.ConsumerGroup(r.Group), kgo.ConsumeTopics(r.Topic), kgo.DisableAutoCommit(), kgo.Balancers(balancer),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(300*time.Millisecond), kgo.SessionTimeout(10*time.Second),
+	options := []kgo.Opt{kgo.ConsumerGroup(r.Group), kgo.ConsumeTopics(r.Topic), kgo.DisableAutoCommit(), kgo.Balancers(balancer),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(300 * time.Millisecond), kgo.SessionTimeout(10 * time.Second),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, added map[string][]int32) {
 			owned = append(owned, added[r.Topic]...)
 			driver.Assigned(r.Member, owned)
 		}),
-		kgo.OnPartitionsRevoked(lost), kgo.OnPartitionsLost(lost))
+		kgo.OnPartitionsRevoked(lost), kgo.OnPartitionsLost(lost)}
+	if os.Getenv("GROUP_PROTOCOL") == "consumer" {
+		options = append(options, kgo.ServerSideBalancer())
+	}
+	cl, err := c.open(options...)
 	if err != nil {
 		return err
 	}

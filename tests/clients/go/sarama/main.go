@@ -1,10 +1,12 @@
-// A test client with sarama.
+// A test client with sarama. With GROUP_PROTOCOL=cooperative, members keep their partitions during a rebalance.
 package main
 
 import (
 	"context"
 	"errors"
 	"os"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -121,6 +123,18 @@ type member struct {
 	cancel  context.CancelFunc
 	ended   chan struct{}
 	session chan sarama.ConsumerGroupSession
+	// The partitions of a cooperative member. They change while its session goes on.
+	owned []int32
+	lock  sync.Mutex
+}
+
+var isCooperative = os.Getenv("GROUP_PROTOCOL") == "cooperative"
+
+func (m *member) own(change func([]int32) []int32) {
+	m.lock.Lock()
+	defer m.lock.Unlock()
+	m.owned = change(m.owned)
+	driver.Assigned(m.name, m.owned)
 }
 
 func (m *member) Setup(s sarama.ConsumerGroupSession) error {
@@ -143,6 +157,12 @@ func (m *member) Cleanup(sarama.ConsumerGroupSession) error {
 }
 
 func (m *member) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
+	if isCooperative {
+		m.own(func(owned []int32) []int32 { return append(owned, claim.Partition()) })
+		defer m.own(func(owned []int32) []int32 {
+			return slices.DeleteFunc(owned, func(p int32) bool { return p == claim.Partition() })
+		})
+	}
 	for {
 		select {
 		case k, ok := <-claim.Messages():
@@ -164,12 +184,16 @@ func (c *client) Join(r driver.Request) error {
 	conf.Consumer.Group.Heartbeat.Interval = 300 * time.Millisecond
 	conf.Consumer.Group.Session.Timeout = 10 * time.Second
 	conf.Consumer.Group.Rebalance.Retry.Max = 50
+	if isCooperative {
+		conf.Consumer.Group.Rebalance.GroupStrategies = []sarama.BalanceStrategy{sarama.NewBalanceStrategyCooperativeSticky()}
+	}
 	group, err := sarama.NewConsumerGroup(c.bootstrap, r.Group, conf)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &member{r.Member, group, cancel, make(chan struct{}), make(chan sarama.ConsumerGroupSession, 1)}
+	m := &member{name: r.Member, group: group, cancel: cancel, ended: make(chan struct{}),
+		session: make(chan sarama.ConsumerGroupSession, 1)}
 	c.members[r.Member] = m
 	go func() {
 		defer close(m.ended)
