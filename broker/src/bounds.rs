@@ -8,6 +8,7 @@ use std::time::Duration;
 use metadata::config::connections::parse_per_ip_overrides;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 use net::{Bounds, ConnectionLimits, ConnectionQuotas, ListenerQuota, MemoryBudget, QuotaSettings};
+use protocol::rate::Window;
 
 /// The limits of the machine. They apply whatever the configuration says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +71,7 @@ pub(crate) fn connection_quotas(
         connections: count(settings.max_connections.into()),
         files: capacity.files,
         creation_rate: rate(settings.max_connection_creation_rate.into()),
+        window: Window::new(settings.quota_window_num, settings.quota_window_size_seconds),
         per_ip: count(settings.max_connections_per_ip.into()),
         per_ip_overrides: per_ip_overrides(&settings.max_connections_per_ip_overrides),
         listeners: listeners.iter().map(|listener| (listener.clone(), own(listener))).collect(),

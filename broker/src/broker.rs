@@ -16,6 +16,7 @@ use metadata::image::MetadataImage;
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::tasks::Tasks;
 use net::{BindError, Site};
+use protocol::rate::Window;
 use protocol::versions::Listener;
 use storage::TopicPartition;
 use storage::dirs::{DirError, LogDir};
@@ -353,6 +354,7 @@ fn context(
         bounds::bounds(layers, &names, exempt, config.capacity, config.memory.clone())
     });
     let log = Arc::new(InternalTopic { name: OFFSETS_TOPIC, replicas: replicas.clone() });
+    let quota_window = Window::new(settings.quota_window_num, settings.quota_window_size_seconds);
     let group_config = group_config(&settings, config.memory.limit());
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
     let log = Arc::new(InternalTopic { name: TRANSACTION_STATE_TOPIC, replicas: replicas.clone() });
@@ -385,7 +387,7 @@ fn context(
         lifecycle: lifecycle.clone(),
         metrics: node.probe.metrics().clone(),
         tokens: TokenSettings::of(&config.properties).map(TokenLogins::new),
-        client_quotas: ClientQuotas::new(),
+        client_quotas: ClientQuotas::new(quota_window),
         authorizer: config.authorizer.clone().map(NodeAuthorizer::new),
         config,
         settings_source,

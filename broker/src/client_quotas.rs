@@ -8,14 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use metadata::MetadataImage;
-use metadata::quotas::{Quota, Rate, Sharers, WINDOW_MS, is_of_clients, quota_of};
+use metadata::quotas::{Quota, Sharers, is_of_clients, quota_of};
 use parking_lot::Mutex;
+use protocol::rate::{Rate, Window};
 use tokio::time::Instant;
 
 /// Above this number of rates, those that do not count any more are removed. Clients choose their ids, so there may be many.
 const MANY_RATES: usize = 10_000;
-/// The time that a quota is an average of, in seconds. A fetch may take this much at once.
-const WINDOW_SECONDS: f64 = 10.0;
 
 /// What is limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -66,6 +65,7 @@ impl Muting {
 /// The rates of all clients that have quotas.
 pub(crate) struct ClientQuotas {
     is_on: AtomicBool,
+    window: Window,
     started: Instant,
     rates: Mutex<Rates>,
 }
@@ -78,9 +78,9 @@ struct Rates {
 }
 
 impl ClientQuotas {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(window: Window) -> Self {
         let rates = Rates { all: HashMap::new(), many: MANY_RATES };
-        Self { is_on: AtomicBool::new(false), started: Instant::now(), rates: Mutex::new(rates) }
+        Self { is_on: AtomicBool::new(false), window, started: Instant::now(), rates: Mutex::new(rates) }
     }
 
     /// Whether some client has a quota.
@@ -109,11 +109,11 @@ impl ClientQuotas {
             rates.all.retain(|_, rate| !rate.is_idle(now_ms));
             rates.many = (2 * rates.all.len()).max(MANY_RATES);
         }
-        let rate = rates.all.entry((limited, sharers)).or_default();
+        let rate = rates.all.entry((limited, sharers)).or_insert_with(|| Rate::new(self.window));
         let throttle_ms = rate.record(now_ms, amount, limit);
         match limited {
             // The client has used the time already. So no wait is longer than a sample.
-            Limited::RequestTime => throttle_ms.min(WINDOW_MS),
+            Limited::RequestTime => throttle_ms.min(self.window.sample_ms()),
             Limited::FetchedBytes if throttle_ms > 0 => {
                 // These bytes are not sent.
                 rate.take_back(amount);
@@ -126,7 +126,7 @@ impl ClientQuotas {
     /// The most bytes that a client may fetch at once.
     pub(crate) fn most_fetched(&self, image: &MetadataImage, client: Consumer<'_>) -> usize {
         let quota = quota_of(&image.quotas, Limited::FetchedBytes.key(), client.user, client.client_id);
-        quota.map_or(usize::MAX, |quota| (quota.limit * WINDOW_SECONDS) as usize)
+        quota.map_or(usize::MAX, |quota| (quota.limit * self.window.shortest_ms() as f64 / 1000.0) as usize)
     }
 
     /// Milliseconds since the start. Never 0.

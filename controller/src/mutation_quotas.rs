@@ -6,12 +6,14 @@
 use std::collections::HashMap;
 
 use metadata::MetadataImage;
+use metadata::config::ControllerConfig;
 use metadata::quotas::{Quota, Sharers, TokenBucket, quota_of};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use protocol::messages::create_topics_response::CreatableTopicResult;
 use protocol::messages::delete_topics_response::DeletableTopicResult;
+use protocol::rate::Window;
 
 use crate::event::{Request, Response};
 
@@ -23,6 +25,7 @@ const MANY: usize = 10_000;
 /// The allowances of all clients that have this quota.
 #[derive(Debug, Default)]
 pub(crate) struct MutationQuotas {
+    window: Window,
     buckets: Mutex<HashMap<Sharers, TokenBucket>>,
 }
 
@@ -59,6 +62,12 @@ impl Allowance<'_> {
 }
 
 impl MutationQuotas {
+    pub(crate) fn new(config: &ControllerConfig) -> Self {
+        let window =
+            Window::new(config.controller_quota_window_num, config.controller_quota_window_size_seconds);
+        Self { window, buckets: Mutex::default() }
+    }
+
     /// Counts the partitions of a request, and takes the topics out that must wait. `None` if the client has no quota, or if
     /// the request creates and deletes nothing.
     pub(crate) fn charge(
@@ -79,7 +88,7 @@ impl MutationQuotas {
         if buckets.len() >= MANY {
             buckets.retain(|_, bucket| !bucket.is_full());
         }
-        let bucket = buckets.entry(sharers).or_insert_with(|| TokenBucket::new(limit, now_ms));
+        let bucket = buckets.entry(sharers).or_insert_with(|| TokenBucket::new(self.window, limit, now_ms));
         let is_strict = version >= strict_since;
         let mut allowance = Allowance { bucket, limit, now_ms, is_strict, throttle_ms: 0 };
         let refused = charge(image, &mut allowance, request);

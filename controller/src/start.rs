@@ -142,7 +142,7 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
         listener_name: node.controller_listener_names.first().cloned().unwrap_or_default(),
         authorizer: node.authorizer.clone().map(NodeAuthorizer::new),
         tokens: TokenSettings::of(&node.properties).map(TokenLogins::new),
-        mutations: MutationQuotas::default(),
+        mutations: MutationQuotas::new(&config),
         security: args.security.clone(),
         commands,
         brokers,

@@ -131,7 +131,7 @@ impl Joining {
             listener_name: String::new(),
             authorizer: args.node.authorizer.clone().map(NodeAuthorizer::new),
             tokens: TokenSettings::of(&args.node.properties).map(TokenLogins::new),
-            mutations: MutationQuotas::default(),
+            mutations: MutationQuotas::new(&config),
             security: args.security.clone(),
             commands,
             brokers: connections,

@@ -2,13 +2,11 @@
 //!
 //! Source: Kafka's `ClientQuotaManager`. The time is an argument.
 
-mod rate;
 mod token_bucket;
 
 use imbl::OrdMap;
 
 use crate::image::QuotaEntity;
-pub use rate::{Rate, WINDOW_MS};
 pub use token_bucket::TokenBucket;
 
 /// The quotas of a cluster: for each entity, the values by quota key.
@@ -87,13 +85,9 @@ pub fn connection_rates(quotas: &Quotas) -> Vec<(Option<String>, u32)> {
     quotas.iter().filter_map(rate).collect()
 }
 
-/// Java's `Math.round` of a time in ms.
-fn round(ms: f64) -> u64 {
-    (ms + 0.5).floor().max(0.0) as u64
-}
-
 #[cfg(test)]
 mod tests {
+    use protocol::rate::{Rate, Window};
     use serde::Deserialize;
 
     use super::*;
@@ -111,8 +105,8 @@ mod tests {
         let mut steps = 0;
         for line in include_str!("../testdata/rates-4.1.2.jsonl").lines() {
             let series: Series = serde_json::from_str(line).unwrap();
-            let mut rate = Rate::default();
-            let mut bucket = TokenBucket::new(series.limit, 0);
+            let mut rate = Rate::new(Window::default());
+            let mut bucket = TokenBucket::new(Window::default(), series.limit, 0);
             for (now_ms, value, expected) in series.steps {
                 let throttle_ms = match series.kind.as_str() {
                     "rate" => rate.record(now_ms, value, series.limit),

@@ -11,7 +11,6 @@
 //! Invariant: every connection is counted until its [`Admission`] is dropped.
 
 mod addresses;
-mod rate;
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -20,12 +19,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use protocol::rate::{Rate, Window};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use addresses::{AddressLimits, AddressRates};
-use rate::Rate;
 
 use crate::names::resolve;
 
@@ -52,6 +51,8 @@ pub struct QuotaSettings {
     pub files: usize,
     /// `max.connection.creation.rate`, per second.
     pub creation_rate: u32,
+    /// The window of all rates. Only that of the first settings counts.
+    pub window: Window,
     /// `max.connections.per.ip`.
     pub per_ip: usize,
     /// `max.connections.per.ip.overrides`.
@@ -68,6 +69,7 @@ impl Default for QuotaSettings {
             connections: usize::MAX,
             files: usize::MAX,
             creation_rate: u32::MAX,
+            window: Window::default(),
             per_ip: usize::MAX,
             per_ip_overrides: HashMap::new(),
             listeners: BTreeMap::new(),
@@ -131,10 +133,10 @@ impl ConnectionQuotas {
     /// Begins without connections.
     pub fn new(settings: QuotaSettings) -> Arc<Self> {
         let state = State {
+            rate: Rate::new(settings.window),
+            addresses: AddressRates::new(settings.window),
             settings,
             log_files: 0,
-            rate: Rate::new(),
-            addresses: AddressRates::new(),
             limited: 0,
             listeners: HashMap::new(),
             ips: HashMap::new(),
@@ -266,7 +268,8 @@ impl ConnectionQuotas {
 
 impl State {
     fn counts(&mut self, listener: &Arc<str>) -> &mut Counts {
-        self.listeners.entry(listener.clone()).or_insert_with(|| Counts { rate: Rate::new(), count: 0 })
+        let window = self.settings.window;
+        self.listeners.entry(listener.clone()).or_insert_with(|| Counts { rate: Rate::new(window), count: 0 })
     }
 
     fn is_exempt(&self, listener: &str) -> bool {
@@ -276,11 +279,12 @@ impl State {
     /// Counts a new connection for the rate. Returns the time that it must wait, in milliseconds.
     fn record(&mut self, listener: &Arc<str>, now_ms: u64) -> u64 {
         let own = self.settings.listeners.get(&**listener).map_or(u32::MAX, |quota| quota.creation_rate);
-        let throttle_ms = self.counts(listener).rate.record(now_ms, own);
-        if self.is_exempt(listener) {
-            return throttle_ms;
+        let mut throttle_ms = self.counts(listener).rate.record(now_ms, 1.0, own.max(1).into());
+        if !self.is_exempt(listener) {
+            let limit = self.settings.creation_rate.max(1);
+            throttle_ms = throttle_ms.max(self.rate.record(now_ms, 1.0, limit.into()));
         }
-        throttle_ms.max(self.rate.record(now_ms, self.settings.creation_rate))
+        throttle_ms.min(self.settings.window.sample_ms())
     }
 
     fn has_room(&mut self, listener: &Arc<str>) -> bool {

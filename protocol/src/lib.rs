@@ -24,6 +24,7 @@ pub mod guard;
 pub mod id;
 pub mod offsets;
 pub mod principal;
+pub mod rate;
 pub mod records;
 pub mod repeats;
 pub mod request;

@@ -24,12 +24,6 @@ impl<'a> OldCertificate<'a> {
         is_old.then_some(Self { parsed, bytes })
     }
 
-    /// The first and the last second of its life, since 1970.
-    pub fn validity(&self) -> (i64, i64) {
-        let validity = self.parsed.validity();
-        (validity.not_before.timestamp(), validity.not_after.timestamp())
-    }
-
     /// The public key with its algorithm, as encoded.
     pub fn public_key(&self) -> &[u8] {
         self.parsed.public_key().raw
@@ -69,6 +63,21 @@ pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
     }
     let name = parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
     name.is_some_and(|name| names_host(name, host))
+}
+
+/// Whether a trusted certificate may sign others. As in Java, it has to say so, unless it is of version 1.
+pub fn is_authority(certificate: &[u8]) -> bool {
+    X509Certificate::from_der(certificate).is_ok_and(|(_, parsed)| {
+        let may_sign =
+            parsed.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
+        parsed.version() == X509Version::V1 || (parsed.is_ca() && may_sign)
+    })
+}
+
+/// The first and the last second of the life of any certificate, since 1970.
+pub fn validity(certificate: &[u8]) -> Option<(i64, i64)> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    Some((parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()))
 }
 
 /// Whether the certificate of an authority allows only some names. True if that cannot be told.

@@ -47,6 +47,12 @@ impl Authority {
         )
     }
 
+    /// Lets the owner of the certificate `signer`, which is no authority, sign a certificate.
+    pub fn forge(&self, signer: &str, name: &str) -> Identity {
+        let sign = format!("x509 -req -CA {signer}.pem -CAkey {signer}.key -CAcreateserial -days 2");
+        self.issue_with(name, &format!("{sign} -extfile extensions"))
+    }
+
     /// Issues a certificate that has expired.
     pub fn issue_expired(&self, name: &str) -> Identity {
         let config = "[ca]\ndefault_ca=a\n[a]\nnew_certs_dir=.\ndatabase=index\ndefault_md=sha256\npolicy=p\n\

@@ -118,6 +118,8 @@ pub struct Node {
     registration: Option<(Znodes, String)>,
     /// The most open files of the node; `None` for the limit of the test.
     open_files: Option<u32>,
+    /// The value of `MINIKAFKA_LOG`; `None` for the default.
+    log_level: Option<&'static str>,
     child: Option<Child>,
     output: Output,
     _temporary: Option<TempDir>,
@@ -166,6 +168,7 @@ impl Node {
             jvm: Jvm::KRAFT,
             registration: None,
             open_files: None,
+            log_level: None,
             child: None,
             output: Output::default(),
             _temporary: None,
@@ -182,6 +185,11 @@ impl Node {
     pub fn use_zookeeper(&mut self, znodes: Znodes, id: usize) {
         self.jvm.version = setup::KAFKA_WITH_ZOOKEEPER;
         self.registration = Some((znodes, format!("/brokers/ids/{id}")));
+    }
+
+    /// Sets the level of minikafka's log for the next start.
+    pub fn set_log_level(&mut self, level: &'static str) {
+        self.log_level = Some(level);
     }
 
     /// Sets the limit of open files for the next start.
@@ -206,6 +214,7 @@ impl Node {
             jvm: Jvm::KRAFT,
             registration: None,
             open_files: None,
+            log_level: None,
             _temporary: None,
         }
     }
@@ -287,6 +296,7 @@ impl Node {
             command = limited;
         }
         let mut child = command
+            .envs(self.log_level.map(|level| ("MINIKAFKA_LOG", level)))
             .current_dir(&self.dir)
             .stdin(Stdio::null())
             .stdout(Stdio::piped())

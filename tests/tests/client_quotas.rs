@@ -51,6 +51,16 @@ fn a_producer_may_use_ten_seconds_at_once() {
 }
 
 #[test]
+fn a_shorter_window_allows_less_at_once() {
+    let node = Node::fresh(Target::from_env(), &[("quota.window.num", "3")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 1).expect("an answer");
+    set(&mut wire, "producer_byte_rate", 10_000.0);
+    let answer = wire.call(9, &produce_request("t", 0, batch(&[vec![0; 30_000]]))).expect("an answer");
+    assert!(near(answer.throttle_time_ms, 1000), "{answer:?}");
+}
+
+#[test]
 fn a_consumer_above_its_quota_gets_nothing() {
     let node = Node::fresh(Target::from_env(), &[]);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");

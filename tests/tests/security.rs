@@ -1,17 +1,23 @@
 //! Who is there: clients of other projects, our own library and tools, and the nodes of a cluster log in with TLS and SASL.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::Mutex;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use client::{Client, Error, Record};
 use minikafka_tests::certificates::{Authority, Identity, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::kafka_tools::{Tools, files_below, run_ours};
 use minikafka_tests::node::{Node, Target};
-use minikafka_tests::ports::free_ports;
-use minikafka_tests::setup;
+use minikafka_tests::ports::{free_port, free_ports};
+use minikafka_tests::process::{peak_kib, raise_open_files, reset_peak, resident_kib};
 use minikafka_tests::wire::Wire;
+use minikafka_tests::{scrape, setup};
 use protocol::StrBytes;
 use protocol::messages::IncrementalAlterConfigsRequest;
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -25,9 +31,18 @@ const BEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLo
 
 /// Those that are made from librdkafka.
 const LIBRDKAFKA: [&str; 2] = ["confluent-kafka", "rdkafka"];
-/// The clients of other projects.
-const CLIENTS: [&str; 7] =
-    ["confluent-kafka", "kafka-python", "aiokafka", "franz-go", "sarama", "kafkajs", "rdkafka"];
+/// The clients of other projects, and our library in one of our tools.
+const CLIENTS: [&str; 9] = [
+    "confluent-kafka",
+    "kafka-python",
+    "aiokafka",
+    "franz-go",
+    "sarama",
+    "kafkajs",
+    "rdkafka",
+    "java",
+    "ours",
+];
 
 /// A node with a listener for each protocol. Only `ann` may do something.
 struct Secured {
@@ -39,6 +54,11 @@ struct Secured {
 }
 
 fn secured() -> Secured {
+    secured_with(|_, _| {})
+}
+
+/// `change` gets the node before its start.
+fn secured_with(change: impl FnOnce(&Node, &Authority)) -> Secured {
     let (authority, ports) = (Authority::new(), free_ports::<4>());
     let (server, ann, old) =
         (authority.issue("broker"), authority.issue("Ann"), authority.issue_expired("old"));
@@ -75,6 +95,7 @@ fn secured() -> Secured {
     node.set("ssl.truststore.type", Some("PEM"));
     node.set("ssl.truststore.location", Some(&shown(&authority.certificate())));
     node.set("ssl.client.auth", Some("required"));
+    change(&node, &authority);
     let credential = |mechanism: &str| format!("{mechanism}=[name=ann,password={PASSWORD}]");
     let (first, second) = (credential("SCRAM-SHA-256"), credential("SCRAM-SHA-512"));
     node.format_as(&["--standalone", "--add-scram", &first, "--add-scram", &second]);
@@ -123,6 +144,7 @@ fn unsecured_token(user: &str) -> String {
 /// Runs a client of another project: `done`, or why it was refused.
 fn log_in(client: &str, (bootstrap, settings): &(String, Value)) -> String {
     let mut command = match client {
+        "java" | "ours" => return log_in_with_a_tool(client, bootstrap, settings),
         "franz-go" | "sarama" => Command::new(setup::fetched("go/login")),
         "rdkafka" => Command::new(setup::fetched("rdkafka/debug/login")),
         "kafkajs" => {
@@ -145,7 +167,54 @@ fn log_in(client: &str, (bootstrap, settings): &(String, Value)) -> String {
     text
 }
 
-/// What is wrong with a client of another project.
+/// The settings as properties of the Java client.
+fn properties(settings: &Value) -> String {
+    let text = |key: &str| settings[key].as_str();
+    let mut lines = vec![format!("security.protocol={}", text("protocol").unwrap_or_default())];
+    lines.extend(text("ca").map(|ca| format!("ssl.truststore.type=PEM\nssl.truststore.location={ca}")));
+    if let Some(key) = text("key") {
+        let store = shown(&Path::new(key).with_extension("p12"));
+        lines.push(format!("ssl.keystore.location={store}\nssl.keystore.password={STORE_PASSWORD}"));
+    }
+    if let (Some(mechanism), Some(user), Some(password)) = (text("mechanism"), text("user"), text("password"))
+    {
+        let login = match mechanism {
+            "OAUTHBEARER" => format!("{BEARER} required unsecuredLoginStringClaim_sub=\"{user}\";"),
+            "PLAIN" => format!("{PLAIN} required username=\"{user}\" password=\"{password}\";"),
+            _ => format!("{SCRAM} required username=\"{user}\" password=\"{password}\";"),
+        };
+        lines.push(format!("sasl.mechanism={mechanism}\nsasl.jaas.config={login}"));
+    }
+    lines.join("\n")
+}
+
+/// Creates a topic with Apache Kafka's tool or with ours.
+fn log_in_with_a_tool(whose: &str, bootstrap: &str, settings: &Value) -> String {
+    static JVM: Mutex<Option<Tools>> = Mutex::new(None);
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(file.path(), properties(settings)).expect("a file can be written");
+    let (config, topic) = (shown(file.path()), format!("of-{whose}"));
+    let words = [
+        "--bootstrap-server",
+        bootstrap,
+        "--command-config",
+        &config,
+        "--create",
+        "--if-not-exists",
+        "--topic",
+        &topic,
+    ];
+    let ran = match whose {
+        "ours" => run_ours("kafka-topics", &words, ""),
+        _ => {
+            let mut jvm = JVM.lock().expect("no panic");
+            jvm.get_or_insert_with(Tools::start).run("org.apache.kafka.tools.TopicCommand", &words, "")
+        }
+    };
+    if ran.code == 0 { "done".to_owned() } else { format!("refused: {}", ran.text) }
+}
+
+/// What is wrong with a client.
 fn complaints(client: &str, secured: &Secured, strangers: &Authority) -> Vec<String> {
     let mechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
     let with_sasl = ["SASL_PLAINTEXT", "SASL_SSL"];
@@ -342,4 +411,130 @@ fn a_key_store_that_does_not_fit_is_refused() {
     std::fs::copy(&secured.ann.store, &copy).expect("a file can be copied");
     assert_eq!(set_key(&secured.node, key, &shown(&copy)), (0, String::new()));
     assert_eq!(log_in("confluent-kafka", &secured.way("SSL", None)), "done");
+}
+
+/// Some set-ups have no authority: the trust store has the certificate of each client.
+#[test]
+fn a_trusted_certificate_cannot_sign_others() {
+    let mut identities = None;
+    let secured = secured_with(|node, authority| {
+        let known = authority.issue("Bob");
+        node.set("ssl.truststore.location", Some(&shown(&known.certificate)));
+        node.set("super.users", Some("User:ANONYMOUS;User:CN=Bob,O=minikafka;User:CN=Root,O=minikafka"));
+        identities = Some([known, authority.forge("Bob", "Root")]);
+    });
+    let [known, forged] = identities.expect("they were made").map(|identity| {
+        let mut way = secured.way("SSL", None);
+        way.1["key"] = shown(&identity.key).into();
+        log_in("ours", &way)
+    });
+    assert_eq!(known, "done");
+    assert!(forged.starts_with("refused"), "{forged}");
+}
+
+/// Debian 12 has librdkafka 2.0.2, which repeats its nonce.
+#[test]
+fn an_old_librdkafka_logs_in_with_scram() {
+    let secured = secured();
+    let (bootstrap, _) = secured.way("SASL_PLAINTEXT", None);
+    let password = format!("sasl.password={PASSWORD}");
+    let settings =
+        ["security.protocol=SASL_PLAINTEXT", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=ann", &password];
+    let options = settings.iter().flat_map(|setting| ["-X", setting]);
+    let out = Command::new("kcat").args(["-L", "-b", &bootstrap]).args(options).output().expect("kcat runs");
+    assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+}
+
+#[test]
+fn no_password_is_logged_counted_described_or_stored() {
+    const OTHERS: [&str; 3] = ["key-of-the-tokens", "set-at-run-time", "only-a-guess"];
+    let metrics = format!("127.0.0.1:{}", free_port());
+    let mut secured = secured_with(|node, _| {
+        node.set("metrics.listener", Some(&format!("http://{metrics}")));
+        node.set("delegation.token.secret.key", Some(OTHERS[0]));
+    });
+    secured.node.stop();
+    secured.node.set_log_level("trace");
+    secured.node.start();
+    let configs = |words: &[&str]| {
+        let ran = run_ours(
+            "kafka-configs",
+            &[&["--bootstrap-server", &secured.node.bootstrap()], words].concat(),
+            "",
+        );
+        assert_eq!(ran.code, 0, "{}", ran.text);
+        ran.text
+    };
+    configs(&[
+        "--alter",
+        "--user",
+        "eve",
+        "--add-config",
+        &format!("SCRAM-SHA-256=[password={}]", OTHERS[1]),
+    ]);
+    for mechanism in ["PLAIN", "SCRAM-SHA-256"] {
+        let mut way = secured.way("SASL_SSL", Some(mechanism));
+        assert_eq!(log_in("ours", &way), "done");
+        way.1["password"] = OTHERS[2].into();
+        assert!(log_in("ours", &way).starts_with("refused"));
+    }
+    let (_, refusal) = set_key(&secured.node, "listener.name.tls.ssl.keystore.password", OTHERS[2]);
+    let mut shown = vec![
+        ("the refusal of a password".to_owned(), refusal),
+        ("DescribeConfigs".to_owned(), configs(&["--describe", "--all", "--broker", "1"])),
+        ("the users".to_owned(), configs(&["--describe", "--entity-type", "users"])),
+        ("the metrics".to_owned(), scrape::get(&metrics, "/metrics").expect("an answer").body),
+        ("the log".to_owned(), secured.node.output().text(0)),
+    ];
+    for file in files_below(&secured.node.data()) {
+        let bytes = std::fs::read(&file).unwrap_or_default();
+        shown.push((file.display().to_string(), String::from_utf8_lossy(&bytes).into_owned()));
+    }
+    for (place, text) in shown {
+        for secret in OTHERS.iter().chain(&[PASSWORD, STORE_PASSWORD]) {
+            assert_eq!(text.lines().find(|line| line.contains(secret)), None, "in {place}");
+        }
+    }
+}
+
+/// Each stranger sends these bytes to a listener, and is silent then.
+fn a_crowd_costs_little_and_goes(listener: usize, bytes: &[u8]) {
+    const STRANGERS: u64 = 10_000;
+    /// Two crowds would need more open files than some machines allow.
+    static ALONE: Mutex<()> = Mutex::new(());
+    let _alone = ALONE.lock();
+    raise_open_files();
+    let secured = secured();
+    let before = resident_kib(secured.node.pid());
+    reset_peak(secured.node.pid());
+    let mut crowd = Vec::new();
+    for _ in 0..STRANGERS {
+        let mut stream = TcpStream::connect(("127.0.0.1", secured.ports[listener])).expect("a connection");
+        stream.write_all(bytes).expect("the node reads");
+        crowd.push(stream);
+    }
+    let complete = Instant::now();
+    assert_eq!(log_in("ours", &secured.way("SASL_SSL", Some("PLAIN"))), "done");
+    for mut stream in crowd {
+        stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a socket takes that");
+        let _ = stream.read_to_end(&mut Vec::new());
+        assert!(complete.elapsed() < Duration::from_secs(20), "a stranger may stay for 10 s");
+    }
+    let grown = peak_kib(secured.node.pid()).saturating_sub(before);
+    println!("{} KiB for each stranger, all gone after {:?}", grown / STRANGERS, complete.elapsed());
+    assert!(grown <= 64 * STRANGERS, "{grown} KiB");
+}
+
+#[test]
+fn strangers_send_most_of_the_largest_frame() {
+    const SIZE: usize = 60 * 1024;
+    a_crowd_costs_little_and_goes(0, &[&(SIZE as u32).to_be_bytes()[..], &[0; SIZE - 1]].concat());
+}
+
+#[test]
+fn strangers_send_most_of_the_largest_client_hello() {
+    const SIZE: usize = 40_000;
+    let hello = [&[1, 0][..], &(SIZE as u16).to_be_bytes(), &[0; SIZE - 1]].concat();
+    let record = |part: &[u8]| [&[22, 3, 1][..], &(part.len() as u16).to_be_bytes(), part].concat();
+    a_crowd_costs_little_and_goes(1, &hello.chunks(16_384).flat_map(record).collect::<Vec<u8>>());
 }

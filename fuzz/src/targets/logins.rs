@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 
 use protocol::records::{DelegationTokenRecord, UserScramCredentialRecord};
 use protocol::scram::{ScramMechanism, TokenLogin};
-use security::old_certificate::{OldCertificate, has_common_name};
+use security::old_certificate::{OldCertificate, has_common_name, is_authority, validity};
 use security::principal_rules::PrincipalRules;
 use security::sasl::client::{parse_token_answer, token_end_ms};
 use security::sasl::server::{Circumstances, Credentials, Login, Offer, SaslRules, Session, Step, Way};
@@ -117,7 +117,8 @@ fn texts(bytes: &[u8]) {
 fn files(bytes: &[u8]) {
     let _ = (certificate_name::subject(bytes), certificate_name::alternative_names(bytes));
     let _ = (KeySet::parse(bytes), stores::key_of_pem(bytes, bytes, None));
-    let _ = (OldCertificate::parse(bytes).map(|old| old.validity()), has_common_name(bytes, "localhost"));
+    let _ = (OldCertificate::parse(bytes).is_some(), has_common_name(bytes, "localhost"));
+    let _ = (is_authority(bytes), validity(bytes));
     let _ = stores::certificates_of_pem(bytes);
     if !bytes.starts_with(&[0x30]) || !asks_for_many_rounds(bytes) {
         let passwords = Passwords { store: Some("store-pw"), key: Some("key-pw") };

@@ -314,6 +314,9 @@ typed! {
         replication_quota_window_num: i32 = "replication.quota.window.num",
         /// Length of one sample:
         replication_quota_window_size_seconds: i32 = "replication.quota.window.size.seconds",
+        /// Number of samples for the quotas of clients:
+        quota_window_num: i32 = "quota.window.num",
+        quota_window_size_seconds: i32 = "quota.window.size.seconds",
         /// Number of samples for the rate of copies between log directories:
         alter_log_dirs_replication_quota_window_num: i32 = "alter.log.dirs.replication.quota.window.num",
         alter_log_dirs_replication_quota_window_size_seconds: i32 =
@@ -453,6 +456,9 @@ typed! {
 typed! {
     /// The values that a controller uses. Addresses, voters and directories are in `NodeConfig`.
     ControllerConfig {
+        /// Number of samples for the rate of created and deleted partitions:
+        controller_quota_window_num: i32 = "controller.quota.window.num",
+        controller_quota_window_size_seconds: i32 = "controller.quota.window.size.seconds",
         /// Time without enough votes after which a voter begins a new election:
         quorum_election_timeout_ms: i32 = "controller.quorum.election.timeout.ms",
         /// Time without an answer from the leader after which a follower looks for another one:

@@ -1,10 +1,7 @@
 //! Limits changes of the metadata like Kafka's `TokenBucket` (KIP-599). The bucket fills with time, and holds the
-//! allowance of eleven seconds. One change may take more than there is. The next one must wait.
+//! allowance of a whole window. One change may take more than there is. The next one must wait.
 
-use super::round;
-
-/// `controller.quota.window.num` seconds.
-const SECONDS: f64 = 11.0;
+use protocol::rate::{Window, round};
 
 /// The allowance of one client. Times are milliseconds of any steady clock.
 #[derive(Debug)]
@@ -12,18 +9,21 @@ pub struct TokenBucket {
     tokens: f64,
     filled_ms: u64,
     most: f64,
+    /// The length of the window.
+    seconds: f64,
 }
 
 impl TokenBucket {
     /// A full bucket.
-    pub fn new(limit: f64, now_ms: u64) -> Self {
-        let most = limit * SECONDS;
-        Self { tokens: most, filled_ms: now_ms, most }
+    pub fn new(window: Window, limit: f64, now_ms: u64) -> Self {
+        let seconds = window.whole_ms() as f64 / 1000.0;
+        let most = limit * seconds;
+        Self { tokens: most, filled_ms: now_ms, most, seconds }
     }
 
     /// How long a client must wait until it may go on; 0: it may now.
     pub fn throttle_ms(&mut self, now_ms: u64, limit: f64) -> u64 {
-        self.most = limit * SECONDS;
+        self.most = limit * self.seconds;
         let passed_ms = now_ms.saturating_sub(self.filled_ms);
         self.tokens = (self.tokens + limit * passed_ms as f64 / 1000.0).min(self.most);
         self.filled_ms = self.filled_ms.max(now_ms);

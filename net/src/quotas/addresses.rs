@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use super::rate::Rate;
+use protocol::rate::{Rate, Window};
 
 /// Above this number of rates, those that do not count any more are removed.
 const MANY_RATES: usize = 10_000;
@@ -19,14 +19,15 @@ pub(super) struct AddressLimits {
 /// The connections of the addresses that have a limit.
 pub(super) struct AddressRates {
     pub(super) limits: AddressLimits,
+    window: Window,
     rates: HashMap<IpAddr, Rate>,
     /// The number of rates that is too large.
     many: usize,
 }
 
 impl AddressRates {
-    pub(super) fn new() -> Self {
-        Self { limits: AddressLimits::default(), rates: HashMap::new(), many: MANY_RATES }
+    pub(super) fn new(window: Window) -> Self {
+        Self { limits: AddressLimits::default(), window, rates: HashMap::new(), many: MANY_RATES }
     }
 
     /// Counts a new connection. Returns 0, or how long it must be kept waiting before it is closed, in ms.
@@ -37,12 +38,12 @@ impl AddressRates {
             self.rates.retain(|_, rate| !rate.is_idle(now_ms));
             self.many = (2 * self.rates.len()).max(MANY_RATES);
         }
-        let rate = self.rates.entry(ip).or_insert_with(Rate::new);
-        let throttle_ms = rate.record(now_ms, limit);
+        let rate = self.rates.entry(ip).or_insert_with(|| Rate::new(self.window));
+        let throttle_ms = rate.record(now_ms, 1.0, limit.max(1).into());
         if throttle_ms > 0 {
-            rate.take_back();
+            rate.take_back(1.0);
         }
-        throttle_ms
+        throttle_ms.min(self.window.sample_ms())
     }
 }
 
@@ -52,7 +53,7 @@ mod tests {
 
     #[test]
     fn an_address_has_its_own_limit_or_that_of_all_others() {
-        let mut rates = AddressRates::new();
+        let mut rates = AddressRates::new(Window::default());
         let [strict, other] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from);
         assert!((0..1000).all(|_| rates.record(strict, 0) == 0), "there is no limit yet");
         rates.limits = AddressLimits { of: HashMap::from([(strict, 1)]), of_others: Some(5) };
@@ -66,7 +67,7 @@ mod tests {
 
     #[test]
     fn old_rates_are_forgotten() {
-        let mut rates = AddressRates::new();
+        let mut rates = AddressRates::new(Window::default());
         rates.limits.of_others = Some(1);
         for number in 0..3 * MANY_RATES as u32 {
             rates.record(IpAddr::from(number.to_be_bytes()), u64::from(number) * 10);

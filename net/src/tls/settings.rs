@@ -10,7 +10,7 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, ServerConfig, SupportedProtocolVersion};
-use security::old_certificate::OldCertificate;
+use security::old_certificate::{OldCertificate, is_authority};
 use security::stores::{self, KeyEntry, Passwords};
 
 use super::Identity;
@@ -172,14 +172,15 @@ impl TlsSettings {
                 found.certs
             }
         };
-        let mut roots = RootCertStore::empty();
-        let (added, ignored) = roots.add_parsable_certificates(certificates.iter().cloned());
+        let (added, ignored) = RootCertStore::empty().add_parsable_certificates(certificates.iter().cloned());
         if added == 0 {
             return Err("no certificate of the trust store can be used".to_owned());
         }
         if ignored > 0 {
             tracing::warn!("{ignored} certificates of the trust store cannot be used");
         }
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(certificates.iter().filter(|one| is_authority(one)).cloned());
         let algorithms = self.provider()?.signature_verification_algorithms;
         Ok(Trusted { algorithms, roots: Arc::new(roots), certificates: certificates.into() })
     }
@@ -295,8 +296,10 @@ pub(super) fn server(settings: &TlsSettings) -> Result<(Arc<ServerConfig>, Ident
         wanted => {
             let trusted = settings.trusted()?;
             let usual = WebPkiClientVerifier::builder_with_provider(trusted.roots.clone(), provider.clone());
-            let usual = if wanted == ClientAuth::Required { usual } else { usual.allow_unauthenticated() };
-            Arc::new(ClientTrust { usual: usual.build().map_err(|error| error.to_string())?, trusted })
+            let mut all = RootCertStore::empty();
+            all.add_parsable_certificates(trusted.certificates.iter().cloned());
+            let is_required = wanted == ClientAuth::Required;
+            Arc::new(ClientTrust { trusted, is_required, hints: all.subjects(), usual: usual.build().ok() })
         }
     };
     let config = ServerConfig::builder_with_provider(provider)

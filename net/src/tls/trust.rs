@@ -1,7 +1,7 @@
 //! Which certificates are trusted. The rules are those of rustls, with some of Java's added:
 //!
 //! - A certificate that lies in the trust store itself is trusted, even if it says that it is an authority. `openssl req -x509`
-//!   makes such certificates, and many set-ups use them for servers and clients.
+//!   makes such certificates, and many set-ups use them for servers and clients. Only an authority may sign others.
 //! - The host name need not be checked (`ssl.endpoint.identification.algorithm`). It may be the common name of the subject.
 //! - A certificate of version 1 is trusted if the trust store has it, or the authority that has signed it.
 
@@ -19,28 +19,18 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
     CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
 };
-use security::old_certificate::{OldCertificate, has_common_name, limits_names};
+use security::old_certificate::{OldCertificate, has_common_name, limits_names, validity};
 
 /// The certificates of a trust store.
 #[derive(Clone, Debug)]
 pub(super) struct Trusted {
+    /// Those that may sign others.
     pub(super) roots: Arc<RootCertStore>,
     pub(super) certificates: Arc<[CertificateDer<'static>]>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Trusted {
-    /// Accepts a certificate of the store that was refused only for what it says about its use. Its dates are checked
-    /// before that.
-    fn reconsider(&self, certificate: &CertificateDer<'_>, refused: Error) -> Result<(), Error> {
-        let is_about_use = matches!(refused, Error::InvalidCertificate(CertificateError::Other(_)));
-        if is_about_use && self.has(certificate) { Ok(()) } else { Err(refused) }
-    }
-
-    fn has(&self, certificate: &CertificateDer<'_>) -> bool {
-        self.certificates.iter().any(|ours| ours.as_ref() == certificate.as_ref())
-    }
-
     /// Checks the issuer and the dates of a certificate. `usual` applies the rules of rustls.
     fn check(
         &self,
@@ -48,19 +38,18 @@ impl Trusted {
         now: UnixTime,
         usual: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let Some(old) = OldCertificate::parse(certificate) else {
-            return usual().or_else(|refused| self.reconsider(certificate, refused));
+        let is_in_store = self.certificates.iter().any(|ours| ours.as_ref() == certificate.as_ref());
+        let is_trusted = match OldCertificate::parse(certificate) {
+            _ if is_in_store => true,
+            Some(old) => self.roots.roots.iter().any(|root| old.is_issued_by(root, self.algorithms.all)),
+            None => return usual(),
         };
-        let ((first, last), now) = (old.validity(), now.as_secs().cast_signed());
-        let is_issuer = |authority| old.is_issued_by(authority, self.algorithms.all);
-        if now < first {
-            Err(CertificateError::NotValidYet.into())
-        } else if now > last {
-            Err(CertificateError::Expired.into())
-        } else if self.has(certificate) || self.roots.roots.iter().any(is_issuer) {
-            Ok(())
-        } else {
-            Err(CertificateError::UnknownIssuer.into())
+        let (first, last) = validity(certificate).ok_or(CertificateError::BadEncoding)?;
+        match now.as_secs().cast_signed() {
+            now if now < first => Err(CertificateError::NotValidYet.into()),
+            now if now > last => Err(CertificateError::Expired.into()),
+            _ if is_trusted => Ok(()),
+            _ => Err(CertificateError::UnknownIssuer.into()),
         }
     }
 
@@ -172,17 +161,20 @@ impl ServerCertVerifier for ServerTrust {
 #[derive(Debug)]
 pub(super) struct ClientTrust {
     pub(super) trusted: Trusted,
-    /// The rules of rustls.
-    pub(super) usual: Arc<dyn ClientCertVerifier>,
+    pub(super) is_required: bool,
+    /// The subjects of the whole trust store. Clients choose their certificates by them.
+    pub(super) hints: Vec<DistinguishedName>,
+    /// The rules of rustls; `None` if the store has no authority.
+    pub(super) usual: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 impl ClientCertVerifier for ClientTrust {
     fn client_auth_mandatory(&self) -> bool {
-        self.usual.client_auth_mandatory()
+        self.is_required
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.usual.root_hint_subjects()
+        &self.hints
     }
 
     fn verify_client_cert(
@@ -191,7 +183,10 @@ impl ClientCertVerifier for ClientTrust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let usual = || self.usual.verify_client_cert(certificate, intermediates, now).map(drop);
+        let usual = || {
+            let usual = self.usual.as_ref().ok_or(CertificateError::UnknownIssuer)?;
+            usual.verify_client_cert(certificate, intermediates, now).map(drop)
+        };
         self.trusted.check(certificate, now, usual).map(|()| ClientCertVerified::assertion())
     }
 
@@ -214,6 +209,6 @@ impl ClientCertVerifier for ClientTrust {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.usual.supported_verify_schemes()
+        self.trusted.algorithms.supported_schemes()
     }
 }

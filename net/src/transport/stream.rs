@@ -18,6 +18,8 @@ use tokio::net::TcpStream;
 
 /// Encrypted bytes that are read at once: two records of the largest size.
 const RECEIVE_BYTES: usize = 32 * 1024;
+/// The most bytes of a peer until the handshake is complete. rustls would keep 64 KiB for anybody. Java allows 32 KiB for each message.
+const HANDSHAKE_BYTES: usize = 40 * 1024;
 
 pub(crate) struct TlsStream {
     socket: TcpStream,
@@ -25,11 +27,13 @@ pub(crate) struct TlsStream {
     /// Bytes from the socket. Those up to `taken` are in `tls`.
     received: Vec<u8>,
     taken: usize,
+    /// What is left of [`HANDSHAKE_BYTES`].
+    allowance: usize,
 }
 
 impl TlsStream {
     pub(crate) fn new(socket: TcpStream, tls: Connection) -> Self {
-        Self { socket, tls, received: Vec::new(), taken: 0 }
+        Self { socket, tls, received: Vec::new(), taken: 0, allowance: HANDSHAKE_BYTES }
     }
 
     /// Exchanges keys and certificates with the peer.
@@ -91,7 +95,12 @@ impl TlsStream {
             is_end = ready!(self.poll_fill(cx))? == 0;
         }
         let mut rest = &self.received[self.taken..];
-        self.taken += self.tls.read_tls(&mut rest)?;
+        let taken = self.tls.read_tls(&mut rest)?;
+        self.taken += taken;
+        if self.tls.is_handshaking() {
+            let too_large = || io::Error::other("the peer's handshake is too large");
+            self.allowance = self.allowance.checked_sub(taken).ok_or_else(too_large)?;
+        }
         if let Err(error) = self.tls.process_new_packets() {
             // The alert tells the peer what is wrong. It is lost if the socket does not take it.
             let _ = self.try_flush();

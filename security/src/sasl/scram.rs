@@ -2,6 +2,7 @@
 //!
 //! - A client that could bind channels (flag `y`) is refused.
 //! - The server does not compare `c=` with the first message, but it is part of what is signed.
+//! - librdkafka before 2.6.1 repeats its own nonce before that of both sides. Kafka 3.9 accepts that, and so does this server.
 //! - An unknown user is refused after the first message.
 //! - With the extension `tokenauth=true`, the name is the id of a delegation token, and the password is its secret.
 
@@ -88,6 +89,7 @@ pub(super) struct ServerExchange {
     server_key: Vec<u8>,
     /// The nonce of both sides.
     nonce: String,
+    client_nonce: String,
     /// The first message of each side.
     signed: String,
 }
@@ -120,6 +122,7 @@ impl ServerExchange {
             stored_key: credential.stored_key.to_vec(),
             server_key: credential.server_key.to_vec(),
             nonce,
+            client_nonce: first.nonce.to_owned(),
             proof,
         };
         Ok((exchange, answer.into_bytes()))
@@ -133,7 +136,7 @@ impl ServerExchange {
             Some((unsigned, nonce, STANDARD.decode(proof).ok()?))
         };
         let (unsigned, nonce, proof) = parsed().ok_or(Refusal::Hidden("invalid final message"))?;
-        if nonce != self.nonce {
+        if nonce != self.nonce && nonce.strip_prefix(&self.client_nonce) != Some(&self.nonce) {
             return Err(Refusal::Hidden("wrong nonce"));
         }
         let signed = format!("{},{unsigned}", self.signed);

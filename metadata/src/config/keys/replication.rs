@@ -22,8 +22,8 @@ pub(super) const KEYS: &[ConfigDef] = &[
         .or("true")
         .does("Whether the first replica leads again once it is back in sync."),
     class("client.quota.callback.class"),
-    int("controller.quota.window.num").or("11").at_least(1),
-    int("controller.quota.window.size.seconds").or("1").at_least(1),
+    int("controller.quota.window.num").or("11").at_least(1).does("The number of samples for `controller_mutation_rate`."),
+    int("controller.quota.window.size.seconds").or("1").at_least(1).does("The length of one sample."),
     class("create.topic.policy.class.name"),
     int("default.replication.factor")
         .or("1")
@@ -59,8 +59,8 @@ pub(super) const KEYS: &[ConfigDef] = &[
         .cluster_wide()
         .idle("a broker uses one connection per leader and log directory"),
     int("producer.purgatory.purge.interval.requests").or("1000"),
-    int("quota.window.num").or("11").at_least(1),
-    int("quota.window.size.seconds").or("1").at_least(1),
+    int("quota.window.num").or("11").at_least(1).does("The number of samples for the quotas of clients and for the rates of new connections."),
+    int("quota.window.size.seconds").or("1").at_least(1).does("The length of one sample."),
     int("replica.fetch.backoff.ms")
         .or("1000")
         .at_least(0)
