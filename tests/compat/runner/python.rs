@@ -9,8 +9,8 @@ use crate::directory;
 use crate::outcome::{self, TestOutcome};
 use crate::suites::Suite;
 
-/// The test files of aiokafka that need a broker, except those about SASL.
-const AIOKAFKA_FILES: [&str; 10] = [
+/// The test files of aiokafka that need a broker.
+const AIOKAFKA_FILES: [&str; 11] = [
     "admin",
     "client",
     "conn",
@@ -19,6 +19,7 @@ const AIOKAFKA_FILES: [&str; 10] = [
     "fetcher",
     "pep492",
     "producer",
+    "sasl",
     "transactional_consumer",
     "transactional_producer",
 ];
@@ -37,15 +38,13 @@ pub(crate) fn aiokafka(suite: &Suite) -> Vec<TestOutcome> {
     let checkout = checkout(suite);
     let temporary = tempfile::tempdir().expect("a temporary directory");
     let dir = temporary.path();
-    for part in ["tests", "pyproject.toml"] {
+    for part in ["tests", "pyproject.toml", "gen-ssl-certs.sh"] {
         copy(&checkout.join(part), &dir.join(part));
     }
-    // Without this folder, the suite would make certificates inside the container.
-    std::fs::create_dir_all(dir.join("tests/ssl_cert")).expect("a folder can be made");
     let path = format!("{}:{}", ours("aiokafka/bin").display(), std::env::var("PATH").unwrap_or_default());
     let image = format!("--docker-image=minikafka:2.13_{}", setup::KAFKA);
     let files = AIOKAFKA_FILES.map(|file| format!("tests/test_{file}.py"));
-    let mut words = vec!["--timeout=60", &image, "--no-pull"];
+    let mut words = vec!["--timeout=60", &image, "--no-pull", "-k", "not gssapi"];
     words.extend(files.iter().map(String::as_str));
     pytest(suite, dir, &[&ours("aiokafka")], &[("PATH", &path)], &words)
 }

@@ -89,7 +89,11 @@ pub(crate) const SUITES: &[Suite] = &[
         name: "confluent",
         what: "confluent-kafka-python 2.15.0, `tests/integration/{admin,consumer,producer}`",
         checkout: Some("MINIKAFKA_COMPAT_CONFLUENT"),
-        node: &[("num.partitions", "4")],
+        node: &[
+            ("num.partitions", "4"),
+            ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+            ("super.users", "User:ANONYMOUS"),
+        ],
         run: python::confluent,
     },
     Suite {

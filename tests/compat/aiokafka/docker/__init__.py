@@ -1,55 +1,73 @@
-"""Replaces the docker client that aiokafka's fixtures use to start Kafka. Its only container is a node on this machine.
+"""Replaces the docker client that aiokafka's fixtures use to start Kafka. Its containers are processes on this machine.
 
 The fixtures call `from_env().containers.run(...)` with the listener ports in `environment`, and `exec_run` to run Kafka's
-tools in the container. This module supports only the plain-text listener, and no tools.
+tools in the container. Kerberos is left out.
 """
 
 import os
-import pathlib
+import re
 import subprocess
-import tempfile
-import time
 import types
 
-HOME = pathlib.Path(os.environ["KAFKA_ROOT"])
-READY = "Kafka Server started"
+from minikafka_node import PLAIN, SCRAM, Node
 
 
-class Container:
-    """A running node that replaces a container."""
+def mounted(volumes, place):
+    return next(str(path) for path, volume in volumes.items() if volume["bind"] == place)
 
-    def __init__(self, environment):
-        self._dir = tempfile.TemporaryDirectory(prefix="minikafka-compat-")
-        directory = pathlib.Path(self._dir.name)
-        config = directory / "server.properties"
-        config.write_text(properties(directory / "data", environment))
-        storage = [HOME / "bin/kafka-storage.sh", "format", "-t", "bWluaWthZmthLXRlc3RzIQ", "-c", config]
-        subprocess.run([*storage, "--standalone"], check=True, stdout=subprocess.DEVNULL)
-        self._log = directory / "log"
-        with self._log.open("w") as log:
-            start = [HOME / "bin/kafka-run-class.sh", "kafka.Kafka", config]
-            self._node = subprocess.Popen(start, stdout=log, stderr=subprocess.STDOUT)
-        deadline = time.monotonic() + 90
-        while READY not in self._log.read_text():
-            if time.monotonic() > deadline or self._node.poll() is not None:
-                raise RuntimeError(f"the node does not start: {self._log.read_text()[-2000:]}")
-            time.sleep(0.02)
+
+def run(words, directory=None):
+    done = subprocess.run(words, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    return done.returncode, done.stdout
+
+
+class Container(Node):
+    """A node with the listeners, the stores and the users of the suite's image."""
+
+    def __init__(self, environment, volumes):
+        ports = {name: environment[f"ADVERTISED_{name}_PORT"] for name in ["SSL", "SASL_PLAINTEXT", "SASL_SSL"]}
+        settings = {
+            "num.partitions": environment["NUM_PARTITIONS"],
+            "ssl.client.auth": "required",
+            "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
+        }
+        for store in ["keystore", "truststore"]:
+            settings[f"ssl.{store}.location"] = f"{mounted(volumes, '/ssl_cert')}/br_server.{store}.jks"
+            settings[f"ssl.{store}.password"] = "abcdefgh"
+        logins = {"plain": f"{PLAIN} user_admin=admin user_test=test;", "scram-sha-256": SCRAM, "scram-sha-512": SCRAM}
+        for listener in ["sasl_plaintext", "sasl_ssl"]:
+            settings.update({f"listener.name.{listener}.{name}.sasl.jaas.config": text for name, text in logins.items()})
+        super().__init__({"PLAINTEXT": environment["ADVERTISED_PORT"], **ports}, settings)
 
     def exec_run(self, command, **_options):
-        """Runs a tool inside the container. There are none, so the exit code is 127, like that of a shell."""
-        return 127, f"not found: {command}".encode()
+        """Runs one of our tools. The suite points it at ZooKeeper, which no tool of Kafka 4 can use."""
+        found = re.fullmatch(r"\S*/(kafka-\w+)\.sh (.*)", command) if isinstance(command, str) else None
+        if not found:
+            return 127, f"not found: {command}".encode()
+        options = re.sub(r"--(authorizer-properties|zookeeper) \S+", f"--bootstrap-server {self.address}", found[2])
+        # A broker changes only one credential of a user in each request.
+        pair = re.search(r"(SCRAM\S+\]),(SCRAM\S+\])", options)
+        for each in [options.replace(pair[0], one) for one in pair.groups()] if pair else [options]:
+            result = run([os.environ["MINIKAFKA_BIN"], found[1], *each.split()])
+        return result
+
+
+class Workshop:
+    """The container in which the suite makes its certificates."""
+
+    def __init__(self, volumes):
+        self._volumes = volumes
+
+    def exec_run(self, command, **_options):
+        return run([command[0], mounted(self._volumes, command[1])], mounted(self._volumes, "/ssl_cert"))
 
     def stop(self):
-        self._node.terminate()
-        self._node.wait(60)
-        self._dir.cleanup()
+        pass
 
 
 class Containers:
-    def run(self, image, command=None, environment=None, **_options):
-        if command is not None:
-            raise RuntimeError(f"only a node can be run, not {command}")
-        return Container(environment)
+    def run(self, image, volumes, command=None, environment=None, **_options):
+        return Workshop(volumes) if command else Container(environment, volumes)
 
 
 class Client:
@@ -62,29 +80,6 @@ class Client:
 def from_env():
     """The client for the docker daemon in the environment."""
     return Client()
-
-
-def properties(data, environment):
-    """The properties of a small combined node on the ports of the fixture."""
-    address = f"{environment['ADVERTISED_HOST']}:{environment['ADVERTISED_PORT']}"
-    controller = f"{environment['ADVERTISED_HOST']}:{environment['ADVERTISED_SSL_PORT']}"
-    return f"""\
-process.roles=broker,controller
-node.id=0
-controller.quorum.bootstrap.servers={controller}
-controller.listener.names=CONTROLLER
-listeners=PLAINTEXT://{address},CONTROLLER://{controller}
-advertised.listeners=PLAINTEXT://{address},CONTROLLER://{controller}
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
-log.dirs={data}
-num.partitions={environment['NUM_PARTITIONS']}
-offsets.topic.num.partitions=2
-offsets.topic.replication.factor=1
-transaction.state.log.num.partitions=2
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
-group.initial.rebalance.delay.ms=0
-"""
 
 
 models = types.SimpleNamespace(containers=types.SimpleNamespace(Container=Container))
