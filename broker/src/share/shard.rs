@@ -5,6 +5,7 @@
 //!
 //! Invariants:
 //! - A response that depends on a record leaves when the record is committed.
+//! - A snapshot leaves the log only when the record that replaces it is committed.
 //! - A state accepts no write of a leader or of a state epoch that it knows to be replaced.
 //! - Of two writes about the same record, the one with more deliveries counts, in whatever order they come.
 
@@ -98,6 +99,13 @@ struct Waiting {
     deadline_ms: i64,
 }
 
+/// The records before `start_offset` are not needed any more, once those before `end_offset` are committed.
+#[derive(Clone, Copy, Debug)]
+struct Cut {
+    start_offset: i64,
+    end_offset: i64,
+}
+
 /// The states of one partition. See the module's documentation.
 pub(crate) struct StateShard {
     common: Arc<ShareStates>,
@@ -110,6 +118,8 @@ pub(crate) struct StateShard {
     high_watermark: i64,
     /// The log begins here.
     pruned_to: i64,
+    /// Where the log will begin next.
+    next_cut: Option<Cut>,
 }
 
 impl Shard for StateShard {
@@ -126,6 +136,7 @@ impl Shard for StateShard {
             end_offset: 0,
             high_watermark: 0,
             pruned_to: 0,
+            next_cut: None,
         }
     }
 
@@ -325,6 +336,7 @@ impl StateShard {
 
     /// Removes the start of the log if nobody needs it. If a few old snapshots need it, they are written again.
     fn prune(&mut self, cx: &Cx<'_>) {
+        self.cut(cx);
         let limit = SPARE_RECORDS + 2 * i64::try_from(self.kept.len()).unwrap_or(i64::MAX / 4);
         if self.end_offset - self.pruned_to <= limit {
             return;
@@ -343,11 +355,19 @@ impl StateShard {
             tracing::debug!(error = error.name(), "cannot write old share states again");
             return;
         }
-        let needed = self.snapshots.first().map_or(self.end_offset, |(at, _)| *at).min(self.high_watermark);
-        if needed > self.pruned_to {
-            cx.log.delete_before(needed);
-            self.pruned_to = needed;
+        let needed = self.snapshots.first().map_or(self.end_offset, |(at, _)| *at);
+        if needed > self.pruned_to && self.next_cut.is_none() {
+            self.next_cut = Some(Cut { start_offset: needed, end_offset: self.end_offset });
+            self.cut(cx);
         }
+    }
+
+    /// Moves the start of the log, if the newer snapshots are committed. Until then, another leader could make this replica
+    /// truncate them, and it would have no snapshot of these states at all.
+    fn cut(&mut self, cx: &Cx<'_>) {
+        let Some(cut) = self.next_cut.filter(|cut| cut.end_offset <= self.high_watermark) else { return };
+        cx.log.delete_before(cut.start_offset);
+        (self.pruned_to, self.next_cut) = (cut.start_offset, None);
     }
 
     /// The states of a topic that no longer exists are deleted.

@@ -203,6 +203,24 @@ fn the_log_does_not_grow_for_ever() {
     assert_eq!([key(0), key(1)].map(|key| world.state(&key)), states);
 }
 
+#[test]
+fn a_snapshot_stays_until_the_next_one_is_committed() {
+    let mut world = World::new();
+    world.ask(&key(1), &BEGIN).unwrap().unwrap();
+    world.ask(&key(0), &BEGIN).unwrap().unwrap();
+    while world.log.end() < SPARE_RECORDS {
+        world.ask(&key(0), &write(0, 0, &[])).unwrap().unwrap();
+    }
+    world.log.held_at.set(Some(SPARE_RECORDS));
+    for _ in 0..10 {
+        assert_eq!(world.ask(&key(0), &write(0, 0, &[])), None);
+    }
+    // Another leader did not get these records.
+    world.log.records.borrow_mut().truncate(SPARE_RECORDS as usize);
+    world.fail_over();
+    assert_eq!(world.state(&key(1)).start_offset, 0);
+}
+
 /// The `__share_group_state` of Apache Kafka 4.1.2.
 #[test]
 fn states_of_apache_kafka_come_back() {
