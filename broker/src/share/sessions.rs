@@ -48,6 +48,8 @@ struct Session {
     number: u64,
     /// The epoch of the next request.
     epoch: i32,
+    /// The number of fetches since the first one. The epoch also counts requests that only acknowledge.
+    fetches: usize,
     partitions: Vec<TopicPartition>,
 }
 
@@ -95,7 +97,7 @@ impl ShareSessions {
                 return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
             }
             let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-            open.insert(member.clone(), Session { number, epoch: 1, partitions: added.clone() });
+            open.insert(member.clone(), Session { number, epoch: 1, fetches: 0, partitions: added.clone() });
             let guard = SessionGuard { member, number, abandoned: self.abandoned.clone() };
             return Ok(Fetching { partitions: added, guard: Some(guard) });
         }
@@ -112,7 +114,8 @@ impl ShareSessions {
         let mut partitions = session.partitions.clone();
         if !partitions.is_empty() {
             // Each partition is the first one from time to time.
-            let first = usize::try_from(epoch).unwrap_or(0) % partitions.len();
+            session.fetches = session.fetches.wrapping_add(1);
+            let first = session.fetches % partitions.len();
             partitions.rotate_left(first);
         }
         Ok(Fetching { partitions, guard: None })
@@ -191,6 +194,17 @@ mod tests {
             forgotten: forgotten.to_vec(),
             has_acknowledgements: false,
         }
+    }
+
+    #[test]
+    fn partitions_take_turns_if_each_fetch_is_acknowledged_by_itself() {
+        let (sessions, _abandoned) = ShareSessions::new(1);
+        let _opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
+        let firsts = [1, 3, 5, 7].map(|epoch| {
+            sessions.acknowledge(&member("m"), epoch).unwrap();
+            sessions.fetch(request("m", epoch + 1, &[], &[])).unwrap().partitions[0]
+        });
+        assert_eq!(firsts, [B, A, B, A]);
     }
 
     #[test]
