@@ -2,7 +2,7 @@
 //!
 //! Invariant: if the connection that opened a session ends, the session ends too, and other members get its records.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -86,7 +86,11 @@ impl ShareSessions {
 
     /// Finds out what a ShareFetch fetches. The last request of a session fetches nothing.
     pub(crate) fn fetch(&self, request: SessionRequest) -> Result<Fetching, ErrorCode> {
-        let SessionRequest { member, epoch, added, forgotten, has_acknowledgements } = request;
+        let SessionRequest { member, epoch, mut added, forgotten, has_acknowledgements } = request;
+        // All sessions wait for the lock, so a long request is put in order before.
+        let mut new = HashSet::new();
+        added.retain(|partition| new.insert(*partition));
+        let forgotten: HashSet<_> = forgotten.into_iter().collect();
         let mut open = self.open.lock();
         if epoch == OPENS {
             if has_acknowledgements {
@@ -106,11 +110,10 @@ impl ShareSessions {
             return Ok(Fetching { partitions: Vec::new(), guard: None });
         }
         session.partitions.retain(|partition| !forgotten.contains(partition));
-        for partition in added {
-            if !session.partitions.contains(&partition) {
-                session.partitions.push(partition);
-            }
+        for known in &session.partitions {
+            new.remove(known);
         }
+        session.partitions.extend(added.into_iter().filter(|partition| new.contains(partition)));
         let mut partitions = session.partitions.clone();
         if !partitions.is_empty() {
             // Each partition is the first one from time to time.
@@ -205,6 +208,16 @@ mod tests {
             sessions.fetch(request("m", epoch + 1, &[], &[])).unwrap().partitions[0]
         });
         assert_eq!(firsts, [B, A, B, A]);
+    }
+
+    /// This takes minutes if each partition is compared with each other one.
+    #[test]
+    fn a_session_has_each_of_many_partitions_once() {
+        let (sessions, _abandoned) = ShareSessions::new(1);
+        assert_eq!(sessions.fetch(request("m", 0, &[A, A], &[])).unwrap().partitions, [A]);
+        let many: Vec<_> = (0..300_000).map(|partition| (A.0, partition)).collect();
+        assert_eq!(sessions.fetch(request("m", 1, &many, &[])).unwrap().partitions.len(), many.len());
+        assert_eq!(sessions.fetch(request("m", 2, &[], &many[1..])).unwrap().partitions, [A]);
     }
 
     #[test]
