@@ -234,6 +234,8 @@ impl ShareFetch {
                     return;
                 }
                 if has_moved {
+                    // A long aborted transaction takes many rounds, and none of them waits.
+                    tokio::task::yield_now().await;
                     continue;
                 }
             }

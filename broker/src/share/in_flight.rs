@@ -220,18 +220,19 @@ impl InFlight {
         self.archive(from.max(self.start), first.first - 1);
         let mut next = first.first.max(from);
         for batch in batches {
-            let is_new = self.records.last().is_none_or(|last| batch.last > last);
-            let is_full = is_new && next - self.start >= self.limits.records;
-            if taken >= portion.records || is_full {
+            // Beyond the limit, members get only records that were delivered before. That may be a part of a batch.
+            let is_full = next - self.start >= self.limits.records;
+            let until = if is_full { batch.last.min(self.records.last().unwrap_or(-1)) } else { batch.last };
+            if taken >= portion.records || is_full && until < next {
                 break;
             }
             next = next.max(self.start);
             if batch.is_void {
-                self.archive(next, batch.last);
+                self.archive(next, until);
             } else {
                 let end = match portion.is_exact {
-                    true => self.end_of(next, batch.last, portion.records - taken),
-                    false => batch.last,
+                    true => self.end_of(next, until, portion.records - taken),
+                    false => until,
                 };
                 self.records.update(next, end, |(first, last), old| {
                     let before = match old {

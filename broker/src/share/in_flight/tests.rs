@@ -172,6 +172,15 @@ fn batches_are_joined_to_ranges() {
     assert_eq!(ranges(5), [(0, 5), (6, 11), (12, 15)]);
 }
 
+#[test]
+fn a_released_record_beyond_the_limit_comes_again() {
+    let mut world = World::new(vec![batch(0, 49)]);
+    assert_eq!(world.run("fetch exact 25"), "0-24x1 start=0 next=none");
+    world.run("release exact 22 22");
+    assert_eq!(world.run("commit"), "start=0 next=22");
+    assert_eq!(world.run("fetch b 10"), "22-22x2 start=0 next=none");
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Fetch { member: u8, most: i64 },
