@@ -14,6 +14,7 @@
 //! Invariants:
 //! - A record is locked by one member at a time.
 //! - A record that was accepted or archived never becomes available again.
+//! - A record that comes for the last time comes alone. So one that kills its member takes no neighbours with it.
 //! - Everything before `start` is finished. An offset without an entry was never delivered.
 
 use std::sync::Arc;
@@ -103,6 +104,11 @@ struct Delivery {
 impl Delivery {
     fn is_available(&self) -> bool {
         self.phase == Phase::Settled(Settled::Available)
+    }
+
+    /// Whether the next delivery is the last one. As in Apache Kafka 4.2, this does not count with a limit of two.
+    fn is_last_chance(&self, limits: Limits) -> bool {
+        self.is_available() && limits.deliveries > 2 && self.count >= limits.deliveries - 1
     }
 
     /// Whether the group has finished the record, or will have when a write in progress is committed.
@@ -219,6 +225,9 @@ impl InFlight {
         // The log has no records there any more.
         self.archive(from.max(self.start), first.first - 1);
         let mut next = first.first.max(from);
+        let limits = self.limits;
+        let is_alone = self.records.all(next, next, |delivery| delivery.is_last_chance(limits));
+        let portion = if is_alone { Portion { records: 1, is_exact: true, ..portion } } else { portion };
         for batch in batches {
             // Beyond the limit, members get only records that were delivered before. That may be a part of a batch.
             let is_full = next - self.start >= self.limits.records;
@@ -237,6 +246,9 @@ impl InFlight {
                 self.records.update(next, end, |(first, last), old| {
                     let before = match old {
                         None => 0,
+                        Some(delivery) if delivery.is_last_chance(limits) && !is_alone => {
+                            return old.cloned();
+                        }
                         Some(delivery) if delivery.is_available() => delivery.count,
                         other => return other.cloned(),
                     };
@@ -331,15 +343,18 @@ impl InFlight {
         self.expect_expiry(lock.until_ms);
     }
 
-    /// A member has gone. It cannot have processed its records, so this delivery does not count.
-    pub(super) fn release(&mut self, member: &str) -> Write {
+    /// A member has gone. If it has ended its session, it has not looked at the records that it still has, so this delivery
+    /// does not count. If it `has_vanished`, one of them may have killed it.
+    pub(super) fn release(&mut self, member: &str, has_vanished: bool) -> Write {
         let mut write = self.begin_write();
         let own = self.records.iter().filter(
             |(_, _, delivery)| matches!(&delivery.phase, Phase::Locked(lock) if *lock.member == *member),
         );
         let own: Vec<(i64, i64)> = own.map(|(first, last, _)| (first, last)).collect();
         for (first, last) in own {
-            self.finish(first, last, &mut write, |count| (Settled::Available, count - 1));
+            self.finish(first, last, &mut write, |count| {
+                (Settled::Available, count - i16::from(!has_vanished))
+            });
         }
         write.finished = self.finished();
         write

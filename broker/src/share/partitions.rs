@@ -325,13 +325,17 @@ impl SharePartitions {
         ShareSnapshot { sessions: self.sessions.size(), acknowledged, partitions }
     }
 
-    /// The session of a member ends. Other members get its records.
+    /// The session of a member ends. Other members get its records. `number` is that of a session whose connection has ended.
     pub(crate) fn end_session(self: &Arc<Self>, member: &Member, number: Option<u64>) {
         let mut writes = Vec::new();
         for (topic, partition) in self.sessions.end(member, number) {
             let key = ShareKey { group: member.group.clone(), topic, partition };
             let Some(partition) = self.get(&key) else { continue };
-            let write = partition.records.lock().as_mut().map(|records| records.release(&member.id));
+            let write = partition
+                .records
+                .lock()
+                .as_mut()
+                .map(|records| records.release(&member.id, number.is_some()));
             if let Some(write) = write.filter(|write| !write.batches.is_empty()) {
                 writes.push(self.settle_later(partition, write));
             }

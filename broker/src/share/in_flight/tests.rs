@@ -102,8 +102,8 @@ impl World {
                     write!(out, "{first}-{last}x{deliveries} ").unwrap();
                 }
             }
-            "leave" => {
-                let write = self.records.release(words[1]);
+            how @ ("leave" | "crash") => {
+                let write = self.records.release(words[1], how == "crash");
                 self.writes.push(write);
             }
             "tick" => self.tick(number(1)),
@@ -297,7 +297,7 @@ proptest! {
                     world.tick(0);
                 }
                 Step::Leave { member } => {
-                    let write = world.records.release(&name(member));
+                    let write = world.records.release(&name(member), false);
                     for offset in write.batches.iter().flat_map(|batch| batch.first_offset..=batch.last_offset) {
                         model.told.insert(offset, Outcome::Released);
                     }
