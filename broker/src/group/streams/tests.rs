@@ -297,6 +297,26 @@ fn other_topologies_are_refused() {
     assert_eq!(first.send("a", request).unwrap_err().error, ErrorCode::STREAMS_INVALID_TOPOLOGY);
 }
 
+/// This takes minutes if each round looks at all subtopologies.
+#[test]
+fn the_number_of_partitions_goes_through_a_long_chain() {
+    const LINKS: usize = 9_000;
+    let link = |at: usize| Subtopology {
+        subtopology_id: format!("{:04}", LINKS - at),
+        source_topics: (at == 0).then(|| "words".to_owned()).into_iter().collect(),
+        repartition_source_topics: (at > 0)
+            .then(|| StreamsTopicInfo { name: format!("link-{at}"), ..Default::default() })
+            .into_iter()
+            .collect(),
+        repartition_sink_topics: vec![format!("link-{}", at + 1)],
+        ..Default::default()
+    };
+    let topology = Some(Topology { epoch: 0, subtopologies: (0..LINKS).map(link).collect() });
+    let request = StreamsGroupHeartbeatRequest { topology, ..Default::default() };
+    let missing = World::ready(3).send("a", request).unwrap().missing;
+    assert!(missing.len() == LINKS - 1 && missing.iter().all(|topic| topic.partitions == 3));
+}
+
 #[test]
 fn processes_tell_where_their_partitions_are() {
     let mut world = World::ready(2);

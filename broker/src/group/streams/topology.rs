@@ -146,33 +146,12 @@ impl<'a> Planner<'a> {
         counts.extend(
             all.clone().filter(|topic| topic.partitions != 0).map(|t| (t.name.as_str(), t.partitions)),
         );
-        loop {
-            let (mut is_open, mut has_found) = (false, false);
-            for part in parts {
-                for sink in part.repartition_sink_topics.iter().map(String::as_str) {
-                    if counts.contains_key(sink) {
-                        continue;
-                    }
-                    let internal = part.repartition_source_topics.iter();
-                    let internal = internal.filter_map(|topic| counts.get(topic.name.as_str()).copied());
-                    let external = part.source_topics.iter().filter_map(|topic| self.partitions(topic));
-                    match internal.chain(external).max() {
-                        Some(partitions) => {
-                            counts.insert(sink, partitions);
-                            has_found = true;
-                        }
-                        None => is_open = true,
-                    }
-                }
-            }
-            if !is_open {
-                break;
-            }
-            if !has_found {
-                let why = "Failed to compute number of partitions for all repartition topics. \
-                           There may be loops in the topology that cannot be resolved.";
-                return Err(Flaw::Invalid(why.to_owned()));
-            }
+        self.pass_on(&mut counts);
+        let mut sinks = parts.iter().flat_map(|part| &part.repartition_sink_topics);
+        if sinks.any(|sink| !counts.contains_key(sink.as_str())) {
+            let why = "Failed to compute number of partitions for all repartition topics. \
+                       There may be loops in the topology that cannot be resolved.";
+            return Err(Flaw::Invalid(why.to_owned()));
         }
         if all.clone().any(|topic| !counts.contains_key(topic.name.as_str())) {
             let why = "Failed to compute number of partitions for all repartition topics, \
@@ -181,6 +160,38 @@ impl<'a> Planner<'a> {
         }
         self.decided = counts;
         Ok(())
+    }
+
+    /// Adds the number of partitions of each topic that a subtopology writes to `counts`.
+    ///
+    /// Apache Kafka goes through all subtopologies again and again, and the result depends on this order. Here a subtopology
+    /// has its turn at the same moment, but only if there is news of a topic that it reads.
+    fn pass_on(&self, counts: &mut HashMap<&'a str, i32>) {
+        let topology = self.topology;
+        let parts = &topology.subtopologies;
+        let mut readers: HashMap<&str, Vec<usize>> = HashMap::new();
+        for (at, part) in parts.iter().enumerate() {
+            for topic in &part.repartition_source_topics {
+                readers.entry(topic.name.as_str()).or_default().push(at);
+            }
+        }
+        let mut turns: BTreeSet<(usize, usize)> = (0..parts.len()).map(|at| (0, at)).collect();
+        let mut is_done = vec![false; parts.len()];
+        while let Some((round, at)) = turns.pop_first() {
+            if is_done[at] {
+                continue;
+            }
+            let internal = parts[at].repartition_source_topics.iter();
+            let internal = internal.filter_map(|topic| counts.get(topic.name.as_str()).copied());
+            let external = parts[at].source_topics.iter().filter_map(|topic| self.partitions(topic));
+            let Some(partitions) = internal.chain(external).max() else { continue };
+            is_done[at] = true;
+            for sink in parts[at].repartition_sink_topics.iter().map(String::as_str) {
+                counts.entry(sink).or_insert(partitions);
+                let waiting = readers.remove(sink).into_iter().flatten();
+                turns.extend(waiting.map(|reader| (round + usize::from(reader <= at), reader)));
+            }
+        }
     }
 
     fn enforce_copartitioning(&mut self) -> Result<(), Flaw> {
