@@ -318,6 +318,21 @@ fn the_number_of_partitions_goes_through_a_long_chain() {
 }
 
 #[test]
+fn huge_topologies_are_refused() {
+    for (parts, id_length, partitions) in [(2_000, 4, 100), (10_001, 5, 1), (1, 256, 1)] {
+        let part = |at: usize| Subtopology {
+            subtopology_id: format!("{at:0id_length$}"),
+            source_topics: vec!["words".into()],
+            ..Default::default()
+        };
+        let topology = Some(Topology { epoch: 0, subtopologies: (0..parts).map(part).collect() });
+        let request = StreamsGroupHeartbeatRequest { topology, ..Default::default() };
+        let refused = World::ready(partitions).send("a", request).err().map(|refused| refused.error);
+        assert_eq!(refused, Some(ErrorCode::STREAMS_INVALID_TOPOLOGY));
+    }
+}
+
+#[test]
 fn processes_tell_where_their_partitions_are() {
     let mut world = World::ready(2);
     let endpoint = UserEndpoint { host: "here".into(), port: 80 };

@@ -58,6 +58,13 @@ enum Flaw {
     Invalid(String),
 }
 
+/// The largest topology. All groups of a coordinator wait while it assigns tasks, and a short request could ask for millions.
+/// One batch of `__consumer_offsets` has no room for many more tasks anyway.
+const MOST_PARTITIONS: i64 = 100_000;
+const MOST_SUBTOPOLOGIES: usize = 10_000;
+/// Each task has the id of its subtopology. Kafka Streams takes a number.
+const LONGEST_ID: usize = 255;
+
 const MISSING_SOURCE_TOPICS: i8 = 1;
 const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
 pub(super) const MISSING_INTERNAL_TOPICS: i8 = 3;
@@ -104,6 +111,7 @@ impl<'a> Planner<'a> {
         self.check_sources()?;
         self.decide_repartition_topics()?;
         self.enforce_copartitioning()?;
+        self.check_size()?;
         let mut subtopologies = BTreeMap::new();
         for part in &self.topology.subtopologies {
             subtopologies.insert(part.subtopology_id.as_str().into(), self.configured(part)?);
@@ -115,6 +123,22 @@ impl<'a> Planner<'a> {
             detail: format!("Internal topics are missing: [{}]", names.join(", ")),
         });
         Ok(Configured { subtopologies, problem, missing })
+    }
+
+    fn check_size(&self) -> Result<(), Flaw> {
+        let parts = &self.topology.subtopologies;
+        let read = parts.iter().flat_map(sources).filter_map(|topic| self.partitions(topic));
+        let partitions: i64 = read.map(|count| i64::from(count.max(0))).sum();
+        let why = if parts.len() > MOST_SUBTOPOLOGIES {
+            format!("The topology has more than {MOST_SUBTOPOLOGIES} subtopologies.")
+        } else if parts.iter().any(|part| part.subtopology_id.len() > LONGEST_ID) {
+            format!("The id of a subtopology is longer than {LONGEST_ID} bytes.")
+        } else if partitions > MOST_PARTITIONS {
+            format!("The topology reads {partitions} partitions. The limit is {MOST_PARTITIONS}.")
+        } else {
+            return Ok(());
+        };
+        Err(Flaw::Invalid(why))
     }
 
     fn check_sources(&self) -> Result<(), Flaw> {
