@@ -18,8 +18,12 @@ use protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableC
 use protocol::messages::share_groups::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
+use protocol::messages::share_groups::share_fetch::{FetchPartition, FetchTopic};
 use protocol::messages::update_features_request::FeatureUpdateKey;
-use protocol::messages::{AlterConfigsRequest, DescribeShareGroupOffsetsRequest, UpdateFeaturesRequest};
+use protocol::messages::{
+    AlterConfigsRequest, DeleteGroupsRequest, DescribeShareGroupOffsetsRequest, GroupId, ShareFetchRequest,
+    ShareGroupHeartbeatRequest, TopicName, UpdateFeaturesRequest,
+};
 
 const TOPIC: &str = "work";
 const GROUP: &str = "workers";
@@ -251,4 +255,52 @@ fn a_member_keeps_exactly_what_it_wants() {
     assert!(output.status.success(), "{errors}");
     assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), 20, "{errors}");
     assert_eq!(progress(&addresses), Some((20, 0)));
+}
+
+/// Joins the group, or leaves it with the epoch -1. Returns whether the member has partitions.
+fn heartbeat(wire: &mut Wire, member: &str, epoch: i32) -> bool {
+    let request = ShareGroupHeartbeatRequest::default()
+        .with_group_id(GroupId(text(GROUP)))
+        .with_member_id(text(member))
+        .with_member_epoch(epoch)
+        .with_subscribed_topic_names(Some(vec![TopicName(text(TOPIC))]));
+    let answer = wire.call(1, &request).expect("an answer");
+    answer.assignment.is_some_and(|assignment| !assignment.topic_partitions.is_empty())
+}
+
+/// A member that has left the group may still have its session, and with it the leader remembers the group.
+#[test]
+fn a_deleted_group_begins_anew_although_a_session_is_open() {
+    if Target::from_env() == Target::Apache {
+        // Apache Kafka 4.1 goes on with the old group.
+        return;
+    }
+    let node = Node::fresh(Target::Ours, &[]);
+    prepare(&node.bootstrap());
+    let mut wires = [(); 2].map(|()| Wire::connect(&node.bootstrap()).expect("a connection"));
+    let (_, topic_id) = wires[0].create_topic_with_id(TOPIC, 1).expect("an answer");
+    wires[0].create_by_metadata("__consumer_offsets");
+    wires[0].produce(TOPIC, 0, batch(&["a record"; 5])).expect("an answer");
+    for (wire, member) in wires.iter_mut().zip(["old", "new"]) {
+        let deadline = Instant::now() + PATIENCE;
+        while !heartbeat(wire, member, 0) {
+            assert!(Instant::now() < deadline, "{member} gets no partition");
+        }
+        let request = ShareFetchRequest {
+            group_id: Some(GROUP.to_owned()),
+            member_id: Some(member.to_owned()),
+            max_wait_ms: 5_000,
+            min_bytes: 1,
+            max_records: 10,
+            topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
+            ..ShareFetchRequest::default()
+        };
+        let answer = wire.call(1, &request).expect("an answer");
+        let acquired = answer.responses[0].partitions[0].acquired_records.iter();
+        let acquired: Vec<_> = acquired.map(|range| (range.first_offset, range.last_offset)).collect();
+        assert_eq!(acquired, [(0, 4)], "{member}");
+        heartbeat(wire, member, -1);
+        let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(GROUP))]);
+        assert_eq!(wire.call(2, &request).expect("an answer").results[0].error_code, 0);
+    }
 }

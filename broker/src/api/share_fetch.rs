@@ -196,9 +196,13 @@ impl ShareFetch {
 
     /// Returns what the member gets, and the partitions that have an error.
     async fn run(&self) -> Vec<Found> {
+        self.confirm().await;
         let (opened, mut found) = self.open().await;
         if !self.partitions.is_empty() {
             self.wait_and_take(&opened, &mut found).await;
+        }
+        for (_, partition) in &opened {
+            self.ctx.shares.note_use(partition);
         }
         if self.is_first {
             let named: HashSet<_> = found.iter().map(|found| found.read.key.clone()).collect();
@@ -207,6 +211,20 @@ impl ShareFetch {
             found.extend(rest.map(|(key, _)| Found::failed(*key, ErrorCode::NONE)));
         }
         found
+    }
+
+    /// A new member, or a pause: the group may have been empty, and may have other offsets now.
+    async fn confirm(&self) {
+        let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
+        for (topic, partition) in self.partitions.iter().copied() {
+            let key = ShareKey { group: self.member.group.clone(), topic, partition };
+            if let Some(known) = shares.get(&key).filter(|known| shares.note_use(known) || self.is_first) {
+                checks.spawn(shares.clone().confirm(known));
+            }
+        }
+        while let Ok(Some(_)) = timeout_at(self.deadline, checks.join_next()).await {}
+        // Records need not wait for a coordinator that is away.
+        checks.detach_all();
     }
 
     /// Takes records when there are some, or enough.

@@ -3,10 +3,13 @@
 //! A share partition is loaded from the share coordinator when the first member fetches, and is forgotten when the leadership
 //! or the last session of the group ends. What members have done is written by tasks of their own, so it does not matter whether
 //! the member still waits.
+//!
+//! Nobody tells the leader when an administrator changes the offsets of a group or deletes it, and a session can outlive its
+//! member. But the group has no members then. So the leader asks the share coordinator when somebody begins to fetch again.
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use dashmap::DashMap;
 use metadata::config::{ShareGroupConfig, ShareStart};
@@ -33,6 +36,9 @@ use super::{
     Acknowledgement, AcquiredRange, FetchedBatch, PartitionState, Persister, ShareKey, StateRequest,
 };
 
+/// If nobody has fetched from a share partition for so long, its group may have been empty.
+const PAUSE_MS: i64 = 1_000;
+
 /// A partition, as one share group reads it.
 pub(crate) struct SharePartition {
     key: ShareKey,
@@ -40,6 +46,8 @@ pub(crate) struct SharePartition {
     epochs: (i32, i32),
     /// `None` after the leadership has ended.
     records: Mutex<Option<InFlight>>,
+    /// When the last fetch has ended, or begun.
+    used_ms: AtomicI64,
     /// Fetches that wait until other members have given records back.
     pub(crate) waiters: Arc<Waiters>,
 }
@@ -219,7 +227,26 @@ impl SharePartitions {
             known => known,
         };
         let records = Mutex::new(Some(InFlight::new(&state, start, self.limits)));
-        Ok(Arc::new(SharePartition { key: key.clone(), epochs, records, waiters: Arc::default() }))
+        let used_ms = AtomicI64::new(self.now_ms());
+        Ok(Arc::new(SharePartition { key: key.clone(), epochs, records, used_ms, waiters: Arc::default() }))
+    }
+
+    /// A fetch begins or ends. Returns whether there was a pause before.
+    pub(crate) fn note_use(&self, partition: &SharePartition) -> bool {
+        let now_ms = self.now_ms();
+        now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= PAUSE_MS
+    }
+
+    /// Forgets a share partition if the share coordinator has another state by now, or has seen another leader.
+    pub(crate) async fn confirm(self: Arc<Self>, partition: Arc<SharePartition>) {
+        let Ok(state) = self.persister.ask(&partition.key, &StateRequest::Summary).await else { return };
+        let (state_epoch, leader_epoch) = partition.epochs;
+        // A group that was deleted begins with the same epoch again, but without a start.
+        let is_replaced =
+            state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
+        if is_replaced && self.get(&partition.key).is_some_and(|known| Arc::ptr_eq(&known, &partition)) {
+            self.forget(|key| *key == partition.key);
+        }
     }
 
     /// Chooses where a new group begins (`share.auto.offset.reset`). The next leader must not choose again.
