@@ -236,6 +236,11 @@ impl InFlight {
                 break;
             }
             next = next.max(self.start);
+            if batch.first - next >= self.limits.records {
+                // Compaction has left a long gap. The Java client needs memory for each offset that it gets, with or without
+                // a record. The next fetch begins at the gap, and leaves it out.
+                break;
+            }
             if batch.is_void {
                 self.archive(next, until);
             } else {

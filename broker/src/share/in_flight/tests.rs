@@ -181,6 +181,16 @@ fn a_released_record_beyond_the_limit_comes_again() {
     assert_eq!(world.run("fetch b 10"), "22-22x2 start=0 next=none");
 }
 
+#[test]
+fn nobody_gets_a_long_gap() {
+    let mut world = World::new(vec![batch(0, 0), batch(8_000, 8_001)]);
+    assert_eq!(world.run("fetch a 10"), "0-0x1 start=0 next=1");
+    world.run("accept a 0 0");
+    world.run("commit");
+    assert_eq!(world.run("fetch a 10"), "start=8000 next=8000");
+    assert_eq!(world.run("fetch a 10"), "8000-8001x1 start=8000 next=8002");
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     Fetch { member: u8, most: i64 },
