@@ -15,15 +15,17 @@ use minikafka_tests::setup;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::share_groups::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
 use protocol::messages::share_groups::share_fetch::{FetchPartition, FetchTopic};
 use protocol::messages::update_features_request::FeatureUpdateKey;
 use protocol::messages::{
-    AlterConfigsRequest, DeleteGroupsRequest, DescribeShareGroupOffsetsRequest, GroupId, ShareFetchRequest,
-    ShareGroupHeartbeatRequest, TopicName, UpdateFeaturesRequest,
+    AlterConfigsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DescribeShareGroupOffsetsRequest,
+    GroupId, ShareFetchRequest, ShareGroupHeartbeatRequest, TopicName, UpdateFeaturesRequest,
 };
+use uuid::Uuid;
 
 const TOPIC: &str = "work";
 const GROUP: &str = "workers";
@@ -268,6 +270,26 @@ fn heartbeat(wire: &mut Wire, member: &str, epoch: i32) -> bool {
     answer.assignment.is_some_and(|assignment| !assignment.topic_partitions.is_empty())
 }
 
+/// Opens a session for the first partition. Returns the ranges that the member gets.
+fn join_and_fetch(wire: &mut Wire, member: &str, topic_id: Uuid, min_bytes: i32) -> Vec<(i64, i64)> {
+    let deadline = Instant::now() + PATIENCE;
+    while !heartbeat(wire, member, 0) {
+        assert!(Instant::now() < deadline, "{member} gets no partition");
+    }
+    let request = ShareFetchRequest {
+        group_id: Some(GROUP.to_owned()),
+        member_id: Some(member.to_owned()),
+        max_wait_ms: 5_000,
+        min_bytes,
+        max_records: 10,
+        topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
+        ..ShareFetchRequest::default()
+    };
+    let answer = wire.call(1, &request).expect("an answer");
+    let acquired = answer.responses[0].partitions[0].acquired_records.iter();
+    acquired.map(|range| (range.first_offset, range.last_offset)).collect()
+}
+
 /// A member that has left the group may still have its session, and with it the leader remembers the group.
 #[test]
 fn a_deleted_group_begins_anew_although_a_session_is_open() {
@@ -282,25 +304,35 @@ fn a_deleted_group_begins_anew_although_a_session_is_open() {
     wires[0].create_by_metadata("__consumer_offsets");
     wires[0].produce(TOPIC, 0, batch(&["a record"; 5])).expect("an answer");
     for (wire, member) in wires.iter_mut().zip(["old", "new"]) {
-        let deadline = Instant::now() + PATIENCE;
-        while !heartbeat(wire, member, 0) {
-            assert!(Instant::now() < deadline, "{member} gets no partition");
-        }
-        let request = ShareFetchRequest {
-            group_id: Some(GROUP.to_owned()),
-            member_id: Some(member.to_owned()),
-            max_wait_ms: 5_000,
-            min_bytes: 1,
-            max_records: 10,
-            topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
-            ..ShareFetchRequest::default()
-        };
-        let answer = wire.call(1, &request).expect("an answer");
-        let acquired = answer.responses[0].partitions[0].acquired_records.iter();
-        let acquired: Vec<_> = acquired.map(|range| (range.first_offset, range.last_offset)).collect();
-        assert_eq!(acquired, [(0, 4)], "{member}");
+        assert_eq!(join_and_fetch(wire, member, topic_id, 1), [(0, 4)], "{member}");
         heartbeat(wire, member, -1);
         let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(GROUP))]);
         assert_eq!(wire.call(2, &request).expect("an answer").results[0].error_code, 0);
+    }
+}
+
+#[test]
+fn deleted_records_are_no_lag() {
+    if Target::from_env() == Target::Apache {
+        // Apache Kafka 4.1 does not tell the lag.
+        return;
+    }
+    let node = Node::fresh(Target::Ours, &[]);
+    let addresses = [node.bootstrap()];
+    prepare(&addresses[0]);
+    let mut wire = Wire::connect(&addresses[0]).expect("a connection");
+    let (_, topic_id) = wire.create_topic_with_id(TOPIC, 1).expect("an answer");
+    wire.create_by_metadata("__consumer_offsets");
+    wire.produce(TOPIC, 0, batch(&["a record"; 5])).expect("an answer");
+    assert_eq!(join_and_fetch(&mut wire, "member", topic_id, 1), [(0, 4)]);
+    wire.produce(TOPIC, 0, batch(&["a record"; 5])).expect("an answer");
+    let all = DeleteRecordsPartition::default().with_offset(10);
+    let topic = DeleteRecordsTopic::default().with_name(TopicName(text(TOPIC))).with_partitions(vec![all]);
+    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+    wire.call(2, &request).expect("an answer");
+    assert_eq!(join_and_fetch(&mut wire, "member", topic_id, 0), []);
+    let deadline = Instant::now() + PATIENCE;
+    while progress(&addresses) != Some((10, 0)) {
+        assert!(Instant::now() < deadline, "{:?}", progress(&addresses));
     }
 }

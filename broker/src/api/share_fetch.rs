@@ -332,7 +332,9 @@ impl ShareFetch {
     ) -> bool {
         if read.error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let log = self.ctx.replicas.find(&read.key.0, read.key.1);
-            return log.and_then(|log| log_start(&log)).is_ok_and(|start| partition.log_starts_at(start));
+            return log
+                .and_then(|log| log_start(&log))
+                .is_ok_and(|start| self.ctx.shares.log_starts_at(partition, start));
         }
         let taken: i64 = found.iter().map(Found::records).sum();
         let mut wanted = self.wanted.clone();

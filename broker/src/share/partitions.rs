@@ -104,15 +104,6 @@ impl SharePartition {
         let records = self.records.lock();
         Ok(records.as_ref().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.next_offset())
     }
-
-    /// The log begins at `offset`. Returns whether the group did not know this.
-    pub(crate) fn log_starts_at(&self, offset: i64) -> bool {
-        let mut records = self.records.lock();
-        let Some(records) = &mut *records else { return false };
-        let before = records.next_offset();
-        records.log_starts_at(offset);
-        records.next_offset() != before
-    }
 }
 
 impl SharePartitions {
@@ -295,6 +286,19 @@ impl SharePartitions {
             self.persist_later(partition.clone(), in_flight.progress());
         }
         acquired
+    }
+
+    /// The log begins at `offset`. Returns whether the group did not know this.
+    pub(crate) fn log_starts_at(self: &Arc<Self>, partition: &Arc<SharePartition>, offset: i64) -> bool {
+        let mut records = partition.records.lock();
+        let Some(in_flight) = &mut *records else { return false };
+        let (start, next) = (in_flight.start(), in_flight.next_offset());
+        in_flight.log_starts_at(offset);
+        if in_flight.start() > start {
+            // Nobody acknowledges deleted records, and they must not count as lag.
+            self.persist_later(partition.clone(), in_flight.progress());
+        }
+        in_flight.next_offset() != next
     }
 
     fn lock(&self, member: &Arc<str>, lock_ms: i32) -> Lock {
