@@ -196,9 +196,13 @@ impl ShareFetch {
 
     /// Returns what the member gets, and the partitions that have an error.
     async fn run(&self) -> Vec<Found> {
+        self.confirm().await;
         let (opened, mut found) = self.open().await;
         if !self.partitions.is_empty() {
             self.wait_and_take(&opened, &mut found).await;
+        }
+        for (_, partition) in &opened {
+            self.ctx.shares.note_use(partition);
         }
         if self.is_first {
             let named: HashSet<_> = found.iter().map(|found| found.read.key.clone()).collect();
@@ -207,6 +211,20 @@ impl ShareFetch {
             found.extend(rest.map(|(key, _)| Found::failed(*key, ErrorCode::NONE)));
         }
         found
+    }
+
+    /// A new member, or a pause: the group may have been empty, and may have other offsets now.
+    async fn confirm(&self) {
+        let (shares, mut checks) = (&self.ctx.shares, JoinSet::new());
+        for (topic, partition) in self.partitions.iter().copied() {
+            let key = ShareKey { group: self.member.group.clone(), topic, partition };
+            if let Some(known) = shares.get(&key).filter(|known| shares.note_use(known) || self.is_first) {
+                checks.spawn(shares.clone().confirm(known));
+            }
+        }
+        while let Ok(Some(_)) = timeout_at(self.deadline, checks.join_next()).await {}
+        // Records need not wait for a coordinator that is away.
+        checks.detach_all();
     }
 
     /// Takes records when there are some, or enough.
@@ -234,6 +252,8 @@ impl ShareFetch {
                     return;
                 }
                 if has_moved {
+                    // A long aborted transaction takes many rounds, and none of them waits.
+                    tokio::task::yield_now().await;
                     continue;
                 }
             }
@@ -312,7 +332,9 @@ impl ShareFetch {
     ) -> bool {
         if read.error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let log = self.ctx.replicas.find(&read.key.0, read.key.1);
-            return log.and_then(|log| log_start(&log)).is_ok_and(|start| partition.log_starts_at(start));
+            return log
+                .and_then(|log| log_start(&log))
+                .is_ok_and(|start| self.ctx.shares.log_starts_at(partition, start));
         }
         let taken: i64 = found.iter().map(Found::records).sum();
         let mut wanted = self.wanted.clone();

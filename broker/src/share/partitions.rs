@@ -3,10 +3,13 @@
 //! A share partition is loaded from the share coordinator when the first member fetches, and is forgotten when the leadership
 //! or the last session of the group ends. What members have done is written by tasks of their own, so it does not matter whether
 //! the member still waits.
+//!
+//! Nobody tells the leader when an administrator changes the offsets of a group or deletes it, and a session can outlive its
+//! member. But the group has no members then. So the leader asks the share coordinator when somebody begins to fetch again.
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use dashmap::DashMap;
 use metadata::config::{ShareGroupConfig, ShareStart};
@@ -33,6 +36,9 @@ use super::{
     Acknowledgement, AcquiredRange, FetchedBatch, PartitionState, Persister, ShareKey, StateRequest,
 };
 
+/// If nobody has fetched from a share partition for so long, its group may have been empty.
+const PAUSE_MS: i64 = 1_000;
+
 /// A partition, as one share group reads it.
 pub(crate) struct SharePartition {
     key: ShareKey,
@@ -40,6 +46,8 @@ pub(crate) struct SharePartition {
     epochs: (i32, i32),
     /// `None` after the leadership has ended.
     records: Mutex<Option<InFlight>>,
+    /// When the last fetch has ended, or begun.
+    used_ms: AtomicI64,
     /// Fetches that wait until other members have given records back.
     pub(crate) waiters: Arc<Waiters>,
 }
@@ -95,15 +103,6 @@ impl SharePartition {
     pub(crate) fn next_offset(&self) -> Result<Option<i64>, ErrorCode> {
         let records = self.records.lock();
         Ok(records.as_ref().ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?.next_offset())
-    }
-
-    /// The log begins at `offset`. Returns whether the group did not know this.
-    pub(crate) fn log_starts_at(&self, offset: i64) -> bool {
-        let mut records = self.records.lock();
-        let Some(records) = &mut *records else { return false };
-        let before = records.next_offset();
-        records.log_starts_at(offset);
-        records.next_offset() != before
     }
 }
 
@@ -219,7 +218,26 @@ impl SharePartitions {
             known => known,
         };
         let records = Mutex::new(Some(InFlight::new(&state, start, self.limits)));
-        Ok(Arc::new(SharePartition { key: key.clone(), epochs, records, waiters: Arc::default() }))
+        let used_ms = AtomicI64::new(self.now_ms());
+        Ok(Arc::new(SharePartition { key: key.clone(), epochs, records, used_ms, waiters: Arc::default() }))
+    }
+
+    /// A fetch begins or ends. Returns whether there was a pause before.
+    pub(crate) fn note_use(&self, partition: &SharePartition) -> bool {
+        let now_ms = self.now_ms();
+        now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= PAUSE_MS
+    }
+
+    /// Forgets a share partition if the share coordinator has another state by now, or has seen another leader.
+    pub(crate) async fn confirm(self: Arc<Self>, partition: Arc<SharePartition>) {
+        let Ok(state) = self.persister.ask(&partition.key, &StateRequest::Summary).await else { return };
+        let (state_epoch, leader_epoch) = partition.epochs;
+        // A group that was deleted begins with the same epoch again, but without a start.
+        let is_replaced =
+            state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
+        if is_replaced && self.get(&partition.key).is_some_and(|known| Arc::ptr_eq(&known, &partition)) {
+            self.forget(|key| *key == partition.key);
+        }
     }
 
     /// Chooses where a new group begins (`share.auto.offset.reset`). The next leader must not choose again.
@@ -268,6 +286,19 @@ impl SharePartitions {
             self.persist_later(partition.clone(), in_flight.progress());
         }
         acquired
+    }
+
+    /// The log begins at `offset`. Returns whether the group did not know this.
+    pub(crate) fn log_starts_at(self: &Arc<Self>, partition: &Arc<SharePartition>, offset: i64) -> bool {
+        let mut records = partition.records.lock();
+        let Some(in_flight) = &mut *records else { return false };
+        let (start, next) = (in_flight.start(), in_flight.next_offset());
+        in_flight.log_starts_at(offset);
+        if in_flight.start() > start {
+            // Nobody acknowledges deleted records, and they must not count as lag.
+            self.persist_later(partition.clone(), in_flight.progress());
+        }
+        in_flight.next_offset() != next
     }
 
     fn lock(&self, member: &Arc<str>, lock_ms: i32) -> Lock {
@@ -325,13 +356,17 @@ impl SharePartitions {
         ShareSnapshot { sessions: self.sessions.size(), acknowledged, partitions }
     }
 
-    /// The session of a member ends. Other members get its records.
+    /// The session of a member ends. Other members get its records. `number` is that of a session whose connection has ended.
     pub(crate) fn end_session(self: &Arc<Self>, member: &Member, number: Option<u64>) {
         let mut writes = Vec::new();
         for (topic, partition) in self.sessions.end(member, number) {
             let key = ShareKey { group: member.group.clone(), topic, partition };
             let Some(partition) = self.get(&key) else { continue };
-            let write = partition.records.lock().as_mut().map(|records| records.release(&member.id));
+            let write = partition
+                .records
+                .lock()
+                .as_mut()
+                .map(|records| records.release(&member.id, number.is_some()));
             if let Some(write) = write.filter(|write| !write.batches.is_empty()) {
                 writes.push(self.settle_later(partition, write));
             }

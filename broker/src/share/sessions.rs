@@ -2,7 +2,7 @@
 //!
 //! Invariant: if the connection that opened a session ends, the session ends too, and other members get its records.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -48,6 +48,8 @@ struct Session {
     number: u64,
     /// The epoch of the next request.
     epoch: i32,
+    /// The number of fetches since the first one. The epoch also counts requests that only acknowledge.
+    fetches: usize,
     partitions: Vec<TopicPartition>,
 }
 
@@ -84,7 +86,11 @@ impl ShareSessions {
 
     /// Finds out what a ShareFetch fetches. The last request of a session fetches nothing.
     pub(crate) fn fetch(&self, request: SessionRequest) -> Result<Fetching, ErrorCode> {
-        let SessionRequest { member, epoch, added, forgotten, has_acknowledgements } = request;
+        let SessionRequest { member, epoch, mut added, forgotten, has_acknowledgements } = request;
+        // All sessions wait for the lock, so a long request is put in order before.
+        let mut new = HashSet::new();
+        added.retain(|partition| new.insert(*partition));
+        let forgotten: HashSet<_> = forgotten.into_iter().collect();
         let mut open = self.open.lock();
         if epoch == OPENS {
             if has_acknowledgements {
@@ -95,7 +101,7 @@ impl ShareSessions {
                 return Err(ErrorCode::SHARE_SESSION_LIMIT_REACHED);
             }
             let number = self.next_number.fetch_add(1, Ordering::Relaxed);
-            open.insert(member.clone(), Session { number, epoch: 1, partitions: added.clone() });
+            open.insert(member.clone(), Session { number, epoch: 1, fetches: 0, partitions: added.clone() });
             let guard = SessionGuard { member, number, abandoned: self.abandoned.clone() };
             return Ok(Fetching { partitions: added, guard: Some(guard) });
         }
@@ -104,15 +110,15 @@ impl ShareSessions {
             return Ok(Fetching { partitions: Vec::new(), guard: None });
         }
         session.partitions.retain(|partition| !forgotten.contains(partition));
-        for partition in added {
-            if !session.partitions.contains(&partition) {
-                session.partitions.push(partition);
-            }
+        for known in &session.partitions {
+            new.remove(known);
         }
+        session.partitions.extend(added.into_iter().filter(|partition| new.contains(partition)));
         let mut partitions = session.partitions.clone();
         if !partitions.is_empty() {
             // Each partition is the first one from time to time.
-            let first = usize::try_from(epoch).unwrap_or(0) % partitions.len();
+            session.fetches = session.fetches.wrapping_add(1);
+            let first = session.fetches % partitions.len();
             partitions.rotate_left(first);
         }
         Ok(Fetching { partitions, guard: None })
@@ -191,6 +197,27 @@ mod tests {
             forgotten: forgotten.to_vec(),
             has_acknowledgements: false,
         }
+    }
+
+    #[test]
+    fn partitions_take_turns_if_each_fetch_is_acknowledged_by_itself() {
+        let (sessions, _abandoned) = ShareSessions::new(1);
+        let _opened = sessions.fetch(request("m", 0, &[A, B], &[])).unwrap();
+        let firsts = [1, 3, 5, 7].map(|epoch| {
+            sessions.acknowledge(&member("m"), epoch).unwrap();
+            sessions.fetch(request("m", epoch + 1, &[], &[])).unwrap().partitions[0]
+        });
+        assert_eq!(firsts, [B, A, B, A]);
+    }
+
+    /// This takes minutes if each partition is compared with each other one.
+    #[test]
+    fn a_session_has_each_of_many_partitions_once() {
+        let (sessions, _abandoned) = ShareSessions::new(1);
+        assert_eq!(sessions.fetch(request("m", 0, &[A, A], &[])).unwrap().partitions, [A]);
+        let many: Vec<_> = (0..300_000).map(|partition| (A.0, partition)).collect();
+        assert_eq!(sessions.fetch(request("m", 1, &many, &[])).unwrap().partitions.len(), many.len());
+        assert_eq!(sessions.fetch(request("m", 2, &[], &many[1..])).unwrap().partitions, [A]);
     }
 
     #[test]

@@ -102,8 +102,8 @@ impl World {
                     write!(out, "{first}-{last}x{deliveries} ").unwrap();
                 }
             }
-            "leave" => {
-                let write = self.records.release(words[1]);
+            how @ ("leave" | "crash") => {
+                let write = self.records.release(words[1], how == "crash");
                 self.writes.push(write);
             }
             "tick" => self.tick(number(1)),
@@ -170,6 +170,25 @@ fn batches_are_joined_to_ranges() {
     };
     assert_eq!(ranges(100), [(0, 15)]);
     assert_eq!(ranges(5), [(0, 5), (6, 11), (12, 15)]);
+}
+
+#[test]
+fn a_released_record_beyond_the_limit_comes_again() {
+    let mut world = World::new(vec![batch(0, 49)]);
+    assert_eq!(world.run("fetch exact 25"), "0-24x1 start=0 next=none");
+    world.run("release exact 22 22");
+    assert_eq!(world.run("commit"), "start=0 next=22");
+    assert_eq!(world.run("fetch b 10"), "22-22x2 start=0 next=none");
+}
+
+#[test]
+fn nobody_gets_a_long_gap() {
+    let mut world = World::new(vec![batch(0, 0), batch(8_000, 8_001)]);
+    assert_eq!(world.run("fetch a 10"), "0-0x1 start=0 next=1");
+    world.run("accept a 0 0");
+    world.run("commit");
+    assert_eq!(world.run("fetch a 10"), "start=8000 next=8000");
+    assert_eq!(world.run("fetch a 10"), "8000-8001x1 start=8000 next=8002");
 }
 
 #[derive(Clone, Debug)]
@@ -288,7 +307,7 @@ proptest! {
                     world.tick(0);
                 }
                 Step::Leave { member } => {
-                    let write = world.records.release(&name(member));
+                    let write = world.records.release(&name(member), false);
                     for offset in write.batches.iter().flat_map(|batch| batch.first_offset..=batch.last_offset) {
                         model.told.insert(offset, Outcome::Released);
                     }
