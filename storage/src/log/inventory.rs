@@ -3,7 +3,7 @@
 //! The order is Kafka's. First, files of an unfinished deletion or compaction are removed. Then a compaction that had
 //! finished (`.swap`) is completed. Finally, indexes without a segment are removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs;
 use std::io;
@@ -25,6 +25,8 @@ pub(super) struct Inventory {
     pub(super) snapshots: Vec<i64>,
     /// Base offsets of the `.txnindex` files.
     pub(super) txn_indexes: Vec<i64>,
+    /// Base offset of the first segment that has records, but no `.index` file.
+    pub(super) first_unindexed: Option<i64>,
     /// The first offset that is known to be missing since an earlier start.
     pub(super) missing_from: Option<i64>,
     /// Number of files that were removed.
@@ -43,6 +45,7 @@ impl Inventory {
         let missing_from = names.iter().filter_map(|name| missing_offset(name)).min();
         let mut inventory = Inventory { missing_from, removed, ..Inventory::default() };
         let mut indexes = Vec::new();
+        let mut indexed = BTreeSet::new();
         for name in &names {
             let Some((kind, offset)) = name.to_str().and_then(FileKind::parse) else { continue };
             match kind {
@@ -59,9 +62,15 @@ impl Inventory {
                     inventory.txn_indexes.push(offset);
                     indexes.push((offset, name));
                 }
-                FileKind::Index | FileKind::TimeIndex => indexes.push((offset, name)),
+                FileKind::Index => {
+                    indexed.insert(offset);
+                    indexes.push((offset, name));
+                }
+                FileKind::TimeIndex => indexes.push((offset, name)),
             }
         }
+        let unindexed = inventory.logs.iter().find(|(offset, size)| **size > 0 && !indexed.contains(*offset));
+        inventory.first_unindexed = unindexed.map(|(offset, _)| *offset);
         inventory.snapshots.sort_unstable();
         for (_, name) in indexes.into_iter().filter(|(offset, _)| !inventory.logs.contains_key(offset)) {
             remove(&dir.join(name))?;

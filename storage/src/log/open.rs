@@ -60,7 +60,7 @@ impl Log {
             Some(epochs) => epochs,
             None => Epochs::rebuild(&segments)?,
         };
-        let Inventory { snapshots, txn_indexes, .. } = inventory;
+        let Inventory { snapshots, txn_indexes, first_unindexed, .. } = inventory;
         let producers = Producers::new(log_start_offset, &config, snapshots, txn_indexes);
         report.proved_loss |= args.proves_loss(log_end_offset);
         let flushed_to = if args.clean_shutdown { log_end_offset } else { args.recovery_point };
@@ -91,8 +91,7 @@ impl Log {
         // The files about producers may know of records that are gone.
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
-        log.restore_producers(trusted_to, args.now_ms)?;
-        log.remove_stray_snapshots()?;
+        log.open_producers(trusted_to, first_unindexed, args.now_ms)?;
         Ok((log, report))
     }
 }

@@ -52,10 +52,37 @@ impl Producers {
 }
 
 impl Log {
+    /// Finds the producers when the log is opened. `first_unindexed` is the first segment without an offset index.
+    ///
+    /// Only a segment with aborted transactions has a transaction index. So a lost one looks like none, and aborted
+    /// records would count as committed. As in Kafka, a missing offset index is the sign that it must be rebuilt:
+    /// people remove all indexes, or bring back only the `.log` files.
+    pub(super) fn open_producers(
+        &mut self,
+        trusted_to: i64,
+        first_unindexed: Option<i64>,
+        now_ms: i64,
+    ) -> Result<(), StorageError> {
+        if let Some(from) = first_unindexed.filter(|from| *from < trusted_to) {
+            self.restore_producers(from, now_ms)?;
+            // No later flush comes to these segments.
+            for &base_offset in self.producers.txn_indexes.range(from..) {
+                let path = self.dir.join(FileKind::TxnIndex.name(base_offset));
+                TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?.flush()?;
+            }
+            if !self.producers.txn_indexes.is_empty() {
+                durable::sync_dir(&self.dir)?;
+            }
+        }
+        // The newest snapshot knows more than the batches: the producers whose records are deleted.
+        self.restore_producers(trusted_to, now_ms)?;
+        self.remove_stray_snapshots()
+    }
+
     /// Restores the state of the producers at the log end. Snapshots and transaction indexes are trusted up to
     /// `trusted_to`; above it the state comes from the batches. These batches count as appended at `now_ms`, because
     /// the real time of their append is not stored.
-    pub(super) fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
+    fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
         for offset in self.producers.snapshots_from(self.log_end_offset + 1) {
             self.remove_snapshot(offset)?;
         }
@@ -88,7 +115,7 @@ impl Log {
 
     /// Removes the snapshots of earlier stops. The newest one stays. Snapshots at the base of a segment stay too,
     /// since a truncation may need them.
-    pub(super) fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
+    fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
         let newest = self.producers.snapshots.last().copied();
         let is_stray = |offset: &i64| {
             Some(*offset) != newest

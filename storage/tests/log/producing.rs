@@ -162,6 +162,32 @@ fn transactions_bound_stable_reads_and_aborted_ones_are_listed() {
 }
 
 #[test]
+fn aborted_transactions_are_known_after_all_indexes_were_removed() {
+    let temp = super::temp_dir();
+    let dir = temp.path().join("t-0");
+    let (mut log, _) = open(&dir, &small(), OpenArgs::new_log(NOW));
+    let coordinator = AppendArgs { origin: AppendOrigin::Coordinator, ..LEADER };
+    for round in 0..10 {
+        log.append_as_leader(&mut sequenced(round * 2, true), LEADER).unwrap();
+        log.append_as_leader(&mut marker(round % 2 == 0), coordinator).unwrap();
+    }
+    let end = log.log_end_offset();
+    log.set_high_watermark(end);
+    let aborted = log.aborted_transactions(0, end).unwrap();
+    assert_eq!(aborted.len(), 5);
+    log.close().unwrap();
+    drop(log);
+    for entry in fs::read_dir(&dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.to_string_lossy().ends_with("index") {
+            fs::remove_file(path).unwrap();
+        }
+    }
+    let (log, _) = open(&dir, &small(), OpenArgs { high_watermark: end, ..OpenArgs::new_log(NOW) });
+    assert_eq!(log.aborted_transactions(0, end).unwrap(), aborted);
+}
+
+#[test]
 fn a_damaged_epoch_file_is_made_anew_from_the_batches() {
     let temp = super::temp_dir();
     let dir = temp.path().join("t-0");
