@@ -46,6 +46,7 @@ pub(crate) fn all(ctx: &Context) -> Arc<MetadataDelta> {
 pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let turn = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
+    ctx.metadata.announce(image.clone());
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));

@@ -175,7 +175,7 @@ impl Sender {
 fn route(ctx: &Context, topic: &str, partition: i32) -> Route {
     let image = ctx.metadata.image();
     let Some(partition) = image.topics.by_name(topic).and_then(|topic| topic.partition(partition)) else {
-        return Route::Deleted;
+        return if ctx.metadata.is_deleted(topic, partition) { Route::Deleted } else { Route::Nowhere };
     };
     match image.cluster.broker(partition.leader).filter(|broker| !broker.fenced) {
         Some(leader) => Route::Leader(leader.id),

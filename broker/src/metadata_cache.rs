@@ -36,6 +36,8 @@ pub(crate) struct MetadataCache {
     pub(crate) cluster_id: String,
     inter_broker_listener: String,
     image: ArcSwap<MetadataImage>,
+    /// The image that is being applied, or was applied last.
+    coming: ArcSwap<MetadataImage>,
     applied: watch::Sender<i64>,
     /// The controller, if its brokers serve clients too. `None` in KRaft mode.
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
@@ -49,6 +51,7 @@ impl MetadataCache {
             cluster_id: cluster_id.to_owned(),
             inter_broker_listener: inter_broker_listener.to_owned(),
             image: ArcSwap::from_pointee(MetadataImage::empty()),
+            coming: ArcSwap::from_pointee(MetadataImage::empty()),
             applied: watch::Sender::new(-1),
             controller: None,
         }
@@ -62,6 +65,20 @@ impl MetadataCache {
     /// The current image.
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
         self.image.load_full()
+    }
+
+    /// Notes the image that is applied next. Replicas and coordinators act on it before it is published.
+    pub(crate) fn announce(&self, image: Arc<MetadataImage>) {
+        self.coming.store(image);
+    }
+
+    /// Whether a partition that somebody has used is deleted. The published image alone cannot tell: it also lacks
+    /// a partition that is too new.
+    pub(crate) fn is_deleted(&self, topic: &str, partition: i32) -> bool {
+        let lacks = |image: &MetadataImage| {
+            image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
+        };
+        lacks(&self.coming.load()) && lacks(&self.image.load())
     }
 
     /// Publishes an image. The replicas must already follow it.
@@ -196,5 +213,39 @@ impl TopicLookup for MetadataCache {
 
     fn metadata(&self) -> Arc<MetadataImage> {
         self.image()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::delta::MetadataDelta;
+    use protocol::records::{PartitionRecord, Record, TopicRecord};
+
+    use super::*;
+
+    #[test]
+    fn a_partition_that_is_being_created_is_not_deleted() {
+        let topic_id = Uuid::from_u128(1);
+        let partition = PartitionRecord {
+            partition_id: 0,
+            topic_id,
+            replicas: vec![1],
+            isr: vec![1],
+            leader: 1,
+            directories: vec![Uuid::from_u128(1000)],
+            ..PartitionRecord::default()
+        };
+        let records =
+            [Record::Topic(TopicRecord { name: "t".into(), topic_id }), Record::Partition(partition)];
+        let mut delta = MetadataDelta::new(MetadataImage::empty());
+        delta.replay_all(&records).unwrap();
+        let (with, without) = (Arc::new(delta.after().clone()), Arc::new(MetadataImage::empty()));
+        let cache = MetadataCache::new(1, "", "");
+        cache.announce(with.clone());
+        assert!(!cache.is_deleted("t", 0) && cache.is_deleted("t", 1));
+        cache.publish(with);
+        cache.announce(without.clone());
+        cache.publish(without);
+        assert!(cache.is_deleted("t", 0));
     }
 }

@@ -26,7 +26,7 @@ const PER_REQUEST: usize = 500;
 pub(crate) enum Route {
     /// To this broker.
     Leader(i32),
-    /// The partition has no leader now.
+    /// The partition has no leader now, or this broker does not know it yet.
     Nowhere,
     /// The partition was deleted. It needs no marker.
     Deleted,
