@@ -122,7 +122,7 @@ impl Sender {
     fn try_again(&mut self) {
         let ctx = &self.ctx;
         let route = |topic: &str, partition| route(ctx, topic, partition);
-        self.markers.try_again(&route, |order| ctx.transactions.is_needed(order));
+        self.markers.try_again(&route, |order| ctx.transactions.renew(order));
         self.unwritten.retain(|order| ctx.transactions.finish(order).is_err());
     }
 

@@ -212,10 +212,18 @@ impl TransactionCoordinator {
         Ok(found)
     }
 
-    /// Whether the markers of an order are still missing, and this broker is still the coordinator.
-    pub(crate) fn is_needed(&self, order: &Order) -> bool {
-        match self.with_id(&order.id, |shard, _| (shard.is_wanted(order), None)) {
-            Ok((wanted, _)) => wanted,
+    /// Prepares an order for another attempt. Returns whether its markers are still missing, and this broker is still
+    /// the coordinator.
+    ///
+    /// The order gets the current epoch. A shard stays when only the epoch changes, but another broker may have led in
+    /// an epoch between. Partitions that have a marker of that broker refuse the old epoch for ever.
+    pub(crate) fn renew(&self, order: &mut Order) -> bool {
+        let found = self.with_id(&order.id, |shard, cx| ((shard.is_wanted(order), cx.leader_epoch), None));
+        match found {
+            Ok(((is_wanted, leader_epoch), _)) => {
+                order.coordinator_epoch = leader_epoch;
+                is_wanted
+            }
             // Nobody gives the order again while this broker stays the coordinator.
             Err(error) => !has_moved(error),
         }

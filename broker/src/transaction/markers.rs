@@ -69,17 +69,15 @@ impl Markers {
         self.note_complete(transaction);
     }
 
-    /// Routes the markers again that could not be written. Forgets transactions that are no longer `needed`.
-    pub(crate) fn try_again(&mut self, route: Router<'_>, needed: impl Fn(&Order) -> bool) {
+    /// Routes the markers again that could not be written. Forgets the orders that `renew` refuses.
+    pub(crate) fn try_again(&mut self, route: Router<'_>, renew: impl Fn(&mut Order) -> bool) {
         for piece in std::mem::take(&mut self.again) {
-            match self.endings.get(&piece.transaction) {
-                Some(ending) if needed(&ending.order) => {
-                    let transaction = piece.transaction;
-                    self.route(piece, route);
-                    self.note_complete(transaction);
-                }
-                Some(_) => drop(self.endings.remove(&piece.transaction)),
-                None => {}
+            let transaction = piece.transaction;
+            if self.endings.get_mut(&transaction).is_some_and(|ending| renew(&mut ending.order)) {
+                self.route(piece, route);
+                self.note_complete(transaction);
+            } else {
+                self.endings.remove(&transaction);
             }
         }
     }

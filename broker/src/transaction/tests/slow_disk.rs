@@ -48,13 +48,13 @@ async fn markers_are_still_needed_during_a_slow_write() {
     assert_eq!(coordinator.add("id", by, &set(&[("t", 0)])).await, ErrorCode::NONE);
     let end = End { producer, outcome: Outcome::Commit, version, fresh_id: None };
     assert!(matches!(coordinator.end("id", end).await, Answer::Done(_)));
-    let order = orders.recv().await.unwrap();
+    let mut order = orders.recv().await.unwrap();
 
     log.is_slow.store(true, Ordering::SeqCst);
     let other = coordinator.clone();
     let writer = std::thread::spawn(move || drop(other.init("other", init(2))));
     log.barrier.wait();
-    let (is_needed, is_finished) = (coordinator.is_needed(&order), coordinator.finish(&order));
+    let (is_needed, is_finished) = (coordinator.renew(&mut order), coordinator.finish(&order));
     log.is_slow.store(false, Ordering::SeqCst);
     log.barrier.wait();
     writer.join().unwrap();
@@ -62,7 +62,25 @@ async fn markers_are_still_needed_during_a_slow_write() {
 
     coordinator.resign(0, Some(1));
     assert!(
-        !coordinator.is_needed(&order) && coordinator.finish(&order).is_ok(),
+        !coordinator.renew(&mut order) && coordinator.finish(&order).is_ok(),
         "the next coordinator goes on"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn markers_that_are_sent_again_have_the_current_epoch() {
+    let log = SlowLog { end: AtomicI64::new(0), is_slow: AtomicBool::new(false), barrier: Barrier::new(2) };
+    let (coordinator, mut orders) = TransactionCoordinator::new(CONFIG, Arc::new(log));
+    let load = coordinator.begin_load(0, 0).unwrap();
+    coordinator.finish_load(load, 0);
+    let init = Init { timeout_ms: 60_000, expected: None, fresh_id: Some(1) };
+    let Answer::Done(producer) = coordinator.init("id", init).await else { panic!("it was refused") };
+    let end = End { producer, outcome: Outcome::Abort, version: TransactionVersion::V2, fresh_id: None };
+    assert!(matches!(coordinator.end("id", end).await, Answer::Done(_)));
+    let mut order = orders.recv().await.unwrap();
+
+    // This broker was too slow to see epoch 1, in which another one has written the markers.
+    assert!(coordinator.begin_load(0, 2).is_none());
+    assert!(coordinator.renew(&mut order));
+    assert_eq!(order.coordinator_epoch, 2);
 }
