@@ -137,7 +137,15 @@ impl Offsets {
 
     /// Applies the marker of a transaction. Its offsets become visible, or are dropped. Returns the offsets that a later
     /// plain commit has replaced.
-    pub(super) fn end_transaction(&mut self, producer_id: i64, commit: bool) -> Vec<Replaced> {
+    ///
+    /// Records from `end_offset` on follow the marker in the log. They belong to the producer's next transaction, which
+    /// can begin before a repeated marker is committed.
+    pub(super) fn end_transaction(
+        &mut self,
+        producer_id: i64,
+        commit: bool,
+        end_offset: i64,
+    ) -> Vec<Replaced> {
         let mut replaced = Vec::new();
         let Some(groups) = self.pending.remove(&producer_id) else { return replaced };
         for (group, topics) in groups {
@@ -147,11 +155,15 @@ impl Offsets {
                     self.open.remove(&group);
                 }
             }
-            if !commit {
-                continue;
-            }
             for (topic, partitions) in topics {
                 for (partition, offset) in partitions {
+                    if offset.record_offset >= end_offset {
+                        self.commit_pending(producer_id, &group, &topic, partition, offset);
+                        continue;
+                    }
+                    if !commit {
+                        continue;
+                    }
                     let before = self.get(&group, &topic, partition);
                     if before.is_none_or(|before| before.record_offset < offset.record_offset) {
                         put(&mut self.committed, &group, &topic, partition, offset);
@@ -233,12 +245,12 @@ mod tests {
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         assert!(offsets.has_pending("g", "t", 0) && !offsets.has_pending("g", "t", 1));
         assert_eq!(offsets.get("g", "t", 0), None);
-        offsets.end_transaction(7, true);
+        offsets.end_transaction(7, true, 20);
         assert_eq!(offsets.get("g", "t", 0), Some(&offset(5, 10)));
         assert!(!offsets.has_open_transactions("g"));
 
         offsets.commit_pending(7, &group, "t", 0, offset(6, 11));
-        offsets.end_transaction(7, false);
+        offsets.end_transaction(7, false, 20);
         assert_eq!(offsets.get("g", "t", 0), Some(&offset(5, 10)));
     }
 
@@ -247,7 +259,7 @@ mod tests {
         let (mut offsets, group) = (Offsets::default(), Arc::from("g"));
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         offsets.commit(&group, "t", 0, offset(9, 11));
-        offsets.end_transaction(7, true);
+        offsets.end_transaction(7, true, 20);
         assert_eq!(offsets.get("g", "t", 0), Some(&offset(9, 11)));
     }
 

@@ -150,7 +150,7 @@ impl coordinator::Shard for Shard {
     }
 
     fn replay_marker(&mut self, producer_id: i64, commit: bool) {
-        self.offsets.end_transaction(producer_id, commit);
+        self.offsets.end_transaction(producer_id, commit, i64::MAX);
     }
 
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_>) {

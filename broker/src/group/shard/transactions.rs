@@ -34,7 +34,8 @@ impl Shard {
     pub(super) fn end_transactions(&mut self) {
         let high_watermark = self.high_watermark;
         while let Some(ending) = self.ending.pop_front_if(|ending| ending.end_offset <= high_watermark) {
-            for replaced in self.offsets.end_transaction(ending.producer_id, ending.is_commit) {
+            let Ending { end_offset, producer_id, is_commit } = ending;
+            for replaced in self.offsets.end_transaction(producer_id, is_commit, end_offset) {
                 self.uncommitted.put_before(replaced);
             }
         }

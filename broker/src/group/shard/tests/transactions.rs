@@ -67,6 +67,24 @@ fn a_marker_counts_when_it_is_committed_itself() {
 }
 
 #[test]
+fn a_repeated_marker_does_not_end_the_next_transaction() {
+    for is_commit in [true, false] {
+        let mut world = World::new();
+        world.write(7, 5);
+        world.end(7, is_commit).unwrap();
+        world.log.held_at.replace(Some(2));
+        world.end(7, is_commit).unwrap();
+        world.write(7, 9);
+        world.log.held_at.replace(None);
+        world.run(|_, _| ());
+        assert_eq!(world.fetched(true), Err(ErrorCode::UNSTABLE_OFFSET_COMMIT));
+        world.end(7, !is_commit).unwrap();
+        assert_eq!(world.fetched(true), Ok(if is_commit { 5 } else { 9 }));
+        assert_eq!(world.replayed().offsets, world.shard.offsets);
+    }
+}
+
+#[test]
 fn a_later_plain_commit_wins_when_it_is_committed() {
     let mut world = World::new();
     world.write(7, 5);
