@@ -234,7 +234,9 @@ impl Transaction {
             updated_ms: now_ms,
             ..self.clone()
         };
-        if current >= LAST_EPOCH && expected_epoch.is_none_or(|epoch| epoch == current) {
+        // The epoch that has fenced the last one is for no client, not even for one that may go on.
+        let is_used_up = |epoch: i16| epoch == current || (current > LAST_EPOCH && epoch == self.last_epoch);
+        if current >= LAST_EPOCH && expected_epoch.is_none_or(is_used_up) {
             let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
             next.previous_id = self.producer.id;
             next.producer = Producer { id: fresh_id, epoch: 0 };
@@ -361,6 +363,13 @@ impl Transaction {
         }
         match (self.state, request.outcome) {
             (State::Ongoing, _) => {}
+            // The coordinator has aborted the transaction, with an epoch that is for no client.
+            (State::CompleteAbort, Outcome::Abort) if is_repeat && self.producer.epoch > LAST_EPOCH => {
+                let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
+                let producer = Producer { id: fresh_id, epoch: 0 };
+                let next = Self { producer, previous_id: id, updated_ms: now_ms, ..self.clone() };
+                return Ok(Next::Write(Box::new(next)));
+            }
             (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort)
                 if is_repeat =>
             {

@@ -216,6 +216,29 @@ fn exhausted_epochs_lead_to_a_new_producer_id() {
     assert!(new.id > producer.id && new.epoch == 0);
 }
 
+/// With the highest epoch, the next time-out could not fence the producer, and it would commit half a transaction.
+#[test]
+fn a_time_out_in_the_last_epoch_leads_to_a_new_producer_id() {
+    for aborts in [true, false] {
+        let mut world = World::new(2);
+        let mut last = world.init("a", None).unwrap();
+        while last.epoch < i16::MAX - 1 {
+            last = world.init("a", None).unwrap();
+        }
+        world.add("a", last, 2, 1).unwrap();
+        world.sleep(70_000);
+        world.write_markers();
+        let go_on = |world: &mut World| match aborts {
+            true => world.end("a", last, 2, Abort),
+            false => world.init("a", Some(last)),
+        };
+        let next = go_on(&mut world).unwrap();
+        assert!(next.id > last.id && next.epoch == 0, "{next:?}");
+        assert_eq!(go_on(&mut world), Ok(next), "the response was lost");
+        world.add("a", next, 2, 1).unwrap();
+    }
+}
+
 #[test]
 fn a_late_transaction_is_aborted() {
     let mut world = World::new(2);
