@@ -8,6 +8,7 @@
 //! Source: Kafka's `TransactionIndex`, `AbortedTxn`; KIP-98.
 
 use std::fs::{File, OpenOptions};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +17,8 @@ use crate::error::StorageError;
 /// Bytes of an entry.
 pub const TXN_ENTRY_SIZE: usize = 34;
 const VERSION: i16 = 0;
+/// The number of entries in one read of a search.
+const ENTRIES_PER_READ: u64 = 256;
 
 /// An aborted transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,7 +97,8 @@ impl TransactionIndex {
             let len = file.metadata().map_err(StorageError::of("read", &index.path))?.len();
             index.len = len - len % TXN_ENTRY_SIZE as u64;
         }
-        index.last_offset = index.entries()?.last().map(|last| last.last_offset);
+        let count = index.count();
+        index.last_offset = index.read(count.saturating_sub(1)..count)?.last().map(|last| last.last_offset);
         Ok(index)
     }
 
@@ -136,11 +140,21 @@ impl TransactionIndex {
 
     /// All entries.
     pub fn entries(&self) -> Result<Vec<AbortedTxn>, TxnIndexError> {
+        self.read(0..self.count())
+    }
+
+    fn count(&self) -> u64 {
+        self.len / TXN_ENTRY_SIZE as u64
+    }
+
+    /// The entries with these numbers.
+    fn read(&self, numbers: Range<u64>) -> Result<Vec<AbortedTxn>, TxnIndexError> {
         let Some(file) = &self.file else {
             return Ok(Vec::new());
         };
-        let mut bytes = vec![0; self.len as usize];
-        file.read_exact_at(&mut bytes, 0).map_err(StorageError::of("read", &self.path))?;
+        let mut bytes = vec![0; (numbers.end - numbers.start) as usize * TXN_ENTRY_SIZE];
+        let position = numbers.start * TXN_ENTRY_SIZE as u64;
+        file.read_exact_at(&mut bytes, position).map_err(StorageError::of("read", &self.path))?;
         let entries = bytes.as_chunks::<TXN_ENTRY_SIZE>().0.iter();
         entries
             .map(|entry| AbortedTxn::decode(entry).ok_or_else(|| self.corrupt("unknown version")))
@@ -149,21 +163,40 @@ impl TransactionIndex {
 
     /// Adds to `found` the transactions with a marker at or above `from` and a first offset below `to`. Returns true
     /// if later segments cannot have more of them.
+    ///
+    /// Every read_committed fetch comes here with the lock of the log. So only the entries near `from` are read.
     pub fn collect_aborted(
         &self,
         from: i64,
         to: i64,
         found: &mut Vec<AbortedTxn>,
     ) -> Result<bool, TxnIndexError> {
-        for txn in self.entries()? {
-            if txn.last_offset >= from && txn.first_offset < to {
-                found.push(txn);
-            }
-            if txn.last_stable_offset >= to {
-                return Ok(true);
+        let count = self.count();
+        for start in (self.near(from)?..count).step_by(ENTRIES_PER_READ as usize) {
+            for txn in self.read(start..count.min(start + ENTRIES_PER_READ))? {
+                if txn.last_offset >= from && txn.first_offset < to {
+                    found.push(txn);
+                }
+                if txn.last_stable_offset >= to {
+                    return Ok(true);
+                }
             }
         }
         Ok(false)
+    }
+
+    /// The number of an entry that is at most one read before the first marker at or above `offset`.
+    fn near(&self, offset: i64) -> Result<u64, TxnIndexError> {
+        let (mut low, mut high) = (0, self.count());
+        while high - low > ENTRIES_PER_READ {
+            let middle = low + (high - low) / 2;
+            if self.read(middle..middle + 1)?.iter().all(|txn| txn.last_offset < offset) {
+                low = middle;
+            } else {
+                high = middle;
+            }
+        }
+        Ok(low)
     }
 
     /// Removes the entries whose marker is at or above `offset`.
@@ -231,6 +264,25 @@ mod tests {
         let mut newer = *golden;
         newer[1] = 1;
         assert_eq!(AbortedTxn::decode(&newer), None);
+    }
+
+    #[test]
+    fn appends_and_searches_do_not_read_the_whole_index() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("00000000000000000000.txnindex");
+        let txns: Vec<_> = (0..3_000).map(|at| txn(at, at * 2, at * 2 + 1, at * 2 + 2)).collect();
+        let mut bytes: Vec<u8> = txns.iter().flat_map(AbortedTxn::encode).collect();
+        // Whoever reads the first entry fails.
+        bytes[1] = 1;
+        std::fs::write(&path, bytes).unwrap();
+        let mut index = TransactionIndex::open(path).unwrap();
+        for (first, end) in [(1_000, 1_001), (1_500, 2_400), (2_999, 3_000)] {
+            let mut found = Vec::new();
+            assert!(index.collect_aborted(first as i64 * 2, end as i64 * 2, &mut found).unwrap());
+            assert_eq!(found, txns[first..end]);
+        }
+        index.append(&txns[2_999]).unwrap();
+        assert_eq!(index.count(), 3_000);
     }
 
     #[test]
