@@ -82,6 +82,19 @@ impl<R> Cx<'_, R> {
     pub fn append(&self, entries: &[Entry]) -> Result<Appended, ErrorCode> {
         self.log.append(self.leader_epoch, entries, self.now)
     }
+
+    /// Appends the first of some records that are independent of each other, in a batch that is small enough for the log.
+    /// Returns their number too.
+    pub fn append_first(&self, mut entries: &[Entry]) -> Result<(Appended, usize), ErrorCode> {
+        loop {
+            match self.append(entries) {
+                Err(ErrorCode::MESSAGE_TOO_LARGE) if entries.len() > 1 => {
+                    entries = &entries[..entries.len() / 2]
+                }
+                appended => return appended.map(|appended| (appended, entries.len())),
+            }
+        }
+    }
 }
 
 /// Writes records for a shard. See [`TopicLog::append`].

@@ -452,10 +452,14 @@ impl TransactionShard {
         let (limit_ms, now_ms) = (self.common.config.id_expiration_ms, cx.now.wall_ms);
         let is_unused = |(_, transaction): &(_, &Transaction)| transaction.is_unused_for(limit_ms, now_ms);
         let unused: Vec<_> = self.transactions.iter().filter(is_unused).map(|(id, _)| id.clone()).collect();
-        for ids in unused.chunks(TOMBSTONES_PER_BATCH) {
-            let entries: Result<Vec<_>, _> = ids.iter().map(|id| records::tombstone(id)).collect();
-            match entries.and_then(|entries| cx.append(&entries)) {
-                Ok(appended) => {
+        let (mut left, mut most) = (&unused[..], TOMBSTONES_PER_BATCH);
+        while !left.is_empty() {
+            let entries: Result<Vec<_>, _> =
+                left.iter().take(most).map(|id| records::tombstone(id)).collect();
+            match entries.and_then(|entries| cx.append_first(&entries)) {
+                Ok((appended, count)) => {
+                    let (ids, rest) = left.split_at(count);
+                    (left, most) = (rest, count);
                     tracing::info!(ids = ids.len(), "deleted unused transactional ids");
                     for id in ids {
                         if let Some(current) = self.transactions.get_mut(id) {

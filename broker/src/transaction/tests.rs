@@ -33,6 +33,8 @@ struct FakeLog {
     records: RefCell<Vec<Entry>>,
     held_at: Cell<Option<i64>>,
     fails: Cell<Option<ErrorCode>>,
+    /// The number of records that fit into a batch.
+    most: Cell<Option<usize>>,
 }
 
 impl FakeLog {
@@ -49,6 +51,9 @@ impl ShardLog for FakeLog {
     fn append(&self, _leader_epoch: i32, entries: &[Entry], _now: Now) -> Result<Appended, ErrorCode> {
         if let Some(error) = self.fails.get() {
             return Err(error);
+        }
+        if self.most.get().is_some_and(|most| entries.len() > most) {
+            return Err(ErrorCode::MESSAGE_TOO_LARGE);
         }
         let base_offset = self.end();
         self.records.borrow_mut().extend_from_slice(entries);

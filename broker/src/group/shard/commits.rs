@@ -318,12 +318,17 @@ impl Shard {
         partitions: &[(Arc<str>, i32)],
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        for chunk in partitions.chunks(TOMBSTONES_PER_BATCH) {
-            let entries: Result<Vec<_>, _> = chunk
+        let (mut left, mut most) = (partitions, TOMBSTONES_PER_BATCH);
+        while !left.is_empty() {
+            let entries: Result<Vec<_>, _> = left
                 .iter()
+                .take(most)
                 .map(|(topic, partition)| records::offset_tombstone(group_id, topic, *partition))
                 .collect();
-            self.append(&entries?, cx)?;
+            let (appended, count) = cx.append_first(&entries?)?;
+            self.note_append(appended);
+            let (chunk, rest) = left.split_at(count);
+            (left, most) = (rest, count);
             let group: Arc<str> = group_id.into();
             for (topic, partition) in chunk {
                 self.change(&group, (topic, *partition), None, cx.now);

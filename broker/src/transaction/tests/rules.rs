@@ -272,6 +272,17 @@ fn unused_ids_are_deleted() {
 }
 
 #[test]
+fn unused_ids_are_deleted_in_batches_that_fit() {
+    let mut world = World::new(2);
+    world.log.most.set(Some(3));
+    for id in 0..20 {
+        world.init(&id.to_string(), None).unwrap();
+    }
+    world.sleep(8 * 24 * 3_600_000);
+    assert_eq!((world.shard.all().unwrap().count(), world.log.end()), (0, 40));
+}
+
+#[test]
 fn nothing_counts_before_it_is_committed() {
     let mut world = World::new(2);
     let producer = world.init("a", None).unwrap();
