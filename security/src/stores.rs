@@ -51,7 +51,13 @@ pub enum StoreError {
 
 impl From<PemError> for StoreError {
     fn from(error: PemError) -> Self {
-        Self::Malformed(format!("not a valid PEM text: {error}"))
+        // The library's own words quote the text, which can be a private key.
+        let why = match error {
+            PemError::MissingSectionEnd { .. } => "a section has no end",
+            PemError::Base64Decode(_) => "a section is not in Base64",
+            _ => "a section cannot be read",
+        };
+        Self::Malformed(format!("not a valid PEM text: {why}"))
     }
 }
 
@@ -169,6 +175,31 @@ mod tests {
                 assert!(read_any(&store[..end]).is_err(), "{end}");
             }
         }
+    }
+
+    const KEY: &str = include_str!("../testdata/old/key.pem");
+    const CERTIFICATE: &str = include_str!("../testdata/old/localhost.pem");
+
+    #[test]
+    fn pem_texts_may_have_any_white_space() {
+        let chain = CERTIFICATE.repeat(2);
+        let usual = key_of_pem(KEY.as_bytes(), chain.as_bytes(), None).unwrap();
+        assert_eq!(usual.chain.len(), 2);
+        for space in [" ", "", "\r\n", "\n  "] {
+            let (key, chain) = (KEY.replace('\n', space), chain.replace('\n', space));
+            let read = key_of_pem(key.as_bytes(), chain.as_bytes(), None).unwrap();
+            assert_eq!(read.key.secret_der(), usual.key.secret_der());
+            assert_eq!(read.chain, usual.chain);
+        }
+        let comment = format!("# {}", CERTIFICATE.replace('\n', "\n# "));
+        assert_eq!(certificates_of_pem(comment.as_bytes()), Err(StoreError::NoCertificate));
+    }
+
+    #[test]
+    fn an_error_does_not_quote_the_key() {
+        let damaged = KEY.replacen("KEY-----\n", "KEY ", 1).replace('\n', " ");
+        let error = key_of_pem(damaged.as_bytes(), CERTIFICATE.as_bytes(), None).unwrap_err();
+        assert!(error.to_string().len() < 60, "{error}");
     }
 
     fn read_any(bytes: &[u8]) -> Result<Content, StoreError> {

@@ -7,21 +7,39 @@ use super::{StoreError, pkcs8, pkcs12};
 use crate::der::{OCTET_STRING, SEQUENCE, put};
 
 pub(super) fn certificates(text: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
-    let certificates: Vec<_> = CertificateDer::pem_slice_iter(text).collect::<Result<_, _>>()?;
+    let text = in_lines(text);
+    let certificates: Vec<_> = CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<_, _>>()?;
     if certificates.is_empty() { Err(StoreError::NoCertificate) } else { Ok(certificates) }
 }
 
 /// The first private key of a text. Only the form PKCS#8 has encrypted keys.
 pub(super) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'static>, StoreError> {
-    if let Some(encrypted) = encrypted_key(text)? {
+    let text = in_lines(text);
+    if let Some(encrypted) = encrypted_key(&text)? {
         return decrypted(&encrypted, password.ok_or(StoreError::NoPassword)?).map(pkcs8);
     }
-    PrivateKeyDer::pem_slice_iter(text).next().ok_or(StoreError::NoKey)?.map_err(StoreError::from)
+    PrivateKeyDer::pem_slice_iter(text.as_bytes()).next().ok_or(StoreError::NoKey)?.map_err(StoreError::from)
+}
+
+/// Gives each marker a line of its own, as the library for PEM texts wants it. Kafka takes any white space, and a value that
+/// is continued with backslashes in a properties file is one line.
+fn in_lines(text: &[u8]) -> String {
+    const DASHES: &str = "-----";
+    let text = String::from_utf8_lossy(text);
+    let lines = text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#'));
+    let mut tidy = String::new();
+    for part in lines.flat_map(|line| line.split(DASHES)).map(str::trim).filter(|part| !part.is_empty()) {
+        match part.starts_with("BEGIN ") || part.starts_with("END ") {
+            true => tidy.extend([DASHES, part, DASHES]),
+            false => tidy.extend(part.split_whitespace()),
+        }
+        tidy.push('\n');
+    }
+    tidy
 }
 
 /// The first section `ENCRYPTED PRIVATE KEY`. The library for PEM texts does not know it, but certificates have the same form.
-fn encrypted_key(text: &[u8]) -> Result<Option<CertificateDer<'static>>, StoreError> {
-    let text = String::from_utf8_lossy(text);
+fn encrypted_key(text: &str) -> Result<Option<CertificateDer<'static>>, StoreError> {
     let Some((_, section)) = text.split_once("-----BEGIN ENCRYPTED PRIVATE KEY-----") else {
         return Ok(None);
     };
