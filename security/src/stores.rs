@@ -1,7 +1,7 @@
 //! Key stores and trust stores: PEM texts, and the binary formats PKCS12 and JKS.
 //!
 //! The configured type does not tell JKS from PKCS12: Java reads either under both names, and files in the field rely on
-//! that. So the first bytes decide. A trust store gives all its certificates.
+//! that. So the first bytes decide. A trust store gives all its certificates, but of a key only its own, as in Java.
 
 mod elliptic;
 mod jks;
@@ -64,7 +64,9 @@ impl From<PemError> for StoreError {
 /// The content of a store.
 #[derive(Default)]
 struct Content {
-    keys: Vec<KeyEntry>,
+    /// A key that cannot be opened does no harm in a trust store.
+    keys: Vec<Result<KeyEntry, StoreError>>,
+    /// Those that count in a trust store.
     certificates: Vec<CertificateDer<'static>>,
 }
 
@@ -82,7 +84,7 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
 ///
 /// The store cannot be read, or it has no key.
 pub fn key_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<KeyEntry, StoreError> {
-    let keys = read(bytes, passwords)?.keys;
+    let keys = read(bytes, passwords)?.keys.into_iter().collect::<Result<Vec<_>, _>>()?;
     keys.into_iter().find(|entry| !entry.chain.is_empty()).map(elliptic::complete).ok_or(StoreError::NoKey)
 }
 
@@ -174,6 +176,17 @@ mod tests {
             for end in 0..store.len() {
                 assert!(read_any(&store[..end]).is_err(), "{end}");
             }
+        }
+    }
+
+    #[test]
+    fn a_key_store_as_trust_store_gives_only_its_own_certificate() {
+        const WITH_ISSUER: &[u8] = include_bytes!("../testdata/stores/with-issuer.p12");
+        for (store, length) in [(SERVER, 1), (CLIENT, 1), (WITH_ISSUER, 2)] {
+            let own =
+                key_of_store(store, Passwords { store: Some("store-pw"), key: Some("key-pw") }).unwrap();
+            assert_eq!(own.chain.len(), length);
+            assert_eq!(certificates_of_store(store, Some("store-pw")).unwrap(), own.chain[..1]);
         }
     }
 

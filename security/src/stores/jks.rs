@@ -47,10 +47,11 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
             1 => {
                 let hidden = long(&mut input)?;
                 let chain = u32::from_be_bytes(input.array()?);
-                let chain: Result<_, _> = (0..chain).map(|_| certificate(&mut input)).collect();
-                let password = passwords.key.or(passwords.store).ok_or(StoreError::NoPassword)?;
-                let key = revealed(hidden, password)?;
-                content.keys.push(KeyEntry { key: pkcs8(key), chain: chain? });
+                let chain = (0..chain).map(|_| certificate(&mut input)).collect::<Result<Vec<_>, _>>()?;
+                content.certificates.extend(chain.first().cloned());
+                let password = passwords.key.or(passwords.store).ok_or(StoreError::NoPassword);
+                let key = password.and_then(|password| revealed(hidden, password));
+                content.keys.push(key.map(|key| KeyEntry { key: pkcs8(key), chain }));
             }
             2 => content.certificates.push(certificate(&mut input)?),
             kind => return Err(StoreError::Malformed(format!("an entry has the unknown kind {kind}"))),

@@ -9,13 +9,16 @@ use super::{Content, KeyEntry, Passwords, StoreError, pkcs8};
 pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
     let password = passwords.store.ok_or(StoreError::NoPassword)?;
     let archive = archive(store, password)?;
-    let keys = archive
+    let keys: Vec<KeyEntry> = archive
         .keys
         .iter()
-        .map(|key| KeyEntry { key: pkcs8(key.key.as_der().to_vec()), chain: chain(&archive, key) });
-    let others = archive.certs.iter().filter(|bag| bag.local_key_id.is_none());
-    let certificates = others.map(|bag| owned(bag.cert.as_der())).collect();
-    Ok(Content { keys: keys.collect(), certificates })
+        .map(|key| KeyEntry { key: pkcs8(key.key.as_der().to_vec()), chain: chain(&archive, key) })
+        .collect();
+    // The issuers of a key are in the store to be shown to others. That does not make them trusted.
+    let is_issuer = |der: &[u8]| keys.iter().any(|key| key.chain.iter().skip(1).any(|one| **one == *der));
+    let trusted = archive.certs.iter().filter(|bag| bag.trusted || !is_issuer(bag.cert.as_der()));
+    let certificates = trusted.map(|bag| owned(bag.cert.as_der())).collect();
+    Ok(Content { keys: keys.into_iter().map(Ok).collect(), certificates })
 }
 
 /// Opens a store.
