@@ -76,14 +76,16 @@ impl TlsSettings {
     ///
     /// Keys contradict each other, or have a value that does not exist.
     pub fn read(get: Lookup<'_>) -> Result<Self, String> {
-        let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
-        let is_true = |key: &str| value(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        // Kafka cuts the spaces off every value, also off passwords.
+        let trimmed = |key: &str| get(key).map(|value| value.trim().to_owned());
+        let value = |key: &str| trimmed(key).filter(|value| !value.is_empty());
+        let is_true = |key: &str| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let words = |key: &str| {
             let text = value(key).unwrap_or_default();
             let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
             words.map(str::to_owned).collect::<Vec<_>>()
         };
-        let client_auth = match value("ssl.client.auth").as_deref().map(str::trim) {
+        let client_auth = match value("ssl.client.auth").as_deref() {
             None | Some("none") => ClientAuth::None,
             Some("requested") => ClientAuth::Requested,
             Some("required") => ClientAuth::Required,
@@ -93,7 +95,7 @@ impl TlsSettings {
             return Err("ssl.engine.factory.class: this program loads no Java classes".to_owned());
         }
         Ok(Self {
-            key_store: KeyStore::read(&value)?,
+            key_store: KeyStore::read(&value, trimmed("ssl.keystore.password"))?,
             trust_store: TrustStore::read(&value)?,
             protocols: words("ssl.enabled.protocols"),
             ciphers: words("ssl.cipher.suites"),
@@ -190,14 +192,16 @@ type Get<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// PEM has to be written in capitals. The other names all mean that the first bytes tell the format.
 fn is_pem(kind: Option<String>) -> bool {
-    kind.as_deref().map(str::trim) == Some("PEM")
+    kind.as_deref() == Some("PEM")
 }
 
 impl KeyStore {
-    fn read(value: Get<'_>) -> Result<Option<Self>, String> {
+    /// An empty `password` is a password only for a file that needs one.
+    fn read(value: Get<'_>, password: Option<String>) -> Result<Option<Self>, String> {
         let (key, chain) = (value("ssl.keystore.key"), value("ssl.keystore.certificate.chain"));
-        let (path, password) = (value("ssl.keystore.location"), value("ssl.keystore.password"));
+        let path = value("ssl.keystore.location");
         let (is_pem, key_password) = (is_pem(value("ssl.keystore.type")), value("ssl.key.password"));
+        let password = password.filter(|password| !password.is_empty() || (path.is_some() && !is_pem));
         match (key, chain, path) {
             (None, None, None) if password.is_some() => {
                 Err("SSL key store is not specified, but key store password is specified.".to_owned())
@@ -337,4 +341,25 @@ fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCer
         None => own.keys_match().map_err(unusable)?,
     }
     Ok(Arc::new(own.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(pairs: &[(&str, &str)]) -> TlsSettings {
+        let get =
+            |key: &str| pairs.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
+        TlsSettings::read(&get).unwrap()
+    }
+
+    #[test]
+    fn spaces_after_values_do_not_count_and_a_password_may_be_empty() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores/client.p12 ");
+        let with =
+            |password: &str| read(&[("ssl.keystore.location", path), ("ssl.keystore.password", password)]);
+        assert_eq!(server(&with("store-pw ")).err(), None);
+        assert!(server(&with("")).unwrap_err().contains("the password is wrong"));
+        assert!(read(&[("ssl.keystore.password", "")]).key_store.is_none());
+    }
 }
