@@ -333,7 +333,9 @@ pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String
 /// Loads a key, and checks that the certificate is for it.
 fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
     let unusable = |error: Error| format!("the key of the key store cannot be used: {error}");
-    let key = provider.key_provider.load_private_key(entry.key).map_err(unusable)?;
+    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 4096 bits, EC with the curve \
+                   P-256 or P-384, or Ed25519";
+    let key = provider.key_provider.load_private_key(entry.key).map_err(|_| unknown)?;
     let own = CertifiedKey::new(entry.chain, key);
     match own.cert.first().and_then(|certificate| OldCertificate::parse(certificate)) {
         Some(old) if own.key.public_key().as_deref() == Some(old.public_key()) => {}
@@ -361,5 +363,12 @@ mod tests {
         assert_eq!(server(&with("store-pw ")).err(), None);
         assert!(server(&with("")).unwrap_err().contains("the password is wrong"));
         assert!(read(&[("ssl.keystore.password", "")]).key_store.is_none());
+    }
+
+    #[test]
+    fn the_refusal_of_a_key_names_those_that_work() {
+        let key = rustls::pki_types::PrivatePkcs8KeyDer::from(vec![0x30, 0]).into();
+        let refused = certified(KeyEntry { key, chain: Vec::new() }, &read(&[]).provider().unwrap());
+        assert!(refused.err().unwrap().contains("P-256 or P-384"));
     }
 }
