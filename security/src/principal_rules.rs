@@ -11,6 +11,27 @@ use fancy_regex::{Captures, Regex};
 /// The steps that one match may take. An expensive pattern then refuses the connection, and does not stop the server.
 const BACKTRACK_LIMIT: usize = 100_000;
 
+/// Java's classes of characters. They have only ASCII. With the same names the library means all of Unicode, and then a subject
+/// with a letter that only looks alike could get the name of somebody else.
+const CLASSES: [(&str, &str); 13] = [
+    ("w", "[[:word:]]"),
+    ("W", "[[:^word:]]"),
+    ("d", "[[:digit:]]"),
+    ("D", "[[:^digit:]]"),
+    ("s", "[[:space:]]"),
+    ("S", "[[:^space:]]"),
+    ("p{Alnum}", "[[:alnum:]]"),
+    ("p{Alpha}", "[[:alpha:]]"),
+    ("p{Digit}", "[[:digit:]]"),
+    ("p{Lower}", "[[:lower:]]"),
+    ("p{Upper}", "[[:upper:]]"),
+    ("p{Punct}", "[[:punct:]]"),
+    ("p{XDigit}", "[[:xdigit:]]"),
+];
+
+/// The sign for Kelvin and the long s. Where case is ignored, the library takes them for `k` and `s`, and Java does not.
+const LIKE_ASCII: [char; 2] = ['\u{212a}', '\u{17f}'];
+
 /// The rules of a listener.
 #[derive(Clone, Debug)]
 pub struct PrincipalRules(Vec<Rule>);
@@ -21,6 +42,7 @@ enum Rule {
     Default,
     Pattern {
         pattern: Box<Regex>,
+        ignores_case: bool,
         replacement: String,
         case: Case,
     },
@@ -63,17 +85,23 @@ impl PrincipalRules {
 
     /// The name for a subject. `None` if no rule applies: then the connection must end.
     pub fn name(&self, subject: &str) -> Option<String> {
-        self.0.iter().find_map(|rule| match rule {
-            Rule::Default => Some(subject.to_owned()),
-            Rule::Pattern { pattern, replacement, case } => {
-                let name = expanded(replacement, &pattern.captures(subject).ok()??);
-                Some(match case {
-                    Case::Kept => name,
-                    Case::Lower => name.to_lowercase(),
-                    Case::Upper => name.to_uppercase(),
-                })
+        for rule in &self.0 {
+            let Rule::Pattern { pattern, ignores_case, replacement, case } = rule else {
+                return Some(subject.to_owned());
+            };
+            // If it is not known whether this rule applies, a later one must not give the name.
+            if *ignores_case && subject.contains(LIKE_ASCII) {
+                return None;
             }
-        })
+            let Some(groups) = pattern.captures(subject).ok()? else { continue };
+            let name = expanded(replacement, &groups);
+            return Some(match case {
+                Case::Kept => name,
+                Case::Lower => name.to_lowercase(),
+                Case::Upper => name.to_uppercase(),
+            });
+        }
+        None
     }
 }
 
@@ -89,9 +117,37 @@ fn rule(text: &str) -> Option<(Rule, &str)> {
         Some(b'U') => (Case::Upper, &rest[1..]),
         _ => (Case::Kept, rest),
     };
-    let whole = format!(r"\A(?:{pattern})\z");
+    let has_flag = |group: &str| group.chars().take_while(char::is_ascii_alphabetic).any(|flag| flag == 'i');
+    let ignores_case = pattern.split("(?").skip(1).any(has_flag);
+    let whole = format!(r"\A(?:{})\z", translated(pattern));
     let pattern = fancy_regex::RegexBuilder::new(&whole).backtrack_limit(BACKTRACK_LIMIT).build().ok()?;
-    Some((Rule::Pattern { pattern: Box::new(pattern), replacement: replacement.to_owned(), case }, rest))
+    Some((
+        Rule::Pattern { pattern: Box::new(pattern), ignores_case, replacement: replacement.to_owned(), case },
+        rest,
+    ))
+}
+
+/// Writes a pattern of Java so that it means the same to the library.
+fn translated(pattern: &str) -> String {
+    let mut ours = String::new();
+    let mut rest = pattern;
+    while let Some((before, escaped)) = rest.split_once('\\') {
+        ours += before;
+        if let Some((name, class)) = CLASSES.into_iter().find(|(name, _)| escaped.starts_with(*name)) {
+            ours += class;
+            rest = &escaped[name.len()..];
+        } else if let Some(quoted) = escaped.strip_prefix('Q') {
+            let (text, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
+            ours.extend(text.chars().map(|c| format!(r"\u{{{:x}}}", u32::from(c))));
+            rest = after;
+        } else {
+            let mut after = escaped.chars();
+            ours.push('\\');
+            ours.extend(after.next());
+            rest = after.as_str();
+        }
+    }
+    ours + rest
 }
 
 /// Splits at the next slash that has no backslash before it.
@@ -162,5 +218,18 @@ mod tests {
     fn an_expensive_pattern_ends_without_a_name() {
         let rules = PrincipalRules::parse("RULE:^(?=(a+)+$)b$/$1/").unwrap();
         assert_eq!(rules.name(&format!("{}!", "a".repeat(40))), None);
+    }
+
+    #[test]
+    fn patterns_mean_what_they_mean_in_java() {
+        let name = |rules: &str, subject: &str| PrincipalRules::parse(rules).unwrap().name(subject);
+        for rules in [r"RULE:^CN=(\w+)$/$1/L", r"RULE:CN=(\p{Alpha}+)/$1/L", "RULE:(?i)cn=kafka/kafka/"] {
+            assert_eq!(name(rules, "CN=Kafka").as_deref(), Some("kafka"), "{rules}");
+            assert_eq!(name(rules, "CN=\u{212a}afka"), None, "{rules}");
+        }
+        assert_eq!(name(r"RULE:^CN=([\w-.]+)$/$1/", "CN=a-1.b").as_deref(), Some("a-1.b"));
+        let quoted = r"RULE:\QCN=a.\E(\\w)/$1/";
+        assert_eq!(name(quoted, r"CN=a.\w").as_deref(), Some(r"\w"));
+        assert_eq!(name(quoted, r"CN=ab\w"), None);
     }
 }
