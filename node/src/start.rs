@@ -168,6 +168,9 @@ fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
         );
         return Err(ConfigError::Invalid(why).into());
     }
+    if let Some(name) = key_with_placeholder(&config.properties) {
+        return refuse(format!("{name}: values from config.providers are"));
+    }
     let value = |key| config.properties.value(key).map(|value| value.to_string()).unwrap_or_default();
     let selector = value("replica.selector.class");
     if !selector.is_empty() && selector != RACK_AWARE_SELECTOR {
@@ -186,6 +189,15 @@ fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
         return refuse("remote.log.storage.system.enable: tiered storage is".to_owned());
     }
     Ok(())
+}
+
+/// A key whose value Kafka would get from one of `config.providers`. If the placeholder were taken as it is, it could become
+/// a password that everybody can guess.
+fn key_with_placeholder(properties: &StaticConfig) -> Option<&str> {
+    let providers = properties.original("config.providers")?.split(',');
+    let starts: Vec<String> = providers.map(|provider| format!("${{{}:", provider.trim())).collect();
+    let mut all = properties.originals();
+    all.find(|(_, value)| starts.iter().any(|start| value.contains(start.as_str()))).map(|(name, _)| name)
 }
 
 /// Whether a key names a class that is not Kafka's own default.
@@ -228,6 +240,17 @@ mod tests {
         );
         let other = BTreeMap::from([("x".to_owned(), "1".to_owned())]);
         assert!(without_effect(&StaticConfig::new(other).unwrap()).unwrap().ends_with("unknown to Kafka: x"));
+    }
+
+    #[test]
+    fn a_placeholder_does_not_become_a_password() {
+        let (providers, password) = (("config.providers", "env, file"), ("ssl.key.password", "${file:/a:b}"));
+        assert!(
+            message(&[providers, password], &[])
+                .starts_with("ssl.key.password: values from config.providers")
+        );
+        assert_eq!(message(&[providers], &[]), "good");
+        assert_eq!(message(&[password], &[]), "good");
     }
 
     #[test]
