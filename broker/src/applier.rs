@@ -54,6 +54,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
             bounds::connection_quotas(layers, &names, exempt, ctx.config.capacity)
         });
         ctx.bounds.quotas.set(quotas);
+    }
+    if delta.changes.configs.contains(&ConfigResource::broker(ctx.config.node_id)) {
         ctx.settings_source
             .with_layers(&image, |layers| certificates::replace(&ctx.config.listeners, layers));
     }

@@ -1,5 +1,5 @@
-//! New certificates at run time. Kafka never watches the files: a change of a key `listener.name.<name>.ssl.*` makes the broker
-//! read them again, even if the value stays the same. Open connections keep the old certificate.
+//! New certificates at run time. Kafka never watches the files: any change of a node's own keys makes it read them
+//! again, even if a value stays the same. Open connections keep the old certificate.
 //!
 //! A store that does not fit is never taken. The client that asks for new values gets an error. If only a file has changed, the
 //! log has the reason, as with Apache Kafka.
@@ -58,15 +58,15 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// Reads the stores of the listeners that have such keys. A store that does not fit is not taken.
+/// Reads all stores again: without a key of its own, a listener returns to those of the properties.
+/// A store that does not fit is not taken.
 pub(crate) fn replace(listeners: &[ListenerConfig], layers: &Layers<'_>) {
     for (listener, tls, protocol) in with_tls(listeners) {
         let keys = ListenerKeys::new(*layers, &listener.name, protocol);
-        if !keys.has_new_certificates() {
-            continue;
-        }
         match settings(&keys).and_then(|settings| tls.replace(&settings)) {
-            Ok(()) => tracing::info!("Listener {}: new connections have the new certificate", listener.name),
+            Ok(()) => {
+                tracing::info!("Listener {}: the stores were read again for new connections", listener.name)
+            }
             Err(error) => {
                 tracing::error!("Listener {}: the old certificate stays in use: {error}", listener.name);
             }

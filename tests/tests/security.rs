@@ -382,8 +382,16 @@ fn a_cluster_works_where_every_connection_has_to_log_in() {
 
 /// The answer to a change of a key of this broker.
 fn set_key(node: &Node, key: &str, value: &str) -> (i16, String) {
+    change_key(node, key, Some(value))
+}
+
+/// Without a value, the key is deleted.
+fn change_key(node: &Node, key: &str, value: Option<&str>) -> (i16, String) {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
-    let change = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
+    let change = AlterableConfig::default()
+        .with_name(text(key))
+        .with_config_operation(i8::from(value.is_none()))
+        .with_value(value.map(text));
     let broker = AlterConfigsResource::default()
         .with_resource_type(4)
         .with_resource_name(text("1"))
@@ -411,6 +419,19 @@ fn a_key_store_that_does_not_fit_is_refused() {
     std::fs::copy(&secured.ann.store, &copy).expect("a file can be copied");
     assert_eq!(set_key(&secured.node, key, &shown(&copy)), (0, String::new()));
     assert_eq!(log_in("confluent-kafka", &secured.way("SSL", None)), "done");
+}
+
+#[test]
+fn the_trust_in_an_authority_ends_with_its_key() {
+    let (secured, other) = (secured(), Authority::new());
+    let mut way = secured.way("SSL", None);
+    way.1["key"] = shown(&other.issue("Ann").key).into();
+    let key = "listener.name.tls.ssl.truststore.location";
+    assert_eq!(set_key(&secured.node, key, &shown(&other.certificate())).0, 0);
+    assert_eq!(log_in("ours", &way), "done");
+    assert_eq!(change_key(&secured.node, key, None).0, 0);
+    assert!(log_in("ours", &way).starts_with("refused"));
+    assert_eq!(log_in("ours", &secured.way("SSL", None)), "done");
 }
 
 /// Some set-ups have no authority: the trust store has the certificate of each client.

@@ -43,12 +43,4 @@ impl<'a> ListenerKeys<'a> {
         let is_own_only = key == "ssl.client.auth" && self.has_sasl();
         self.own(key).or_else(|| self.layers.fixed.original(key).filter(|_| !is_own_only))
     }
-
-    /// Whether a key of TLS was set for this listener while the node runs.
-    pub fn has_new_certificates(&self) -> bool {
-        let tls = self.name_of("ssl.");
-        let mut is_set = false;
-        self.layers.broker.each(&mut |name, _| is_set |= name.starts_with(&tls));
-        is_set
-    }
 }
