@@ -11,7 +11,6 @@ use tokio::runtime::Handle;
 
 use crate::blocking::blocking;
 use crate::bounds;
-use crate::certificates;
 use crate::context::Context;
 use crate::coordinator::{Coordinator, Shard};
 use crate::internal_topic::ShardLoad;
@@ -55,9 +54,9 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         });
         ctx.bounds.quotas.set(quotas);
     }
-    if delta.changes.configs.contains(&ConfigResource::broker(ctx.config.node_id)) {
-        ctx.settings_source
-            .with_layers(&image, |layers| certificates::replace(&ctx.config.listeners, layers));
+    // The node itself looks after those of controllers: they are needed before a broker runs, and without one.
+    for stores in ctx.config.stores.iter().filter(|stores| !stores.is_of_controllers) {
+        stores.follow(ctx.config.node_id, &ctx.config.properties, delta);
     }
     if delta.changes.quotas {
         ctx.client_quotas.set(&image);

@@ -4,12 +4,14 @@
 //! A store that does not fit is never taken. The client that asks for new values gets an error. If only a file has changed, the
 //! log has the reason, as with Apache Kafka.
 
-use metadata::config::Layers;
+use std::sync::Arc;
+
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
-use net::tls::{TlsListener, TlsSettings};
-
-use crate::config::ListenerConfig;
+use metadata::config::{Layers, StaticConfig};
+use metadata::delta::MetadataDelta;
+use metadata::image::ConfigResource;
+use net::tls::{TlsClient, TlsListener, TlsSettings};
 
 /// The keys whose values can change while a listener is open.
 const STORES: [&str; 10] = [
@@ -25,18 +27,73 @@ const STORES: [&str; 10] = [
     "ssl.truststore.type",
 ];
 
-/// The listeners with TLS.
-fn with_tls(
-    listeners: &[ListenerConfig],
-) -> impl Iterator<Item = (&ListenerConfig, &TlsListener, SecurityProtocol)> {
-    listeners.iter().filter_map(|listener| {
-        let protocol = SecurityProtocol::for_code(listener.security_protocol)?;
-        Some((listener, &**listener.protection.tls.as_ref()?, protocol))
-    })
+/// All that a node does with the stores of one listener.
+#[derive(Clone, Debug)]
+pub struct ListenerStores {
+    /// The name of the listener.
+    pub name: String,
+    /// Its protocol, which has TLS.
+    pub protocol: SecurityProtocol,
+    /// Whether it is a listener of controllers.
+    pub is_of_controllers: bool,
+    /// `None` if only other nodes have this listener.
+    pub incoming: Option<Arc<TlsListener>>,
+    /// For connections to this listener of other nodes.
+    pub outgoing: Option<TlsClient>,
 }
 
-fn settings(keys: &ListenerKeys<'_>) -> Result<TlsSettings, String> {
-    TlsSettings::read(&|key| keys.get(key).map(str::to_owned))
+impl ListenerStores {
+    fn keys<'a>(&self, layers: &Layers<'a>) -> ListenerKeys<'a> {
+        ListenerKeys::new(*layers, &self.name, self.protocol)
+    }
+
+    fn settings(&self, layers: &Layers<'_>) -> Result<TlsSettings, String> {
+        let keys = self.keys(layers);
+        TlsSettings::read(&|key| keys.get(key).map(str::to_owned))
+    }
+
+    /// The settings, if both directions can take them.
+    fn fitting(&self, layers: &Layers<'_>) -> Result<TlsSettings, String> {
+        let settings = self.settings(layers)?;
+        self.incoming.iter().try_for_each(|tls| tls.check(&settings))?;
+        if self.outgoing.is_some() {
+            TlsClient::new(&settings)?;
+        }
+        Ok(settings)
+    }
+
+    fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
+        let (old, new) = (self.keys(now), self.keys(changed));
+        if STORES.iter().all(|key| old.get(key) == new.get(key)) {
+            return Ok(());
+        }
+        self.fitting(changed).map(drop)
+    }
+
+    fn replace(&self, layers: &Layers<'_>) -> Result<(), String> {
+        let settings = self.fitting(layers)?;
+        self.incoming.iter().try_for_each(|tls| tls.replace(&settings))?;
+        self.outgoing.iter().try_for_each(|tls| tls.replace(&settings))
+    }
+
+    /// Reads the stores again, if `delta` has changed a key of this node. Without keys of its own, the listener returns to the
+    /// stores of the properties. This blocks on file operations.
+    pub fn follow(&self, node_id: i32, fixed: &StaticConfig, delta: &MetadataDelta) {
+        let own = ConfigResource::broker(node_id);
+        if !delta.changes.configs.contains(&own) {
+            return;
+        }
+        // Certificates cannot be set for all nodes at once.
+        let broker = delta.after().configs.of(&own);
+        match self.replace(&Layers { broker: &broker, ..Layers::of(fixed) }) {
+            Ok(()) => {
+                tracing::info!("Listener {}: the stores were read again for new connections", self.name)
+            }
+            Err(error) => {
+                tracing::error!("Listener {}: the old certificate stays in use: {error}", self.name);
+            }
+        }
+    }
 }
 
 /// Whether the listeners can have the certificates that new values name.
@@ -44,32 +101,12 @@ fn settings(keys: &ListenerKeys<'_>) -> Result<TlsSettings, String> {
 /// # Errors
 /// The reason why one of them cannot.
 pub(crate) fn check(
-    listeners: &[ListenerConfig],
+    listeners: &[ListenerStores],
     now: &Layers<'_>,
     changed: &Layers<'_>,
 ) -> Result<(), String> {
-    for (listener, tls, protocol) in with_tls(listeners) {
-        let [old, new] = [now, changed].map(|layers| ListenerKeys::new(*layers, &listener.name, protocol));
-        if STORES.iter().any(|key| old.get(key) != new.get(key)) {
-            let checked = settings(&new).and_then(|settings| tls.check(&settings));
-            checked.map_err(|error| format!("Invalid dynamic configuration: {}: {error}", listener.name))?;
-        }
-    }
-    Ok(())
-}
-
-/// Reads all stores again: without a key of its own, a listener returns to those of the properties.
-/// A store that does not fit is not taken.
-pub(crate) fn replace(listeners: &[ListenerConfig], layers: &Layers<'_>) {
-    for (listener, tls, protocol) in with_tls(listeners) {
-        let keys = ListenerKeys::new(*layers, &listener.name, protocol);
-        match settings(&keys).and_then(|settings| tls.replace(&settings)) {
-            Ok(()) => {
-                tracing::info!("Listener {}: the stores were read again for new connections", listener.name)
-            }
-            Err(error) => {
-                tracing::error!("Listener {}: the old certificate stays in use: {error}", listener.name);
-            }
-        }
-    }
+    listeners.iter().try_for_each(|listener| {
+        let checked = listener.check(now, changed);
+        checked.map_err(|error| format!("Invalid dynamic configuration: {}: {error}", listener.name))
+    })
 }

@@ -20,6 +20,7 @@ use storage::{AppendOrigin, LogConfig, TopicPartition};
 use uuid::Uuid;
 
 use crate::bounds::Capacity;
+use crate::certificates::ListenerStores;
 use crate::group::{Assignor, ConsumerSettings, GroupConfig, ShareSettings, StreamsSettings};
 use crate::transaction::TransactionConfig;
 
@@ -62,6 +63,8 @@ pub struct BrokerConfig {
     pub authorizer: Option<AuthorizerSettings>,
     /// How this broker connects to the others.
     pub to_brokers: ClientSecurity,
+    /// The certificates of the node, which can be replaced while it runs.
+    pub stores: Vec<ListenerStores>,
     /// The properties from the start of the node.
     pub properties: Arc<StaticConfig>,
     /// The limits of the machine.

@@ -68,6 +68,7 @@ pub use api::fetch::RACK_AWARE_SELECTOR;
 pub use blocking::serving_threads;
 pub use bounds::{Capacity, bounds, memory_budget};
 pub use broker::{BoundListeners, Broker, LockedDir, StartError, Surroundings};
+pub use certificates::ListenerStores;
 pub use controller_channel::{
     ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, Origin,
 };

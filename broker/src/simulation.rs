@@ -93,6 +93,7 @@ impl Broker {
             inter_broker_listener: String::new(),
             authorizer: None,
             to_brokers: ClientSecurity::default(),
+            stores: Vec::new(),
             properties,
         };
         Self {

@@ -253,6 +253,7 @@ fn config() -> BrokerConfig {
         inter_broker_listener: "PLAINTEXT".into(),
         authorizer: None,
         to_brokers: Default::default(),
+        stores: Vec::new(),
         properties: Arc::new(metadata::config::StaticConfig::new(properties).unwrap()),
     }
 }

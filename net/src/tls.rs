@@ -129,10 +129,10 @@ impl TlsListener {
     }
 }
 
-/// TLS for outgoing connections.
+/// TLS for outgoing connections. Its certificates can be replaced, and then they are so for all its clones.
 #[derive(Clone)]
 pub struct TlsClient {
-    config: Arc<ClientConfig>,
+    config: Arc<RwLock<Arc<ClientConfig>>>,
 }
 
 impl fmt::Debug for TlsClient {
@@ -148,7 +148,18 @@ impl TlsClient {
     ///
     /// A store cannot be used, or no protocol or cipher is left.
     pub fn new(settings: &TlsSettings) -> Result<Self, String> {
-        Ok(Self { config: settings::client(settings)? })
+        Ok(Self { config: Arc::new(RwLock::new(settings::client(settings)?)) })
+    }
+
+    /// Takes new certificates for new connections. Sessions that began with the old ones are not resumed.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`TlsClient::new`]. The old certificates stay.
+    pub fn replace(&self, settings: &TlsSettings) -> Result<(), String> {
+        let new = settings::client(settings)?;
+        *self.config.write() = new;
+        Ok(())
     }
 
     /// Checks who the server at `host` is.
@@ -156,7 +167,8 @@ impl TlsClient {
         let refused =
             |error: InvalidDnsNameError| io::Error::other(rustls::Error::General(error.to_string()));
         let name = ServerName::try_from(host.to_owned()).map_err(refused)?;
-        let tls = ClientConnection::new(self.config.clone(), name).map_err(io::Error::other)?;
+        let config = self.config.read().clone();
+        let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, tls.into());
         stream.handshake().await?;
         Ok(stream)

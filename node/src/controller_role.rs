@@ -4,12 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{
-    ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, MetadataSource, Origin,
+    ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, ListenerStores,
+    MetadataSource, Origin,
 };
 use bytes::Bytes;
 use controller::{ActiveController, BrokerConnection, ControllerHandle, Subscription};
 use metadata::MetadataDelta;
 use metadata::authorizer::Requester;
+use metadata::config::StaticConfig;
+use metadata::image::ConfigResource;
+use net::tasks::Tasks;
 use net::{ConnectionInfo, MemoryBudget, Outbox, Purpose, Reception, RequestOutcome, Service};
 use protocol::Principal;
 use protocol::api_versions;
@@ -158,6 +162,24 @@ impl ControllerChannel for ControllerLink {
 
     fn lost_touch(&self) -> std::pin::Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(self.active.lost_touch())
+    }
+}
+
+/// Gives a listener of controllers, and the connections to it, the certificates that are set while the node runs.
+pub(crate) async fn renew_certificates(
+    stores: ListenerStores,
+    node_id: i32,
+    fixed: Arc<StaticConfig>,
+    mut deltas: Subscription,
+    tasks: Tasks,
+) {
+    let (own, cancel) = (ConfigResource::broker(node_id), tasks.cancelled());
+    while let Some(delta) = cancel.run_until_cancelled(deltas.next()).await.flatten() {
+        if delta.changes.configs.contains(&own) {
+            let (stores, fixed) = (stores.clone(), fixed.clone());
+            // The thread of the quorum must not wait for a file.
+            let _ = tasks.spawn_blocking(move || stores.follow(node_id, &fixed, &delta)).await;
+        }
     }
 }
 

@@ -31,7 +31,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use crate::controller_role::{ControllerLink, ControllerService, LocalMetadata};
+use crate::controller_role::{ControllerLink, ControllerService, LocalMetadata, renew_certificates};
 use crate::log_dirs::OpenDirs;
 use crate::machine;
 use crate::news;
@@ -281,6 +281,13 @@ async fn control_with_raft(
         security: security.to_controllers.clone(),
     })?;
     let tasks = serve_controller(&handle, controller_listeners, &controller_bounds, control);
+    for stores in broker_config.stores.iter().filter(|stores| stores.is_of_controllers) {
+        let (fixed, deltas) = (broker_config.properties.clone(), handle.subscribe());
+        tasks.spawn_on(
+            renew_certificates(stores.clone(), config.node_id, fixed, deltas, tasks.clone()),
+            control,
+        );
+    }
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let channel = Arc::new(controller_link(&handle, &settings, control));
     let metadata = Box::new(LocalMetadata(handle.subscribe()));
@@ -387,6 +394,7 @@ fn broker_config(
         inter_broker_listener: config.inter_broker_listener_name.clone(),
         authorizer: config.authorizer.clone(),
         to_brokers: security.to_brokers.clone(),
+        stores: security.stores(config),
         properties: Arc::new(config.properties.clone()),
     }
 }

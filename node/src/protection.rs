@@ -17,6 +17,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::ListenerStores;
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
@@ -81,6 +82,26 @@ impl NodeSecurity {
     /// How the clients of a listener prove who they are.
     pub(crate) fn of_listener(&self, name: &str) -> Protection {
         self.listeners.get(name).cloned().unwrap_or_default()
+    }
+
+    /// The listeners with TLS that this node has or connects to.
+    pub(crate) fn stores(&self, config: &NodeConfig) -> Vec<ListenerStores> {
+        let of = |name: &String, protocol: SecurityProtocol| {
+            let incoming = self.of_listener(name).tls;
+            let outgoing = if config.controller_listener_names.first() == Some(name) {
+                self.to_controllers.tls().cloned()
+            } else {
+                self.to_brokers.tls().filter(|_| *name == config.inter_broker_listener_name).cloned()
+            };
+            (incoming.is_some() || outgoing.is_some()).then(|| ListenerStores {
+                name: name.clone(),
+                protocol,
+                is_of_controllers: config.controller_listener_names.contains(name),
+                incoming,
+                outgoing,
+            })
+        };
+        config.protocols.iter().filter_map(|(name, protocol)| of(name, *protocol)).collect()
     }
 }
 

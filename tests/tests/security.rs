@@ -421,6 +421,53 @@ fn a_key_store_that_does_not_fit_is_refused() {
     assert_eq!(log_in("confluent-kafka", &secured.way("SSL", None)), "done");
 }
 
+/// Broker 1 gets the new authority while it runs. Node 2, which is its controller and its leader, gets it with a restart.
+#[test]
+fn new_certificates_count_for_connections_to_other_nodes() {
+    let (old, new, ports) = (Authority::new(), Authority::new(), free_ports::<2>());
+    let (old_store, new_store) = (shown(&old.issue("node").store), shown(&new.issue("node").store));
+    let (trusted, both) = (shown(&old.certificate()), new.certificate().with_file_name("both.pem"));
+    let texts = [&old, &new].map(|one| std::fs::read_to_string(one.certificate()).expect("a certificate"));
+    std::fs::write(&both, texts.concat()).expect("a file can be written");
+    let extra = [
+        ("inter.broker.listener.name", "INSIDE"),
+        ("ssl.client.auth", "required"),
+        ("ssl.keystore.location", old_store.as_str()),
+        ("ssl.keystore.password", STORE_PASSWORD),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.location", trusted.as_str()),
+    ];
+    let mut cluster =
+        Cluster::prepared(&[Target::from_env(); 2], &[Role::Broker, Role::Combined], Mode::KRAFT, &extra);
+    let controller = format!(",CONTROLLER://127.0.0.1:{}", cluster.node(2).controller_port());
+    for ((node, port), more) in cluster.nodes.iter().zip(ports).zip(["", controller.as_str()]) {
+        node.set(
+            "listeners",
+            Some(&format!("PLAINTEXT://{},INSIDE://127.0.0.1:{port}{more}", node.bootstrap())),
+        );
+        node.set("listener.security.protocol.map", Some("PLAINTEXT:PLAINTEXT,INSIDE:SSL,CONTROLLER:SSL"));
+    }
+    cluster.format();
+    cluster.start_all();
+    let set = |listener: &str, store: &str, path: &str| {
+        set_key(cluster.node(1), &format!("listener.name.{listener}.ssl.{store}.location"), path).0
+    };
+    assert_eq!(set("controller", "keystore", "/no/such/file"), 42);
+    for listener in ["inside", "controller"] {
+        assert_eq!(set(listener, "truststore", &shown(&both)), 0);
+    }
+    for listener in ["inside", "controller"] {
+        assert_eq!(set(listener, "keystore", &new_store), 0);
+    }
+    let peer = cluster.node_mut(2);
+    peer.set("ssl.keystore.location", Some(&new_store));
+    peer.set("ssl.truststore.location", Some(&shown(&new.certificate())));
+    peer.restart();
+    cluster.create_assigned(2, "later", &[&[2, 1]]);
+    cluster.produce("later", 0, "hello");
+    cluster.wait_identical(&[1, 2], "later", 0);
+}
+
 #[test]
 fn the_trust_in_an_authority_ends_with_its_key() {
     let (secured, other) = (secured(), Authority::new());

@@ -17,8 +17,7 @@ use metadata::image::{ConfigResource, MetadataImage};
 use protocol::ErrorCode;
 use protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 
-use crate::certificates;
-use crate::config::ListenerConfig;
+use crate::certificates::{self, ListenerStores};
 
 /// One entry per resource of a request, in order: the refusal, or `None` if the controller decides.
 pub(crate) type Screened = Vec<Option<(i16, String)>>;
@@ -29,7 +28,7 @@ pub(crate) struct Checking<'a> {
     pub(crate) node_id: i32,
     /// The properties from its start.
     pub(crate) fixed: &'a StaticConfig,
-    pub(crate) listeners: &'a [ListenerConfig],
+    pub(crate) listeners: &'a [ListenerStores],
 }
 
 /// Checks an incremental request.

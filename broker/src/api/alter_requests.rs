@@ -16,7 +16,8 @@ use protocol::messages::{
 
 use crate::api::Client;
 use crate::api::alter_configs::{Checking, reassemble, screen_incremental, screen_legacy};
-use crate::config::{ListenerConfig, SettingsSource};
+use crate::certificates::ListenerStores;
+use crate::config::SettingsSource;
 use crate::context::Context;
 use crate::controller_channel::{ControllerChannel, Origin, send};
 use crate::metadata_cache::MetadataCache;
@@ -24,7 +25,7 @@ use crate::metadata_cache::MetadataCache;
 /// The parts of the broker that a change of configurations needs.
 pub(crate) struct ConfigChanges {
     settings: Arc<SettingsSource>,
-    listeners: Vec<ListenerConfig>,
+    listeners: Vec<ListenerStores>,
     controller: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
 }
@@ -33,7 +34,7 @@ impl ConfigChanges {
     pub(crate) fn of(ctx: &Context) -> Self {
         Self {
             settings: ctx.settings_source.clone(),
-            listeners: ctx.config.listeners.clone(),
+            listeners: ctx.config.stores.clone(),
             controller: ctx.controller.clone(),
             metadata: ctx.metadata.clone(),
         }

@@ -710,6 +710,7 @@ pub(crate) mod tests {
             inter_broker_listener: String::new(),
             authorizer: None,
             to_brokers: Default::default(),
+            stores: Vec::new(),
             properties: Arc::new(metadata::config::StaticConfig::new(properties).unwrap()),
         };
         SettingsSource::new(&config)

@@ -401,6 +401,7 @@ fn config(more: &[(&str, &str)]) -> BrokerConfig {
         inter_broker_listener: "PLAINTEXT".into(),
         authorizer: None,
         to_brokers: Default::default(),
+        stores: Vec::new(),
         properties: Arc::new(metadata::config::StaticConfig::new(properties).unwrap()),
     }
 }

@@ -53,6 +53,11 @@ impl ClientSecurity {
         Self { tls: tls.map(Arc::new), sasl: sasl.map(Arc::new), warned: Arc::default() }
     }
 
+    /// The TLS of these connections, if they have it.
+    pub fn tls(&self) -> Option<&TlsClient> {
+        self.tls.as_deref()
+    }
+
     /// Reads `security.protocol`, `sasl.mechanism`, `sasl.jaas.config` and the `ssl.*` keys. Without a protocol, connections are
     /// plain.
     ///
