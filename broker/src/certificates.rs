@@ -11,7 +11,7 @@ use metadata::config::listeners::SecurityProtocol;
 use metadata::config::{Layers, StaticConfig};
 use metadata::delta::MetadataDelta;
 use metadata::image::ConfigResource;
-use net::tls::{TlsClient, TlsListener, TlsSettings};
+use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
 
 /// The keys whose values can change while a listener is open.
 const STORES: [&str; 10] = [
@@ -40,6 +40,9 @@ pub struct ListenerStores {
     pub incoming: Option<Arc<TlsListener>>,
     /// For connections to this listener of other nodes.
     pub outgoing: Option<TlsClient>,
+    /// Whether brokers connect to each other here, and the stores of the start allow that. Then new ones have to allow it too.
+    /// A single broker needs no trust in itself.
+    pub joins_brokers: bool,
 }
 
 impl ListenerStores {
@@ -59,6 +62,9 @@ impl ListenerStores {
         if self.outgoing.is_some() {
             TlsClient::new(&settings)?;
         }
+        if self.joins_brokers {
+            rehearse(&settings, &settings)?;
+        }
         Ok(settings)
     }
 
@@ -67,7 +73,14 @@ impl ListenerStores {
         if STORES.iter().all(|key| old.get(key) == new.get(key)) {
             return Ok(());
         }
-        self.fitting(changed).map(drop)
+        let new = self.fitting(changed)?;
+        // The other brokers still have stores like the old ones. If those files are gone or damaged, nothing can be told.
+        match self.settings(now) {
+            Ok(old) if self.joins_brokers && rehearse(&old, &old).is_ok() => {
+                rehearse(&old, &new).and_then(|()| rehearse(&new, &old))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn replace(&self, layers: &Layers<'_>) -> Result<(), String> {

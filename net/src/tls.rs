@@ -17,7 +17,7 @@ use security::certificate_name;
 use security::principal_rules::PrincipalRules;
 use tokio::net::TcpStream;
 
-pub use self::settings::{ClientAuth, Lookup, TlsSettings};
+pub use self::settings::{ClientAuth, Lookup, TlsSettings, rehearse};
 use crate::transport::{TlsStream, until_left};
 
 /// TLS on a listener. Its certificates can be replaced while it runs: connections that are open keep the old ones.

@@ -24,7 +24,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{Layers, StaticConfig, Value};
 use net::client::{ClientSecurity, Login};
 use net::http::{Backoff, Endpoint};
-use net::tls::{TlsClient, TlsListener, TlsSettings};
+use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::principal_rules::PrincipalRules;
@@ -93,12 +93,20 @@ impl NodeSecurity {
             } else {
                 self.to_brokers.tls().filter(|_| *name == config.inter_broker_listener_name).cloned()
             };
+            let trusts_itself = || {
+                let keys = ListenerKeys::new(Layers::of(&config.properties), name, protocol);
+                let settings = TlsSettings::read(&|key| keys.get(key).map(str::to_owned));
+                settings.and_then(|settings| rehearse(&settings, &settings)).is_ok()
+            };
+            let joins_brokers =
+                outgoing.is_some() && *name == config.inter_broker_listener_name && trusts_itself();
             (incoming.is_some() || outgoing.is_some()).then(|| ListenerStores {
                 name: name.clone(),
                 protocol,
                 is_of_controllers: config.controller_listener_names.contains(name),
                 incoming,
                 outgoing,
+                joins_brokers,
             })
         };
         config.protocols.iter().filter_map(|(name, protocol)| of(name, *protocol)).collect()

@@ -453,6 +453,8 @@ fn new_certificates_count_for_connections_to_other_nodes() {
         set_key(cluster.node(1), &format!("listener.name.{listener}.ssl.{store}.location"), path).0
     };
     assert_eq!(set("controller", "keystore", "/no/such/file"), 42);
+    assert_eq!(set("inside", "keystore", &new_store), 42, "no broker trusts it yet");
+    assert_eq!(set("inside", "truststore", &shown(&new.certificate())), 42, "no broker would be trusted");
     for listener in ["inside", "controller"] {
         assert_eq!(set(listener, "truststore", &shown(&both)), 0);
     }

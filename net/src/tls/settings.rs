@@ -4,12 +4,15 @@ use std::fs;
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{
+    ClientConfig, ClientConnection, Connection, Error, InconsistentKeys, RootCertStore, ServerConfig,
+    ServerConnection, SupportedProtocolVersion,
+};
 use security::old_certificate::{OldCertificate, is_authority};
 use security::stores::{self, KeyEntry, Passwords};
 
@@ -328,6 +331,33 @@ pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String
         Some(store) => config.with_client_cert_resolver(certified(store.open()?, &provider)?),
     };
     Ok(Arc::new(config))
+}
+
+/// Whether a node with the settings `from` could connect to one with the settings `to`, whatever its host is called. The
+/// handshake takes place in memory.
+///
+/// # Errors
+///
+/// A store cannot be used, or one side refuses the other.
+pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
+    let (from, (to, _)) = (client(&TlsSettings { checks_name: false, ..from.clone() })?, server(to)?);
+    let shake = || -> Result<(), Box<dyn std::error::Error>> {
+        let mut sender = Connection::from(ClientConnection::new(from, ServerName::try_from("localhost")?)?);
+        let mut receiver = Connection::from(ServerConnection::new(to)?);
+        while sender.wants_write() {
+            let mut bytes: Vec<u8> = Vec::new();
+            while sender.wants_write() {
+                sender.write_tls(&mut bytes)?;
+            }
+            let mut rest = bytes.as_slice();
+            while !rest.is_empty() && receiver.read_tls(&mut rest)? > 0 {
+                receiver.process_new_packets()?;
+            }
+            std::mem::swap(&mut sender, &mut receiver);
+        }
+        Ok(())
+    };
+    shake().map_err(|error| format!("brokers could not connect to each other with these stores: {error}"))
 }
 
 /// Loads a key, and checks that the certificate is for it.
