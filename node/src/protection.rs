@@ -17,13 +17,14 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::ListenerStores;
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
 use metadata::config::{Layers, StaticConfig, Value};
 use net::client::{ClientSecurity, Login};
 use net::http::{Backoff, Endpoint};
-use net::tls::{TlsClient, TlsListener, TlsSettings};
+use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::principal_rules::PrincipalRules;
@@ -81,6 +82,34 @@ impl NodeSecurity {
     /// How the clients of a listener prove who they are.
     pub(crate) fn of_listener(&self, name: &str) -> Protection {
         self.listeners.get(name).cloned().unwrap_or_default()
+    }
+
+    /// The listeners with TLS that this node has or connects to.
+    pub(crate) fn stores(&self, config: &NodeConfig) -> Vec<ListenerStores> {
+        let of = |name: &String, protocol: SecurityProtocol| {
+            let incoming = self.of_listener(name).tls;
+            let outgoing = if config.controller_listener_names.first() == Some(name) {
+                self.to_controllers.tls().cloned()
+            } else {
+                self.to_brokers.tls().filter(|_| *name == config.inter_broker_listener_name).cloned()
+            };
+            let trusts_itself = || {
+                let keys = ListenerKeys::new(Layers::of(&config.properties), name, protocol);
+                let settings = TlsSettings::read(&|key| keys.get(key).map(str::to_owned));
+                settings.and_then(|settings| rehearse(&settings, &settings)).is_ok()
+            };
+            let joins_brokers =
+                outgoing.is_some() && *name == config.inter_broker_listener_name && trusts_itself();
+            (incoming.is_some() || outgoing.is_some()).then(|| ListenerStores {
+                name: name.clone(),
+                protocol,
+                is_of_controllers: config.controller_listener_names.contains(name),
+                incoming,
+                outgoing,
+                joins_brokers,
+            })
+        };
+        config.protocols.iter().filter_map(|(name, protocol)| of(name, *protocol)).collect()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Key stores and trust stores: PEM texts, and the binary formats PKCS12 and JKS.
 //!
 //! The configured type does not tell JKS from PKCS12: Java reads either under both names, and files in the field rely on
-//! that. So the first bytes decide. A trust store gives all its certificates.
+//! that. So the first bytes decide. A trust store gives all its certificates, but of a key only its own, as in Java.
 
 mod elliptic;
 mod jks;
@@ -51,14 +51,22 @@ pub enum StoreError {
 
 impl From<PemError> for StoreError {
     fn from(error: PemError) -> Self {
-        Self::Malformed(format!("not a valid PEM text: {error}"))
+        // The library's own words quote the text, which can be a private key.
+        let why = match error {
+            PemError::MissingSectionEnd { .. } => "a section has no end",
+            PemError::Base64Decode(_) => "a section is not in Base64",
+            _ => "a section cannot be read",
+        };
+        Self::Malformed(format!("not a valid PEM text: {why}"))
     }
 }
 
 /// The content of a store.
 #[derive(Default)]
 struct Content {
-    keys: Vec<KeyEntry>,
+    /// A key that cannot be opened does no harm in a trust store.
+    keys: Vec<Result<KeyEntry, StoreError>>,
+    /// Those that count in a trust store.
     certificates: Vec<CertificateDer<'static>>,
 }
 
@@ -76,7 +84,7 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
 ///
 /// The store cannot be read, or it has no key.
 pub fn key_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<KeyEntry, StoreError> {
-    let keys = read(bytes, passwords)?.keys;
+    let keys = read(bytes, passwords)?.keys.into_iter().collect::<Result<Vec<_>, _>>()?;
     keys.into_iter().find(|entry| !entry.chain.is_empty()).map(elliptic::complete).ok_or(StoreError::NoKey)
 }
 
@@ -169,6 +177,42 @@ mod tests {
                 assert!(read_any(&store[..end]).is_err(), "{end}");
             }
         }
+    }
+
+    #[test]
+    fn a_key_store_as_trust_store_gives_only_its_own_certificate() {
+        const WITH_ISSUER: &[u8] = include_bytes!("../testdata/stores/with-issuer.p12");
+        for (store, length) in [(SERVER, 1), (CLIENT, 1), (WITH_ISSUER, 2)] {
+            let own =
+                key_of_store(store, Passwords { store: Some("store-pw"), key: Some("key-pw") }).unwrap();
+            assert_eq!(own.chain.len(), length);
+            assert_eq!(certificates_of_store(store, Some("store-pw")).unwrap(), own.chain[..1]);
+        }
+    }
+
+    const KEY: &str = include_str!("../testdata/old/key.pem");
+    const CERTIFICATE: &str = include_str!("../testdata/old/localhost.pem");
+
+    #[test]
+    fn pem_texts_may_have_any_white_space() {
+        let chain = CERTIFICATE.repeat(2);
+        let usual = key_of_pem(KEY.as_bytes(), chain.as_bytes(), None).unwrap();
+        assert_eq!(usual.chain.len(), 2);
+        for space in [" ", "", "\r\n", "\n  "] {
+            let (key, chain) = (KEY.replace('\n', space), chain.replace('\n', space));
+            let read = key_of_pem(key.as_bytes(), chain.as_bytes(), None).unwrap();
+            assert_eq!(read.key.secret_der(), usual.key.secret_der());
+            assert_eq!(read.chain, usual.chain);
+        }
+        let comment = format!("# {}", CERTIFICATE.replace('\n', "\n# "));
+        assert_eq!(certificates_of_pem(comment.as_bytes()), Err(StoreError::NoCertificate));
+    }
+
+    #[test]
+    fn an_error_does_not_quote_the_key() {
+        let damaged = KEY.replacen("KEY-----\n", "KEY ", 1).replace('\n', " ");
+        let error = key_of_pem(damaged.as_bytes(), CERTIFICATE.as_bytes(), None).unwrap_err();
+        assert!(error.to_string().len() < 60, "{error}");
     }
 
     fn read_any(bytes: &[u8]) -> Result<Content, StoreError> {

@@ -382,8 +382,16 @@ fn a_cluster_works_where_every_connection_has_to_log_in() {
 
 /// The answer to a change of a key of this broker.
 fn set_key(node: &Node, key: &str, value: &str) -> (i16, String) {
+    change_key(node, key, Some(value))
+}
+
+/// Without a value, the key is deleted.
+fn change_key(node: &Node, key: &str, value: Option<&str>) -> (i16, String) {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
-    let change = AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
+    let change = AlterableConfig::default()
+        .with_name(text(key))
+        .with_config_operation(i8::from(value.is_none()))
+        .with_value(value.map(text));
     let broker = AlterConfigsResource::default()
         .with_resource_type(4)
         .with_resource_name(text("1"))
@@ -411,6 +419,68 @@ fn a_key_store_that_does_not_fit_is_refused() {
     std::fs::copy(&secured.ann.store, &copy).expect("a file can be copied");
     assert_eq!(set_key(&secured.node, key, &shown(&copy)), (0, String::new()));
     assert_eq!(log_in("confluent-kafka", &secured.way("SSL", None)), "done");
+}
+
+/// Broker 1 gets the new authority while it runs. Node 2, which is its controller and its leader, gets it with a restart.
+#[test]
+fn new_certificates_count_for_connections_to_other_nodes() {
+    let (old, new, ports) = (Authority::new(), Authority::new(), free_ports::<2>());
+    let (old_store, new_store) = (shown(&old.issue("node").store), shown(&new.issue("node").store));
+    let (trusted, both) = (shown(&old.certificate()), new.certificate().with_file_name("both.pem"));
+    let texts = [&old, &new].map(|one| std::fs::read_to_string(one.certificate()).expect("a certificate"));
+    std::fs::write(&both, texts.concat()).expect("a file can be written");
+    let extra = [
+        ("inter.broker.listener.name", "INSIDE"),
+        ("ssl.client.auth", "required"),
+        ("ssl.keystore.location", old_store.as_str()),
+        ("ssl.keystore.password", STORE_PASSWORD),
+        ("ssl.truststore.type", "PEM"),
+        ("ssl.truststore.location", trusted.as_str()),
+    ];
+    let mut cluster =
+        Cluster::prepared(&[Target::from_env(); 2], &[Role::Broker, Role::Combined], Mode::KRAFT, &extra);
+    let controller = format!(",CONTROLLER://127.0.0.1:{}", cluster.node(2).controller_port());
+    for ((node, port), more) in cluster.nodes.iter().zip(ports).zip(["", controller.as_str()]) {
+        node.set(
+            "listeners",
+            Some(&format!("PLAINTEXT://{},INSIDE://127.0.0.1:{port}{more}", node.bootstrap())),
+        );
+        node.set("listener.security.protocol.map", Some("PLAINTEXT:PLAINTEXT,INSIDE:SSL,CONTROLLER:SSL"));
+    }
+    cluster.format();
+    cluster.start_all();
+    let set = |listener: &str, store: &str, path: &str| {
+        set_key(cluster.node(1), &format!("listener.name.{listener}.ssl.{store}.location"), path).0
+    };
+    assert_eq!(set("controller", "keystore", "/no/such/file"), 42);
+    assert_eq!(set("inside", "keystore", &new_store), 42, "no broker trusts it yet");
+    assert_eq!(set("inside", "truststore", &shown(&new.certificate())), 42, "no broker would be trusted");
+    for listener in ["inside", "controller"] {
+        assert_eq!(set(listener, "truststore", &shown(&both)), 0);
+    }
+    for listener in ["inside", "controller"] {
+        assert_eq!(set(listener, "keystore", &new_store), 0);
+    }
+    let peer = cluster.node_mut(2);
+    peer.set("ssl.keystore.location", Some(&new_store));
+    peer.set("ssl.truststore.location", Some(&shown(&new.certificate())));
+    peer.restart();
+    cluster.create_assigned(2, "later", &[&[2, 1]]);
+    cluster.produce("later", 0, "hello");
+    cluster.wait_identical(&[1, 2], "later", 0);
+}
+
+#[test]
+fn the_trust_in_an_authority_ends_with_its_key() {
+    let (secured, other) = (secured(), Authority::new());
+    let mut way = secured.way("SSL", None);
+    way.1["key"] = shown(&other.issue("Ann").key).into();
+    let key = "listener.name.tls.ssl.truststore.location";
+    assert_eq!(set_key(&secured.node, key, &shown(&other.certificate())).0, 0);
+    assert_eq!(log_in("ours", &way), "done");
+    assert_eq!(change_key(&secured.node, key, None).0, 0);
+    assert!(log_in("ours", &way).starts_with("refused"));
+    assert_eq!(log_in("ours", &secured.way("SSL", None)), "done");
 }
 
 /// Some set-ups have no authority: the trust store has the certificate of each client.

@@ -4,12 +4,15 @@ use std::fs;
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{ClientConfig, Error, InconsistentKeys, RootCertStore, ServerConfig, SupportedProtocolVersion};
+use rustls::{
+    ClientConfig, ClientConnection, Connection, Error, InconsistentKeys, RootCertStore, ServerConfig,
+    ServerConnection, SupportedProtocolVersion,
+};
 use security::old_certificate::{OldCertificate, is_authority};
 use security::stores::{self, KeyEntry, Passwords};
 
@@ -76,14 +79,16 @@ impl TlsSettings {
     ///
     /// Keys contradict each other, or have a value that does not exist.
     pub fn read(get: Lookup<'_>) -> Result<Self, String> {
-        let value = |key: &str| get(key).filter(|value| !value.trim().is_empty());
-        let is_true = |key: &str| value(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        // Kafka cuts the spaces off every value, also off passwords.
+        let trimmed = |key: &str| get(key).map(|value| value.trim().to_owned());
+        let value = |key: &str| trimmed(key).filter(|value| !value.is_empty());
+        let is_true = |key: &str| value(key).is_some_and(|value| value.eq_ignore_ascii_case("true"));
         let words = |key: &str| {
             let text = value(key).unwrap_or_default();
             let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
             words.map(str::to_owned).collect::<Vec<_>>()
         };
-        let client_auth = match value("ssl.client.auth").as_deref().map(str::trim) {
+        let client_auth = match value("ssl.client.auth").as_deref() {
             None | Some("none") => ClientAuth::None,
             Some("requested") => ClientAuth::Requested,
             Some("required") => ClientAuth::Required,
@@ -93,7 +98,7 @@ impl TlsSettings {
             return Err("ssl.engine.factory.class: this program loads no Java classes".to_owned());
         }
         Ok(Self {
-            key_store: KeyStore::read(&value)?,
+            key_store: KeyStore::read(&value, trimmed("ssl.keystore.password"))?,
             trust_store: TrustStore::read(&value)?,
             protocols: words("ssl.enabled.protocols"),
             ciphers: words("ssl.cipher.suites"),
@@ -190,14 +195,16 @@ type Get<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// PEM has to be written in capitals. The other names all mean that the first bytes tell the format.
 fn is_pem(kind: Option<String>) -> bool {
-    kind.as_deref().map(str::trim) == Some("PEM")
+    kind.as_deref() == Some("PEM")
 }
 
 impl KeyStore {
-    fn read(value: Get<'_>) -> Result<Option<Self>, String> {
+    /// An empty `password` is a password only for a file that needs one.
+    fn read(value: Get<'_>, password: Option<String>) -> Result<Option<Self>, String> {
         let (key, chain) = (value("ssl.keystore.key"), value("ssl.keystore.certificate.chain"));
-        let (path, password) = (value("ssl.keystore.location"), value("ssl.keystore.password"));
+        let path = value("ssl.keystore.location");
         let (is_pem, key_password) = (is_pem(value("ssl.keystore.type")), value("ssl.key.password"));
+        let password = password.filter(|password| !password.is_empty() || (path.is_some() && !is_pem));
         match (key, chain, path) {
             (None, None, None) if password.is_some() => {
                 Err("SSL key store is not specified, but key store password is specified.".to_owned())
@@ -326,10 +333,39 @@ pub(super) fn client(settings: &TlsSettings) -> Result<Arc<ClientConfig>, String
     Ok(Arc::new(config))
 }
 
+/// Whether a node with the settings `from` could connect to one with the settings `to`, whatever its host is called. The
+/// handshake takes place in memory.
+///
+/// # Errors
+///
+/// A store cannot be used, or one side refuses the other.
+pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
+    let (from, (to, _)) = (client(&TlsSettings { checks_name: false, ..from.clone() })?, server(to)?);
+    let shake = || -> Result<(), Box<dyn std::error::Error>> {
+        let mut sender = Connection::from(ClientConnection::new(from, ServerName::try_from("localhost")?)?);
+        let mut receiver = Connection::from(ServerConnection::new(to)?);
+        while sender.wants_write() {
+            let mut bytes: Vec<u8> = Vec::new();
+            while sender.wants_write() {
+                sender.write_tls(&mut bytes)?;
+            }
+            let mut rest = bytes.as_slice();
+            while !rest.is_empty() && receiver.read_tls(&mut rest)? > 0 {
+                receiver.process_new_packets()?;
+            }
+            std::mem::swap(&mut sender, &mut receiver);
+        }
+        Ok(())
+    };
+    shake().map_err(|error| format!("brokers could not connect to each other with these stores: {error}"))
+}
+
 /// Loads a key, and checks that the certificate is for it.
 fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
     let unusable = |error: Error| format!("the key of the key store cannot be used: {error}");
-    let key = provider.key_provider.load_private_key(entry.key).map_err(unusable)?;
+    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 4096 bits, EC with the curve \
+                   P-256 or P-384, or Ed25519";
+    let key = provider.key_provider.load_private_key(entry.key).map_err(|_| unknown)?;
     let own = CertifiedKey::new(entry.chain, key);
     match own.cert.first().and_then(|certificate| OldCertificate::parse(certificate)) {
         Some(old) if own.key.public_key().as_deref() == Some(old.public_key()) => {}
@@ -337,4 +373,32 @@ fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCer
         None => own.keys_match().map_err(unusable)?,
     }
     Ok(Arc::new(own.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(pairs: &[(&str, &str)]) -> TlsSettings {
+        let get =
+            |key: &str| pairs.iter().find(|(name, _)| *name == key).map(|(_, value)| (*value).to_owned());
+        TlsSettings::read(&get).unwrap()
+    }
+
+    #[test]
+    fn spaces_after_values_do_not_count_and_a_password_may_be_empty() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores/client.p12 ");
+        let with =
+            |password: &str| read(&[("ssl.keystore.location", path), ("ssl.keystore.password", password)]);
+        assert_eq!(server(&with("store-pw ")).err(), None);
+        assert!(server(&with("")).unwrap_err().contains("the password is wrong"));
+        assert!(read(&[("ssl.keystore.password", "")]).key_store.is_none());
+    }
+
+    #[test]
+    fn the_refusal_of_a_key_names_those_that_work() {
+        let key = rustls::pki_types::PrivatePkcs8KeyDer::from(vec![0x30, 0]).into();
+        let refused = certified(KeyEntry { key, chain: Vec::new() }, &read(&[]).provider().unwrap());
+        assert!(refused.err().unwrap().contains("P-256 or P-384"));
+    }
 }
