@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use metadata::MetadataImage;
 use metadata::authorizer::{Access, NodeAuthorizer, Requester};
 use metadata::tokens::TokenLogins;
 use protocol::versions::Listener;
@@ -75,15 +76,18 @@ impl Context {
         self.settings.load_full()
     }
 
+    /// The metadata that says who may log in, and who may do what. In ZooKeeper mode, the controller has to log in and needs a
+    /// right to tell the first metadata. Until then, what this broker has read in ZooKeeper counts.
+    pub(crate) fn image_of_rights(&self) -> Arc<MetadataImage> {
+        let image = self.metadata.image();
+        let is_untold = image.provenance.last_offset < 0;
+        let observed = self.told.as_ref().filter(|_| is_untold).and_then(ToldMetadata::observed);
+        observed.map_or(image, Arc::new)
+    }
+
     /// What the client of a connection may do with a request of this API.
     pub(crate) fn access(&self, connection: &ConnectionState, api_key: i16) -> Access {
-        let authorizer = self.authorizer.as_ref().map(|authorizer| {
-            let image = self.metadata.image();
-            // In ZooKeeper mode, the controller needs a right to tell the first metadata.
-            let is_untold = image.provenance.last_offset < 0;
-            let observed = self.told.as_ref().filter(|_| is_untold).and_then(ToldMetadata::observed);
-            authorizer.at(observed.as_ref().unwrap_or(&image))
-        });
+        let authorizer = self.authorizer.as_ref().map(|authorizer| authorizer.at(&self.image_of_rights()));
         let requester = Requester { principal: connection.principal.clone(), host: connection.peer.ip() };
         Access::new(authorizer, requester, api_key)
     }

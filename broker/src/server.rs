@@ -48,11 +48,11 @@ impl Reception for BrokerService {
 
 impl Credentials for BrokerService {
     fn scram(&self, mechanism: ScramMechanism, user: &str) -> Option<Arc<UserScramCredentialRecord>> {
-        self.ctx.metadata.image().scram.get(&(mechanism.code(), user.to_owned())).cloned()
+        self.ctx.image_of_rights().scram.get(&(mechanism.code(), user.to_owned())).cloned()
     }
 
     fn token(&self, mechanism: ScramMechanism, id: &str) -> Option<TokenLogin> {
-        self.ctx.tokens.as_ref()?.find(&self.ctx.metadata.image(), mechanism, id)
+        self.ctx.tokens.as_ref()?.find(&self.ctx.image_of_rights(), mechanism, id)
     }
 }
 

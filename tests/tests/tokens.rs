@@ -11,7 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use client::{Client, Error, NewTopic, Record};
 use minikafka_tests::cluster::{Cluster, Mode, Role};
-use minikafka_tests::kafka_tools::{Ran, Tools};
+use minikafka_tests::kafka_tools::{Ran, Tools, run_ours};
 use minikafka_tests::node::Target;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -115,6 +115,27 @@ fn a_delegation_token_stands_for_its_owner(mode: Mode) {
         let shown = node.output().text(0);
         assert!(!shown.contains(PASSWORD) && !shown.contains(hmac), "the log shows a secret");
     }
+}
+
+/// The controller logs in to a broker before this one has any metadata.
+#[test]
+fn brokers_log_in_with_scram_in_zookeeper_mode() {
+    let mut cluster = cluster(Mode::ZOOKEEPER);
+    let files = Files(tempfile::tempdir().expect("a directory"));
+    let (server, ann) = (cluster.node(1).bootstrap(), files.user("ann"));
+    let credential = format!("SCRAM-SHA-256=[password={PASSWORD}]");
+    let connection = ["--bootstrap-server", server.as_str(), "--command-config", ann.as_str()];
+    let change =
+        ["--alter", "--entity-type", "users", "--entity-name", "node", "--add-config", credential.as_str()];
+    let added = run_ours("kafka-configs", &[&connection[..], &change[..]].concat(), "");
+    assert_eq!(added.code, 0, "{}", added.text);
+    let login = format!("{SCRAM} required username=\"node\" password=\"{PASSWORD}\";");
+    for node in &mut cluster.nodes {
+        node.stop();
+        node.set("sasl.mechanism.inter.broker.protocol", Some("SCRAM-SHA-256"));
+        node.set("listener.name.plaintext.scram-sha-256.sasl.jaas.config", Some(&login));
+    }
+    cluster.start_all();
 }
 
 fn client_with(server: &str, mechanism: &str, more: &[(&str, &str)]) -> Client {
