@@ -4,6 +4,7 @@
 //!
 //! ```text
 //!   listener.name.L.KEY  ─▶  KEY  ─▶  default            (L in lower case; M is the mechanism in lower case)
+//!   sasl.oauthbearer.*, sasl.login.*:  listener.name.L.M.KEY  ─▶  as above
 //!   sasl.jaas.config:  listener.name.L.M.KEY  ─▶  `L.KafkaServer` in the JAAS file  ─▶  `KafkaServer` there
 //! ```
 //!
@@ -121,8 +122,19 @@ impl Listener<'_> {
         self.keys.get(key).map(str::to_owned)
     }
 
-    /// A number, which may be the default. `own` has priority.
-    fn number(&self, key: &str, own: Option<&str>) -> Result<i64, String> {
+    /// The text that is set for one mechanism of this listener.
+    fn own(&self, mechanism: Mechanism, key: &str) -> Option<&str> {
+        self.keys.own(&format!("{}.{key}", mechanism.name().to_lowercase()))
+    }
+
+    /// The text that counts for a mechanism. Spaces at its ends do not belong to it.
+    fn of_mechanism(&self, mechanism: Mechanism, key: &str) -> Option<String> {
+        self.own(mechanism, key).or_else(|| self.keys.get(key)).map(|text| text.trim().to_owned())
+    }
+
+    /// A number, which may be the default. What is set for the mechanism has priority.
+    fn number(&self, key: &str, mechanism: Option<Mechanism>) -> Result<i64, String> {
+        let own = mechanism.and_then(|mechanism| self.own(mechanism, key));
         match own.or_else(|| self.keys.own(key)) {
             Some(text) => text.trim().parse().map_err(|_| format!("{key}: {text} is no number")),
             None => match self.reader.properties.value(key) {
@@ -188,16 +200,14 @@ impl Listener<'_> {
                 Way::OauthBearer(BearerRules::of(first)?)
             }
         };
-        let reauth = "connections.max.reauth.ms";
-        let own = self.keys.own(&format!("{}.{reauth}", mechanism.name().to_lowercase()));
-        let max_session_ms = Some(self.number(reauth, own)?).filter(|ms| *ms > 0);
+        let max_session_ms =
+            Some(self.number("connections.max.reauth.ms", Some(mechanism))?).filter(|ms| *ms > 0);
         Ok(Offer { way, max_session_ms })
     }
 
     /// Whether the listener has Kafka's handler for signed tokens.
     fn has_signed_tokens(&self, mechanism: Mechanism) -> bool {
-        let key = format!("{}.{HANDLER_KEY}", mechanism.name().to_lowercase());
-        self.keys.own(&key).and_then(token_class) == Some(TOKEN_CLASSES[0])
+        self.own(mechanism, HANDLER_KEY).and_then(token_class) == Some(TOKEN_CLASSES[0])
     }
 
     /// Where the keys for signed tokens are. The options `ssl.*` of the login module say whom to trust there.
@@ -207,7 +217,8 @@ impl Listener<'_> {
         }
         let tls = TlsSettings::read(&|key| entry.option(key).map(str::to_owned))?;
         let ms = |name: &str| {
-            let ms = self.number(&format!("sasl.oauthbearer.jwks.endpoint.{name}.ms"), None)?;
+            let key = format!("sasl.oauthbearer.jwks.endpoint.{name}.ms");
+            let ms = self.number(&key, Some(Mechanism::OauthBearer))?;
             Ok::<_, String>(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))
         };
         let backoff = Backoff { first: ms("retry.backoff")?, most: ms("retry.backoff.max")? };
@@ -218,22 +229,24 @@ impl Listener<'_> {
     /// The rules for signed tokens.
     fn signed_tokens(&self, entry: &JaasEntry) -> Result<BearerRules, String> {
         const KEYS: &str = "sasl.oauthbearer.jwks.endpoint.url";
-        let url = self.get(KEYS).ok_or_else(|| format!("{KEYS} is needed for signed tokens"))?;
-        let keys = self.token_keys(url.trim(), entry).map_err(|error| format!("{KEYS}: {error}"))?;
-        let words = self.get("sasl.oauthbearer.expected.audience").unwrap_or_default();
+        let get = |key: &str| self.of_mechanism(Mechanism::OauthBearer, key);
+        let url = get(KEYS).ok_or_else(|| format!("{KEYS} is needed for signed tokens"))?;
+        let keys = self.token_keys(&url, entry).map_err(|error| format!("{KEYS}: {error}"))?;
+        let words = get("sasl.oauthbearer.expected.audience").unwrap_or_default();
         let audience = words.split(',').map(str::trim).filter(|word| !word.is_empty()).map(str::to_owned);
         let claim = |name: &str, default: &str| {
-            self.get(&format!("sasl.oauthbearer.{name}.claim.name")).unwrap_or_else(|| default.to_owned())
+            get(&format!("sasl.oauthbearer.{name}.claim.name")).unwrap_or_else(|| default.to_owned())
         };
         Ok(BearerRules {
             user_claim: claim("sub", "sub"),
             scope_claim: claim("scope", "scope"),
             required_scope: Vec::new(),
-            clock_skew_ms: 1000 * self.number("sasl.oauthbearer.clock.skew.seconds", None)?,
+            clock_skew_ms: 1000
+                * self.number("sasl.oauthbearer.clock.skew.seconds", Some(Mechanism::OauthBearer))?,
             signed: Some(SignedTokens {
                 keys,
                 audience: audience.collect(),
-                issuer: self.get("sasl.oauthbearer.expected.issuer"),
+                issuer: get("sasl.oauthbearer.expected.issuer"),
             }),
         })
     }
@@ -277,7 +290,8 @@ impl Listener<'_> {
                 "{key} must be included in sasl.enabled.mechanisms when SASL is used between nodes: {mechanism}"
             ));
         }
-        let login = Login::read(mechanism, &self.entries(mechanism)?[0], &|key| self.get(key));
+        let login =
+            Login::read(mechanism, &self.entries(mechanism)?[0], &|key| self.of_mechanism(mechanism, key));
         if let Err(reason) = &login {
             // A single node never connects to itself, and many set-ups of one node have no name for it.
             tracing::warn!("This node cannot log in to others at listener {}: {reason}", self.name);
@@ -365,5 +379,30 @@ mod tests {
         assert!(read(&[("sasl.enabled.mechanisms", "PLAIN")], &options).is_ok());
         let missing = format!("-D{JAAS_FILE}=/no/such/file");
         assert!(read(&[], &missing).err().unwrap().contains("/no/such/file"));
+    }
+
+    const BEARER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
+    const VALIDATOR: &str =
+        "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
+
+    #[test]
+    fn keys_about_tokens_can_name_the_mechanism() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), r#"{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "AAAA"}]}"#).unwrap();
+        let url = format!("file:{}", file.path().display());
+        let keys = [
+            ("sasl.enabled.mechanisms", "OAUTHBEARER"),
+            ("sasl.oauthbearer.expected.issuer", "others"),
+            ("listener.name.clients.oauthbearer.sasl.jaas.config", BEARER),
+            ("listener.name.clients.oauthbearer.sasl.server.callback.handler.class", VALIDATOR),
+            ("listener.name.clients.oauthbearer.sasl.oauthbearer.jwks.endpoint.url", url.as_str()),
+            ("listener.name.clients.oauthbearer.sasl.oauthbearer.expected.issuer", "ours "),
+            ("listener.name.clients.oauthbearer.sasl.oauthbearer.sub.claim.name", "uid"),
+            ("listener.name.clients.oauthbearer.sasl.oauthbearer.clock.skew.seconds", "1"),
+        ];
+        let sasl = read(&keys, "").unwrap().of_listener("CLIENTS").sasl.unwrap();
+        let Way::OauthBearer(rules) = &sasl.rules.offers[0].way else { panic!("another mechanism") };
+        assert_eq!((rules.user_claim.as_str(), rules.clock_skew_ms), ("uid", 1000));
+        assert_eq!(rules.signed.as_ref().unwrap().issuer.as_deref(), Some("ours"));
     }
 }

@@ -416,6 +416,8 @@ const PER_MECHANISM: [&str; 5] = [
 /// The key without its prefix, for a name such as `listener.name.internal.ssl.keystore.location`.
 pub(super) fn listener_base(name: &str) -> Option<&str> {
     let (_, base) = name.strip_prefix("listener.name.")?.split_once('.')?;
+    // For OAUTHBEARER, every key of SASL can have the longer prefix.
+    let base = base.strip_prefix("oauthbearer.").filter(|key| key.starts_with("sasl.")).unwrap_or(base);
     Some(PER_MECHANISM.into_iter().find(|key| base.ends_with(key)).unwrap_or(base))
 }
 
