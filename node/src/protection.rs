@@ -189,7 +189,7 @@ impl Listener<'_> {
         let way = match mechanism {
             Mechanism::Plain => Way::Plain(PlainUsers::of(&entries)),
             Mechanism::Scram(scram) => Way::Scram(scram),
-            Mechanism::OauthBearer if self.has_signed_tokens(mechanism) => {
+            Mechanism::OauthBearer if self.has_signed_tokens(mechanism)? => {
                 Way::OauthBearer(self.signed_tokens(first)?)
             }
             Mechanism::OauthBearer => {
@@ -205,9 +205,22 @@ impl Listener<'_> {
         Ok(Offer { way, max_session_ms })
     }
 
-    /// Whether the listener has Kafka's handler for signed tokens.
-    fn has_signed_tokens(&self, mechanism: Mechanism) -> bool {
-        self.own(mechanism, HANDLER_KEY).and_then(token_class) == Some(TOKEN_CLASSES[0])
+    /// Whether the listener has Kafka's handler for signed tokens. Without it, everybody gets in under any name. So a handler that
+    /// is the wrong one, or under a key that does not count, is an error.
+    fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
+        let is_set = |class: &&str| !class.trim().is_empty();
+        let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
+        if own.is_none() && self.keys.get(HANDLER_KEY).filter(is_set).is_none() {
+            return Ok(false);
+        }
+        if own.and_then(token_class) == Some(TOKEN_CLASSES[0]) {
+            return Ok(true);
+        }
+        let key = self.keys.name_of(&format!("{}.{HANDLER_KEY}", mechanism.name().to_lowercase()));
+        Err(format!(
+            "Signed tokens need {key}=org.apache.kafka.common.security.oauthbearer.{}",
+            TOKEN_CLASSES[0]
+        ))
     }
 
     /// Where the keys for signed tokens are. The options `ssl.*` of the login module say whom to trust there.
@@ -404,5 +417,21 @@ mod tests {
         let Way::OauthBearer(rules) = &sasl.rules.offers[0].way else { panic!("another mechanism") };
         assert_eq!((rules.user_claim.as_str(), rules.clock_skew_ms), ("uid", 1000));
         assert_eq!(rules.signed.as_ref().unwrap().issuer.as_deref(), Some("ours"));
+    }
+
+    #[test]
+    fn a_mistaken_handler_does_not_let_everybody_in() {
+        let offered = ("sasl.enabled.mechanisms", "OAUTHBEARER");
+        let module = ("listener.name.clients.oauthbearer.sasl.jaas.config", BEARER);
+        assert!(read(&[offered, module], "").is_ok());
+        let own = "listener.name.clients.oauthbearer.sasl.server.callback.handler.class";
+        let of_clients = VALIDATOR.replace("Validator", "Login");
+        for handler in [
+            (own, of_clients.as_str()),
+            ("listener.name.clients.sasl.server.callback.handler.class", VALIDATOR),
+            ("sasl.server.callback.handler.class", VALIDATOR),
+        ] {
+            assert!(refusal(&[offered, module, handler]).contains(own), "{handler:?}");
+        }
     }
 }
