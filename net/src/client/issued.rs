@@ -3,15 +3,20 @@
 //!
 //! A token is fetched when a connection needs one, and used by all connections until most of its time is over. If there is no
 //! new one then, the old one serves until its end.
+//!
+//! Invariant: a task of its own fetches a token. So a connection that gives up loses neither the old token nor the new one.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
 use security::jaas::JaasEntry;
 use security::sasl::client::{ClientLogin, parse_token_answer, token_end_ms};
-use tokio::sync::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::http::{Backoff, Endpoint};
 use crate::login::now_ms;
@@ -21,15 +26,27 @@ use crate::tls::{Lookup, TlsSettings};
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The time for one request, if no key says it.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a login waits for a new token, if the old one is still valid. Heartbeats and votes may wait behind it.
+const PATIENCE: Duration = Duration::from_millis(300);
 
 /// Where tokens come from. `Debug` shows no secret.
 pub struct TokenIssuer {
-    source: Source,
+    supply: Arc<Supply>,
     /// The options of the login module that go to the server with the token.
     extensions: Vec<(String, String)>,
+}
+
+/// What logins share with the task that fetches a token.
+struct Supply {
+    source: Source,
     renewal: Renewal,
     current: Mutex<Option<Token>>,
+    /// The result of the newest task. Its channel is open as long as the task runs.
+    newest: Mutex<Option<Coming>>,
 }
+
+/// A token that is being fetched.
+type Coming = watch::Receiver<Option<Result<Token, String>>>;
 
 enum Source {
     File(String),
@@ -46,7 +63,7 @@ struct Token {
 
 impl fmt::Debug for TokenIssuer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.source {
+        match &self.supply.source {
             Source::File(path) => write!(f, "tokens in {path}"),
             Source::Server { endpoint, .. } => write!(f, "tokens of {endpoint:?}"),
         }
@@ -105,7 +122,8 @@ impl TokenIssuer {
             Some(path) => Source::File(format!("/{}", path.trim_start_matches('/'))),
             None => Self::server(&url, entry, get)?,
         };
-        Ok(Some(Self { source, extensions: extensions.collect(), renewal, current: Mutex::default() }))
+        let supply = Supply { source, renewal, current: Mutex::default(), newest: Mutex::default() };
+        Ok(Some(Self { supply: Arc::new(supply), extensions: extensions.collect() }))
     }
 
     fn server(url: &str, entry: &JaasEntry, get: Lookup<'_>) -> Result<Source, String> {
@@ -145,21 +163,59 @@ impl TokenIssuer {
     ///
     /// There is no token.
     pub(super) async fn login(&self) -> Result<ClientLogin, String> {
-        let mut current = self.current.lock().await;
-        let old = current.take().filter(|old| old.ends_ms > now_ms());
-        let token = match old {
+        let token = match self.supply.valid() {
             Some(token) if now_ms() < token.renewed_ms => token,
-            old => match (self.fetch().await, old) {
-                (Ok(token), _) => token,
-                (Err(error), Some(old)) => {
-                    tracing::warn!("The old token stays in use: {error}");
-                    old
-                }
-                (Err(error), None) => return Err(error),
+            Some(old) => match tokio::time::timeout(PATIENCE, arrived(self.supply.order())).await {
+                Ok(Ok(new)) => new,
+                Ok(Err(_)) | Err(_) => old,
             },
+            None => arrived(self.supply.order()).await?,
         };
-        *current = Some(token.clone());
         Ok(ClientLogin::with_token(token.text, self.extensions.clone()))
+    }
+}
+
+async fn arrived(mut coming: Coming) -> Result<Token, String> {
+    // If the task was ended before its answer, there is no value.
+    let _ = coming.changed().await;
+    let fetched = coming.borrow().clone();
+    fetched.unwrap_or_else(|| Err("the request for a token was given up".to_owned()))
+}
+
+impl Supply {
+    /// The token, if it has not ended.
+    fn valid(&self) -> Option<Token> {
+        self.current.lock().clone().filter(|token| token.ends_ms > now_ms())
+    }
+
+    /// Starts a task that fetches a token, unless one runs.
+    fn order(self: &Arc<Self>) -> Coming {
+        let mut newest = self.newest.lock();
+        if let Some(running) = newest.as_ref().filter(|coming| coming.has_changed().is_ok()) {
+            return running.clone();
+        }
+        let (sender, coming) = watch::channel(None);
+        *newest = Some(coming.clone());
+        let supply = self.clone();
+        tokio::spawn(async move {
+            let fetched = supply.renew().await;
+            sender.send_replace(Some(fetched));
+        });
+        coming
+    }
+
+    /// Fetches a token, and keeps it.
+    async fn renew(&self) -> Result<Token, String> {
+        let begun = Instant::now();
+        let fetched = self.fetch().await;
+        match &fetched {
+            Ok(token) => *self.current.lock() = Some(token.clone()),
+            Err(error) if self.valid().is_some() => tracing::warn!("The old token stays in use: {error}"),
+            // The connections that have waited for it may be gone, and would not tell.
+            Err(error) if begun.elapsed() > PATIENCE => tracing::warn!("No login is possible: {error}"),
+            Err(_) => {}
+        }
+        fetched
     }
 
     async fn fetch(&self) -> Result<Token, String> {
@@ -184,7 +240,7 @@ impl TokenIssuer {
         let Source::Server { endpoint, authorization, form, backoff } = &self.source else {
             return Err("there is no server".to_owned());
         };
-        let begun = tokio::time::Instant::now();
+        let begun = Instant::now();
         let mut failures = 0;
         let answer = loop {
             match endpoint.post(authorization, form).await {
@@ -216,6 +272,10 @@ fn encoded(byte: u8) -> Vec<char> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+    use tokio::time::timeout;
+
     use super::*;
 
     #[test]
@@ -239,7 +299,7 @@ mod tests {
         assert!(issuer(url, "clientId=a").unwrap_err().contains("clientSecret"));
         let good = issuer(url, "clientId=a clientSecret=swordfish scope=\"a b&c\"").unwrap().unwrap();
         assert!(!format!("{good:?}").contains("swordfish"));
-        let Source::Server { form, .. } = &good.source else { panic!("no server") };
+        let Source::Server { form, .. } = &good.supply.source else { panic!("no server") };
         assert_eq!(form, "grant_type=client_credentials&scope=a+b%26c");
     }
 
@@ -252,5 +312,34 @@ mod tests {
         assert_eq!(login.begin("", 0).1, b"n,,\x01auth=Bearer a.b.c\x01\x01");
         std::fs::remove_file(file.path()).unwrap();
         assert!(issuer.login().await.is_err(), "a token without an end is used once");
+    }
+
+    /// An issuer whose server takes connections, and answers only if the test does.
+    async fn silent() -> (TokenIssuer, TcpListener) {
+        let server = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/token", server.local_addr().unwrap());
+        (issuer(&url, "clientId=a clientSecret=b").unwrap().unwrap(), server)
+    }
+
+    #[tokio::test]
+    async fn the_old_token_serves_while_the_server_hangs() {
+        let (issuer, _server) = silent().await;
+        *issuer.supply.current.lock() =
+            Some(Token { text: "old".to_owned(), renewed_ms: 0, ends_ms: i64::MAX });
+        assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
+        let login = timeout(TIMEOUT / 2, issuer.login()).await.unwrap().unwrap();
+        assert_eq!(login.begin("", 0).1, b"n,,\x01auth=Bearer old\x01\x01");
+    }
+
+    #[tokio::test]
+    async fn a_token_that_comes_too_late_serves_the_next_connection() {
+        let (issuer, server) = silent().await;
+        assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
+        let (mut socket, _) = server.accept().await.unwrap();
+        assert!(socket.read(&mut [0; 4096]).await.unwrap() > 0);
+        let body = r#"{"access_token": "late", "expires_in": 3600}"#;
+        let answer = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        socket.write_all(answer.as_bytes()).await.unwrap();
+        assert_eq!(issuer.login().await.unwrap().begin("", 0).1, b"n,,\x01auth=Bearer late\x01\x01");
     }
 }
