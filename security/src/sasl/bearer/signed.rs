@@ -58,7 +58,7 @@ impl fmt::Debug for SignedTokens {
 }
 
 impl KeySet {
-    /// Reads a key set in JSON. Keys of other kinds are left out.
+    /// Reads a key set in JSON. Keys of other kinds, and those that are not for signatures, are left out.
     ///
     /// # Errors
     ///
@@ -93,10 +93,17 @@ impl KeySet {
 
 impl Key {
     fn parse(key: &Value) -> Option<Self> {
+        let may_verify = key["key_ops"].as_array().is_none_or(|all| all.iter().any(|one| *one == "verify"));
+        if !may_verify || key["use"].as_str().is_some_and(|purpose| purpose != "sig") {
+            return None;
+        }
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?.trim_end_matches('=')).ok();
         let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
+        // Issuers that are written in Java often put a zero before a number, for its sign. `ring` refuses such a key.
+        let number =
+            |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
         let material = match (key["kty"].as_str()?, key["crv"].as_str()) {
-            ("RSA", _) => Material::Rsa { n: bytes("n")?, e: bytes("e")? },
+            ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
             ("EC", Some("P-256")) => Material::P256(point()?),
             ("EC", Some("P-384")) => Material::P384(point()?),
             ("OKP", Some("Ed25519")) => Material::Ed25519(bytes("x")?),
@@ -160,6 +167,33 @@ impl SignedTokens {
             expected => expected.iter().any(|expected| audience.contains(&expected.as_str())),
         };
         let is_from_them = self.issuer.as_deref().is_none_or(|issuer| claims["iss"] == issuer);
-        is_for_us && is_from_them && is_signed() == Some(true)
+        // `crit` names extensions that a reader has to understand. This one knows none.
+        let is_understood = header["crit"].is_null();
+        is_for_us && is_from_them && is_understood && is_signed() == Some(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_keys_for_signatures_count() {
+        let counts = |name: &str, value: Value| {
+            let mut key = json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB" });
+            key[name] = value;
+            Key::parse(&key).is_some()
+        };
+        assert!(counts("use", json!("sig")) && counts("key_ops", json!(["sign", "verify"])));
+        assert!(!counts("use", json!("enc")) && !counts("key_ops", json!(["encrypt"])));
+    }
+
+    #[test]
+    fn a_number_may_begin_with_a_zero() {
+        let key = Key::parse(&json!({ "kty": "RSA", "n": "AP8A", "e": "AAEAAQ" })).unwrap();
+        let Material::Rsa { n, e } = key.material else { panic!("another kind of key") };
+        assert_eq!((n, e), (vec![255, 0], vec![1, 0, 1]));
     }
 }
