@@ -132,7 +132,11 @@ pub(crate) fn property_name(variable: &str) -> Option<String> {
 pub(crate) fn parse_override(text: &str) -> Result<(String, String), SourceError> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
-        _ => Err(SourceError::Override(text.to_owned())),
+        _ => {
+            // What follows the key may be a password.
+            let key = text.chars().take_while(|c| c.is_alphanumeric() || "._-".contains(*c));
+            Err(SourceError::Override(key.collect()))
+        }
     }
 }
 
@@ -218,5 +222,11 @@ mod tests {
         assert!(matches!(wrong, Err(SourceError::Override(_))));
         let missing = load(Some(Path::new("/does/not/exist")), std::iter::empty(), &[]);
         assert!(missing.unwrap_err().to_string().starts_with("/does/not/exist: "));
+    }
+
+    #[test]
+    fn a_wrong_override_is_named_without_its_value() {
+        let error = parse_override("ssl.key.password:swordfish").unwrap_err().to_string();
+        assert!(error.contains("ssl.key.password") && !error.contains("swordfish"), "{error}");
     }
 }

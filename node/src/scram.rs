@@ -10,12 +10,12 @@ use protocol::records::Record;
 ///
 /// # Errors
 ///
-/// The text has another form, or a part is missing.
+/// The text has another form, or a part is missing. The error quotes nothing that may be a part of the password.
 pub(crate) fn parse(text: &str, random_salt: &[u8]) -> Result<Record, String> {
     let refuse = |why: String| Err(why);
     let text = text.trim();
     let Some((mechanism, rest)) = text.split_once('=') else {
-        return refuse(format!("Failed to find equals sign in SCRAM argument '{text}'"));
+        return refuse("Failed to find equals sign in SCRAM argument".to_owned());
     };
     let Some(known) = ScramMechanism::from_name(mechanism) else {
         return refuse(format!("The add-scram mechanism {mechanism} is not supported."));
@@ -63,15 +63,13 @@ impl Parts {
         let (mut password, mut salted) = (None, None);
         let mut unknown = Vec::new();
         for part in text.split(',') {
-            let (key, value) = part
-                .split_once('=')
-                .ok_or_else(|| refuse(format!("No equals sign found in SCRAM component: {part}")))?;
+            let (key, value) = part.split_once('=').ok_or_else(|| {
+                refuse("No equals sign found in SCRAM component. A value cannot have a comma".to_owned())
+            })?;
             let value =
                 value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value).to_owned();
             let base64 = |what: &str| {
-                BASE64_STANDARD
-                    .decode(&value)
-                    .map_err(|_| refuse(format!("Failed to decode given {what}: {value}")))
+                BASE64_STANDARD.decode(&value).map_err(|_| refuse(format!("Failed to decode given {what}")))
             };
             match key {
                 "name" => name = Some(value),
@@ -154,7 +152,12 @@ mod tests {
     #[test]
     fn refuses_in_kafkas_words() {
         for (text, why) in [
-            ("x", "Failed to find equals sign in SCRAM argument 'x'"),
+            ("x", "Failed to find equals sign in SCRAM argument"),
+            (
+                "SCRAM-SHA-256=[name=a,password=sword,fish]",
+                "No equals sign found in SCRAM component. A value cannot have a comma",
+            ),
+            ("SCRAM-SHA-256=[name=a,saltedpassword=swordfish!]", "Failed to decode given saltedPassword"),
             ("MD5=[name=a]", "The add-scram mechanism MD5 is not supported."),
             ("SCRAM-SHA-256=[password=a]", "You must supply 'name' to add-scram"),
             ("SCRAM-SHA-512=[name=a]", "You must supply one of 'password' or 'saltedpassword' to add-scram"),

@@ -143,7 +143,12 @@ const OLD_ADDRESSES: [&str; 4] = ["advertised.host.name", "advertised.port", "ho
 /// A line about the keys that have no effect: first the keys that Kafka knows, then the others.
 fn without_effect(properties: &StaticConfig) -> Option<String> {
     let unused: Vec<&str> = properties.unused().collect();
-    let unknown: Vec<&str> = properties.unknown().collect();
+    let (mut unknown, stray): (Vec<&str>, Vec<&str>) =
+        properties.unknown().partition(|name| looks_like_key(name));
+    let counted = format!("{} lines that may be the rest of a value", stray.len());
+    if !stray.is_empty() {
+        unknown.push(&counted);
+    }
     let unused = (!unused.is_empty()).then(|| unused.join(", "));
     let unknown = (!unknown.is_empty()).then(|| format!("unknown to Kafka: {}", unknown.join(", ")));
     let named: Vec<String> = unused.into_iter().chain(unknown).collect();
@@ -154,6 +159,11 @@ fn without_effect(properties: &StaticConfig) -> Option<String> {
     };
     (!named.is_empty())
         .then(|| format!("Configuration keys that have no effect here: {}{remedy}", named.join("; ")))
+}
+
+/// Whether a name may be shown. If the lines of a private key lack their backslashes, each of them becomes a name.
+fn looks_like_key(name: &str) -> bool {
+    name.contains('.') || name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_' || byte == b'-')
 }
 
 /// Refuses properties that ask for more safety or more functions than this node has.
@@ -259,5 +269,12 @@ mod tests {
         assert_eq!(assignors("uniform, org.apache.kafka.coordinator.group.assignor.RangeAssignor"), "good");
         let voters = "1@127.0.0.1:29801,2@127.0.0.1:29802";
         assert_eq!(message(&[("controller.quorum.voters", voters)], &[]), "good");
+    }
+
+    #[test]
+    fn lines_of_a_private_key_are_not_shown() {
+        let keys = ["MIIEvQIBADANBgkqhkiG9w0B", "some.key"].map(|key| (key.to_owned(), String::new()));
+        let warning = without_effect(&StaticConfig::new(BTreeMap::from(keys)).unwrap()).unwrap();
+        assert!(warning.contains("some.key") && !warning.contains("MIIE"), "{warning}");
     }
 }

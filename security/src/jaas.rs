@@ -40,7 +40,8 @@ impl JaasEntry {
     }
 }
 
-/// Why a JAAS text cannot be read. The text does not quote values, which may be secret.
+/// Why a JAAS text cannot be read. Unlike in Kafka, the text quotes no word: after a missing quote, a password
+/// stands in the place of a key or a flag.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct JaasError(pub String);
@@ -53,9 +54,7 @@ const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
 fn flag(name: Option<&str>) -> Result<&'static str, JaasError> {
     let known = name.and_then(|name| FLAGS.into_iter().find(|flag| flag.eq_ignore_ascii_case(name)));
-    known.ok_or_else(|| {
-        JaasError(format!("Invalid login module control flag '{}' in JAAS config", name.unwrap_or("null")))
-    })
+    known.ok_or_else(|| JaasError("Invalid login module control flag in JAAS config".to_owned()))
 }
 
 /// Modules that Kafka refuses, because they can make the server load code from elsewhere.
@@ -108,7 +107,10 @@ fn entry(module: &Token, words: &mut Words<'_>) -> Result<JaasEntry, JaasError> 
             _ => Token::End,
         };
         let Some(value) = value.text() else {
-            return refuse(format!("Value not specified for key '{key}' in JAAS config"));
+            return refuse(format!(
+                "Value not specified for key number {} in JAAS config",
+                options.len() + 1
+            ));
         };
         options.insert(key, value.to_owned());
     }
@@ -226,7 +228,13 @@ mod tests {
             if let Some(text) = case["property"].as_str() {
                 match parse_entry(text) {
                     Ok(entry) => assert_eq!(case["answer"], Value::from(vec![shown(&entry)]), "{text}"),
-                    Err(error) => assert_eq!(case["error"], error.0, "{text}"),
+                    Err(error) => {
+                        let words = case["error"].as_str().unwrap();
+                        match words.split_once(" '") {
+                            Some((before_quote, _)) => assert!(error.0.starts_with(before_quote), "{text}"),
+                            None => assert_eq!(words, error.0, "{text}"),
+                        }
+                    }
                 }
             } else {
                 let text = case["file"].as_str().unwrap();
@@ -242,5 +250,11 @@ mod tests {
     fn secrets_are_not_shown() {
         let entry = parse_entry("a.B required password=\"swordfish\";").unwrap();
         assert!(!format!("{entry:?}").contains("swordfish"));
+        for wrong in
+            ["a=my swordfish;", "a=\"x b=\"swordfish\";", "a=\"x b=\"swordfish==\";", "a=x;y swordfish;"]
+        {
+            let error = parse_entry(&format!("a.B required {wrong}")).unwrap_err();
+            assert!(!error.0.contains("swordfish"), "{error}");
+        }
     }
 }
