@@ -50,6 +50,13 @@ pub struct SaslListener {
     pub max_message_bytes: usize,
 }
 
+impl SaslListener {
+    /// The largest frame of a login, be it the first or a later one.
+    fn frame_limit(&self) -> usize {
+        self.max_message_bytes.min(MESSAGE_BYTES)
+    }
+}
+
 /// Why a client was refused.
 pub(crate) enum Refused {
     /// It has not proved who it is.
@@ -147,7 +154,7 @@ async fn exchange<S: Reception>(
 ) -> io::Result<Exchanged> {
     let mut login = Login::new(sasl.rules.clone());
     loop {
-        let Some(mut frame) = receive(transport, sasl.max_message_bytes.min(MESSAGE_BYTES)).await? else {
+        let Some(mut frame) = receive(transport, sasl.frame_limit()).await? else {
             return Ok(Exchanged::Refused(None, "invalid receive size before authentication".to_owned()));
         };
         match step(&mut login, service, &frame)? {
@@ -246,7 +253,11 @@ impl<S: Reception> Service for Expiring<S> {
             }
         }
         let Some(login) = &mut own.login else { return RequestOutcome::Close("no login".to_owned()) };
-        match step(login, &*self.service, frame) {
+        let next = match frame.len() > self.sasl.frame_limit() {
+            true => Ok(Step::Refused(None, "invalid receive size during re-authentication".to_owned())),
+            false => step(login, &*self.service, frame),
+        };
+        match next {
             Ok(Step::Answer(answer)) => {
                 put(&answer, out);
                 RequestOutcome::Answered

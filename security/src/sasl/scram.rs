@@ -17,6 +17,9 @@ use super::{Proof, Refusal, Reply, other_authorization_id};
 /// More rounds than any server needs. They would keep this process busy for seconds.
 const MAX_ITERATIONS: i32 = 1_000_000;
 
+/// The longest first message of a client. The server keeps parts of it several times, for somebody who has proved nothing.
+const FIRST_BYTES: usize = 1024;
+
 /// The extension of a login with a delegation token.
 const TOKEN: &str = "tokenauth";
 
@@ -103,7 +106,7 @@ impl ServerExchange {
         server_nonce: &str,
         find: impl FnOnce(&str, bool) -> Option<(C, Proof)>,
     ) -> Result<(Self, Vec<u8>), Refusal> {
-        let text = str::from_utf8(message).ok();
+        let text = str::from_utf8(message).ok().filter(|text| text.len() <= FIRST_BYTES);
         let first = text.and_then(First::parse).ok_or(Refusal::Hidden("invalid first message"))?;
         let found = find(&first.user, first.is_token);
         let (credential, proof) = found.ok_or(Refusal::Hidden("unknown user"))?;
@@ -245,5 +248,17 @@ mod tests {
         assert!(client.answer("secret", b"r=nonce1,s=AAAA,i=2000000000").is_err());
         assert!(client.answer("secret", b"r=nonce1,s=AAAA,i=4096").unwrap().is_some());
         assert!(client.answer("secret", b"v=AAAA").is_err());
+    }
+
+    #[test]
+    fn a_long_first_message_is_not_kept() {
+        let mechanism = ScramMechanism::Sha256;
+        let begins = |nonce_bytes: usize| {
+            let credential = mechanism.credential("a".to_owned(), vec![1_u8].into(), &[2; 32], ITERATIONS.0);
+            let found = Some((std::sync::Arc::new(credential), Proof::of("a")));
+            let first = format!("n,,n=a,r={}", "x".repeat(nonce_bytes));
+            ServerExchange::begin(mechanism, first.as_bytes(), "y", |_, _| found).is_ok()
+        };
+        assert!(begins(100) && !begins(60_000));
     }
 }

@@ -224,7 +224,8 @@ impl Login {
             .with_mechanisms(names.map(StrBytes::from_static_str).collect());
         let answer = encoded(header, &answer);
         let Some(offer) = found else {
-            return Step::Refused(answer, format!("Unsupported SASL mechanism {wanted}"));
+            // A stranger chooses this text for the log. Real names have at most 20 characters (RFC 4422).
+            return Step::Refused(answer, format!("Unsupported SASL mechanism {wanted:.20}"));
         };
         let is_other = self.before.as_ref().is_some_and(|before| before.mechanism.name() != wanted);
         self.state = match is_other {

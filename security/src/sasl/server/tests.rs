@@ -143,3 +143,12 @@ fn exchanges_are_those_of_kafka() {
     }
     assert_eq!(replayed, 56);
 }
+
+#[test]
+fn a_stranger_cannot_fill_the_log() {
+    // SaslHandshake version 1 without a client id, and the length of the name.
+    let frame = [bytes("0011000100000001ffff7000"), vec![b'x'; 0x7000]].concat();
+    let at = Circumstances { now_ms: 0, nonce: "n", credentials: &Users { salt: Vec::new() } };
+    let Step::Refused(_, logged) = Login::new(rules()).step(&frame, &at) else { panic!("not refused") };
+    assert!(logged.len() < 100, "{} bytes", logged.len());
+}
