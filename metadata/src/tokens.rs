@@ -143,6 +143,11 @@ pub fn may_renew(token: &DelegationTokenRecord, client: &Principal) -> bool {
     token.owner == client || token.renewers.contains(&client)
 }
 
+/// Whether the token names a client: as its owner, as a renewer, or as the one who has asked for it.
+fn names(token: &DelegationTokenRecord, client: &Principal) -> bool {
+    may_renew(token, client) || token.requester == client.to_string()
+}
+
 /// The owner of the token that `by` asks for.
 pub fn owner(request: &CreateDelegationTokenRequest, by: &Principal) -> Principal {
     match request.owner_principal_name.as_deref().filter(|name| !name.is_empty()) {
@@ -226,11 +231,11 @@ pub fn describe(
         owners.iter().map(|one| principal(&one.principal_type, &one.principal_name)).collect::<Vec<_>>()
     });
     let is_wanted = |token: &DelegationTokenRecord| {
-        owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| may_renew(token, owner)))
+        owners.as_ref().is_none_or(|owners| owners.iter().any(|owner| names(token, owner)))
     };
     let may_see = |token: &DelegationTokenRecord| {
         let id = Resource { kind: ResourceType::DelegationToken, name: &token.token_id };
-        may_renew(token, client)
+        names(token, client)
             || access.may(Operation::Describe, id)
             || Principal::parse(&token.owner)
                 .is_some_and(|owner| may(access, Operation::DescribeTokens, &owner))
@@ -292,7 +297,7 @@ mod tests {
         for (id, owner) in [("gBAU5rFiR8qiBXI43YdGJw", "User:ann"), ("b", "User:bob")] {
             let token = DelegationTokenRecord {
                 owner: owner.to_owned(),
-                requester: owner.to_owned(),
+                requester: format!("{owner}-agent"),
                 renewers: vec!["User:eve".to_owned()],
                 token_id: id.to_owned(),
                 ..DelegationTokenRecord::default()
@@ -374,6 +379,7 @@ mod tests {
         assert_eq!(seen(ann.clone(), &[], None), ["ann"]);
         assert_eq!(seen(ann.clone(), &[], Some(&["bob"])), [""; 0]);
         assert_eq!(seen(Principal::user("eve"), &[], Some(&["eve"])), ["bob", "ann"]);
+        assert_eq!(seen(Principal::user("ann-agent"), &[], None), ["ann"]);
         assert_eq!(seen(dan.clone(), &[], None), [""; 0]);
         let by_owner = (ResourceType::User, "User:ann", Operation::DescribeTokens);
         assert_eq!(seen(dan.clone(), &[by_owner], None), ["ann"]);

@@ -263,6 +263,7 @@ impl<S: Reception> Service for Expiring<S> {
                 RequestOutcome::Answered
             }
             Ok(Step::LoggedIn(answer, session)) => {
+                self.service.logged_in(&mut own.state, &session.principal);
                 (own.session, own.login) = (session, None);
                 put(&answer, out);
                 RequestOutcome::Answered

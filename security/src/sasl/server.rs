@@ -307,19 +307,16 @@ impl Login {
         let most = max_session_ms.map(|most| now_ms.saturating_add(most));
         let ends_ms = most.into_iter().chain(proof.expires_ms).min();
         let again_ms = self.before.as_ref().and_then(|before| before.again_ms);
-        let principal = match &self.before {
-            Some(before) if before.principal.name != proof.user => {
-                let (old, new) = (&before.principal, &proof.user);
-                return Err(Refused::same(format!(
-                    "Cannot change principals during re-authentication from {}.{}: User.{new}",
-                    old.kind, old.name
-                )));
-            }
-            Some(before) => before.principal.clone(),
-            None => {
-                Arc::new(Principal { token_authenticated: proof.is_token, ..Principal::user(proof.user) })
-            }
-        };
+        if let Some(before) = self.before.as_ref().filter(|before| before.principal.name != proof.user) {
+            let (old, new) = (&before.principal, &proof.user);
+            return Err(Refused::same(format!(
+                "Cannot change principals during re-authentication from {}.{}: User.{new}",
+                old.kind, old.name
+            )));
+        }
+        // The name stays, but the newest proof says whether the client is the bearer of a token.
+        let principal =
+            Arc::new(Principal { token_authenticated: proof.is_token, ..Principal::user(proof.user) });
         Ok(Session { principal, ends_ms, mechanism, again_ms })
     }
 }

@@ -152,3 +152,13 @@ fn a_stranger_cannot_fill_the_log() {
     let Step::Refused(_, logged) = Login::new(rules()).step(&frame, &at) else { panic!("not refused") };
     assert!(logged.len() < 100, "{} bytes", logged.len());
 }
+
+#[test]
+fn the_newest_proof_says_whether_a_session_is_that_of_a_token() {
+    let (rules, mechanism) = (rules(), Mechanism::Scram(ScramMechanism::Sha512));
+    let mut first =
+        Login::new(rules.clone()).session(mechanism, Some(3000), Proof::of("ann"), 0).ok().unwrap();
+    let again = Login::again(&rules, &mut first, 2000).unwrap();
+    let by_token = Proof { is_token: true, ..Proof::of("ann") };
+    assert!(again.session(mechanism, Some(3000), by_token, 2000).ok().unwrap().principal.token_authenticated);
+}
