@@ -35,8 +35,6 @@ use self::token_keys::{KeyFile, KeyServer};
 
 /// The time for one request to a server with the keys for tokens.
 const TOKEN_KEYS_TIME: Duration = Duration::from_secs(10);
-/// The property with the name of the JAAS file, in `KAFKA_OPTS`.
-const JAAS_FILE: &str = "java.security.auth.login.config";
 
 /// How the connections of a node are protected.
 pub(crate) struct NodeSecurity {
@@ -54,7 +52,8 @@ impl NodeSecurity {
     ///
     /// A listener cannot be protected as its keys say. The text names the key, and shows no secret.
     pub(crate) fn read(config: &NodeConfig, java_options: &str) -> Result<Self, String> {
-        let reader = Reader { properties: &config.properties, jaas: jaas_file(java_options)? };
+        let file = jaas::named_file(java_options, |path| fs::read_to_string(path))?;
+        let reader = Reader { properties: &config.properties, jaas: file };
         let mut listeners = BTreeMap::new();
         for endpoint in &config.listeners {
             let keys = reader.listener(&endpoint.name, endpoint.protocol);
@@ -83,18 +82,6 @@ impl NodeSecurity {
     pub(crate) fn of_listener(&self, name: &str) -> Protection {
         self.listeners.get(name).cloned().unwrap_or_default()
     }
-}
-
-/// Reads the JAAS file that the options of a JVM name.
-fn jaas_file(java_options: &str) -> Result<JaasFile, String> {
-    let properties: BTreeMap<&str, &str> = java_options
-        .split_whitespace()
-        .filter_map(|option| option.trim_matches(['"', '\'']).strip_prefix("-D")?.split_once('='))
-        .collect();
-    let Some(path) = properties.get(JAAS_FILE) else { return Ok(JaasFile::new()) };
-    let text = fs::read_to_string(path).map_err(|error| format!("{JAAS_FILE}: {path}: {error}"))?;
-    let property = |name: &str| properties.get(name).map(|value| (*value).to_owned());
-    jaas::parse_file(&text, &property).map_err(|error| format!("{JAAS_FILE}: {path}: {error}"))
 }
 
 struct Reader<'a> {
@@ -344,6 +331,7 @@ fn known(name: &str) -> Result<Mechanism, String> {
 mod tests {
     use super::*;
 
+    const JAAS_FILE: &str = "java.security.auth.login.config";
     const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 
     fn read(more: &[(&str, &str)], java_options: &str) -> Result<NodeSecurity, String> {

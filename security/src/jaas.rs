@@ -9,7 +9,7 @@
 //! `StreamTokenizer`. One of its traps: a value that begins with a digit or a minus needs quotes.
 
 use std::collections::BTreeMap;
-use std::fmt;
+use std::{fmt, io};
 
 mod words;
 
@@ -37,6 +37,17 @@ impl JaasEntry {
     /// An option that is set.
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(String::as_str)
+    }
+
+    /// The entry as the value of a key, with its secrets. [`parse_entry`] reads it.
+    pub fn to_text(&self) -> String {
+        let quoted = |text: &str| {
+            let text = text.replace('\\', "\\\\").replace('"', "\\\"");
+            format!("\"{}\"", text.replace('\n', "\\n").replace('\r', "\\r"))
+        };
+        let options: Vec<String> =
+            self.options.iter().map(|(name, value)| format!("{}={}", quoted(name), quoted(value))).collect();
+        format!("{} {} {};", quoted(&self.module), self.flag, options.join(" "))
     }
 }
 
@@ -150,6 +161,29 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
             blocks.insert(name, entries);
         }
     }
+}
+
+/// The system property with the name of the JAAS file.
+const FILE_PROPERTY: &str = "java.security.auth.login.config";
+
+/// Reads the file that the options of a JVM name, as in `KAFKA_OPTS`. `read` gives the text at a path. Without such an option,
+/// there are no blocks.
+///
+/// # Errors
+///
+/// The file cannot be read, or is wrong. The text names it.
+pub fn named_file(
+    java_options: &str,
+    read: impl FnOnce(&str) -> io::Result<String>,
+) -> Result<JaasFile, String> {
+    let properties: BTreeMap<&str, &str> = java_options
+        .split_whitespace()
+        .filter_map(|option| option.trim_matches(['"', '\'']).strip_prefix("-D")?.split_once('='))
+        .collect();
+    let Some(path) = properties.get(FILE_PROPERTY).copied() else { return Ok(JaasFile::new()) };
+    let text = read(path).map_err(|error| format!("{FILE_PROPERTY}: {path}: {error}"))?;
+    let property = |name: &str| properties.get(name).map(|value| (*value).to_owned());
+    parse_file(&text, &property).map_err(|error| format!("{FILE_PROPERTY}: {path}: {error}"))
 }
 
 struct FileReader<'a> {

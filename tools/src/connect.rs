@@ -6,6 +6,8 @@ use std::io::{IsTerminal, stderr};
 use std::time::Duration;
 
 use client::{Client, Config, ConfigError};
+use security::jaas;
+use security::sasl::Mechanism;
 use tokio::net::TcpStream;
 
 use crate::exception::{Exception, Thrown};
@@ -19,6 +21,7 @@ pub(crate) type Properties = BTreeMap<String, String>;
 const PATIENCE: Duration = Duration::from_secs(2);
 const SERVERS: &str = "bootstrap.servers";
 const CONTROLLERS: &str = "bootstrap.controllers";
+const LOGIN: &str = "sasl.jaas.config";
 
 /// Reads a Java properties file.
 pub(crate) fn properties(path: &str) -> Thrown<Properties> {
@@ -30,7 +33,12 @@ pub(crate) fn properties(path: &str) -> Thrown<Properties> {
 /// not know, because a file can serve several programs.
 pub(crate) fn connect(properties: &Properties) -> Thrown<Client> {
     let mut config = Config { client_id: "adminclient-1".to_owned(), ..Config::default() };
-    for (key, value) in properties {
+    let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
+    let mut properties = properties.clone();
+    if let Some(login) = login_in_file(&properties, &java_options).map_err(Exception::illegal_argument)? {
+        properties.insert(LOGIN.to_owned(), login);
+    }
+    for (key, value) in &properties {
         match config.set(key, value) {
             Ok(()) | Err(ConfigError::UnknownKey(_)) => {}
             Err(error) => return Err(client::Error::from(error).into()),
@@ -41,6 +49,19 @@ pub(crate) fn connect(properties: &Properties) -> Thrown<Client> {
         tokio::spawn(complain(servers));
     }
     Ok(Client::new(config)?)
+}
+
+/// The login module for a client that needs one, and has none in its properties. Like Apache Kafka's tools, it looks at the block
+/// `KafkaClient` in the JAAS file that the options for a JVM name.
+fn login_in_file(properties: &Properties, java_options: &str) -> Result<Option<String>, String> {
+    let get = |key: &str| properties.get(key).map_or("", |value| value.trim());
+    if !get("security.protocol").to_uppercase().starts_with("SASL_") || properties.contains_key(LOGIN) {
+        return Ok(None);
+    }
+    let file = jaas::named_file(java_options, |path| fs::read_to_string(path))?;
+    let module = Mechanism::from_name(get("sasl.mechanism")).map(Mechanism::login_module);
+    let mut entries = file.get("KafkaClient").into_iter().flatten();
+    Ok(entries.find(|entry| Some(entry.module.as_str()) == module).map(|entry| entry.to_text()))
 }
 
 /// Somebody who waits at a terminal wants to know soon that nobody listens at an address.
@@ -103,4 +124,24 @@ pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_login_can_be_in_a_jaas_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let module = Mechanism::Plain.login_module();
+        fs::write(file.path(), format!(r#"KafkaClient {{ {module} required password="a\\\"b"; }};"#))
+            .unwrap();
+        let options = format!("-Djava.security.auth.login.config={}", file.path().display());
+        let keys = [("security.protocol", "SASL_SSL"), ("sasl.mechanism", "PLAIN")];
+        let mut properties = Properties::from(keys.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let login = login_in_file(&properties, &options).unwrap().unwrap();
+        assert_eq!(jaas::parse_entry(&login).unwrap().option("password"), Some(r#"a\"b"#));
+        properties.insert(LOGIN.to_owned(), login);
+        assert_eq!(login_in_file(&properties, &options), Ok(None));
+    }
 }

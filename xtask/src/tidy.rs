@@ -26,7 +26,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("broker", &["protocol", "planted", "security", "metadata", "raft", "storage", "net"]),
     ("controller", &["protocol", "planted", "metadata", "raft", "storage", "net"]),
     ("zookeeper", &["storage", "net"]),
-    ("tools", &["protocol", "metadata", "storage", "net", "client"]),
+    ("tools", &["protocol", "security", "metadata", "storage", "net", "client"]),
     ("page", &["protocol", "metadata", "net", "client"]),
     (
         "node",
