@@ -75,7 +75,8 @@ impl ClientLogin {
                 claims.insert(claim.to_owned(), items.into());
             } else if name == "unsecuredLoginLifetimeSeconds" {
                 seconds = value.parse().map_err(|_| format!("{name} needs a number"))?;
-            } else {
+            } else if !name.starts_with("unsecuredValidator") {
+                // A node has one login module for both sides, so the options of the other side are no mistake.
                 return Err(format!(
                     "the option {name} of the OAUTHBEARER login module is not supported yet"
                 ));
@@ -180,6 +181,8 @@ mod tests {
         assert!(!format!("{good:?}").contains("swordfish"));
         assert!(login("SCRAM-SHA-256", "username=\"a\"").unwrap_err().contains("password"));
         assert!(login("OAUTHBEARER", "").is_err());
+        let of_node = "unsecuredLoginStringClaim_sub=a unsecuredValidatorRequiredScope=b";
+        assert!(login("OAUTHBEARER", of_node).is_ok());
         let answer = br#"{"access_token": "a.b.c", "expires_in": 60}"#;
         assert_eq!(parse_token_answer(answer), Some(("a.b.c".to_owned(), Some(60_000))));
         assert_eq!(parse_token_answer(br#"{"access_token": "a\u0001b"}"#), None);
