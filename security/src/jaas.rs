@@ -9,7 +9,7 @@
 //! `StreamTokenizer`. One of its traps: a value that begins with a digit or a minus needs quotes.
 
 use std::collections::BTreeMap;
-use std::fmt;
+use std::{fmt, io};
 
 mod words;
 
@@ -38,9 +38,21 @@ impl JaasEntry {
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).map(String::as_str)
     }
+
+    /// The entry as the value of a key, with its secrets. [`parse_entry`] reads it.
+    pub fn to_text(&self) -> String {
+        let quoted = |text: &str| {
+            let text = text.replace('\\', "\\\\").replace('"', "\\\"");
+            format!("\"{}\"", text.replace('\n', "\\n").replace('\r', "\\r"))
+        };
+        let options: Vec<String> =
+            self.options.iter().map(|(name, value)| format!("{}={}", quoted(name), quoted(value))).collect();
+        format!("{} {} {};", quoted(&self.module), self.flag, options.join(" "))
+    }
 }
 
-/// Why a JAAS text cannot be read. The text does not quote values, which may be secret.
+/// Why a JAAS text cannot be read. Unlike in Kafka, the text quotes no word: after a missing quote, a password
+/// stands in the place of a key or a flag.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct JaasError(pub String);
@@ -53,9 +65,7 @@ const FLAGS: [&str; 4] = ["required", "requisite", "sufficient", "optional"];
 
 fn flag(name: Option<&str>) -> Result<&'static str, JaasError> {
     let known = name.and_then(|name| FLAGS.into_iter().find(|flag| flag.eq_ignore_ascii_case(name)));
-    known.ok_or_else(|| {
-        JaasError(format!("Invalid login module control flag '{}' in JAAS config", name.unwrap_or("null")))
-    })
+    known.ok_or_else(|| JaasError("Invalid login module control flag in JAAS config".to_owned()))
 }
 
 /// Modules that Kafka refuses, because they can make the server load code from elsewhere.
@@ -108,7 +118,10 @@ fn entry(module: &Token, words: &mut Words<'_>) -> Result<JaasEntry, JaasError> 
             _ => Token::End,
         };
         let Some(value) = value.text() else {
-            return refuse(format!("Value not specified for key '{key}' in JAAS config"));
+            return refuse(format!(
+                "Value not specified for key number {} in JAAS config",
+                options.len() + 1
+            ));
         };
         options.insert(key, value.to_owned());
     }
@@ -148,6 +161,29 @@ pub fn parse_file(text: &str, property: &dyn Fn(&str) -> Option<String>) -> Resu
             blocks.insert(name, entries);
         }
     }
+}
+
+/// The system property with the name of the JAAS file.
+const FILE_PROPERTY: &str = "java.security.auth.login.config";
+
+/// Reads the file that the options of a JVM name, as in `KAFKA_OPTS`. `read` gives the text at a path. Without such an option,
+/// there are no blocks.
+///
+/// # Errors
+///
+/// The file cannot be read, or is wrong. The text names it.
+pub fn named_file(
+    java_options: &str,
+    read: impl FnOnce(&str) -> io::Result<String>,
+) -> Result<JaasFile, String> {
+    let properties: BTreeMap<&str, &str> = java_options
+        .split_whitespace()
+        .filter_map(|option| option.trim_matches(['"', '\'']).strip_prefix("-D")?.split_once('='))
+        .collect();
+    let Some(path) = properties.get(FILE_PROPERTY).copied() else { return Ok(JaasFile::new()) };
+    let text = read(path).map_err(|error| format!("{FILE_PROPERTY}: {path}: {error}"))?;
+    let property = |name: &str| properties.get(name).map(|value| (*value).to_owned());
+    parse_file(&text, &property).map_err(|error| format!("{FILE_PROPERTY}: {path}: {error}"))
 }
 
 struct FileReader<'a> {
@@ -226,7 +262,13 @@ mod tests {
             if let Some(text) = case["property"].as_str() {
                 match parse_entry(text) {
                     Ok(entry) => assert_eq!(case["answer"], Value::from(vec![shown(&entry)]), "{text}"),
-                    Err(error) => assert_eq!(case["error"], error.0, "{text}"),
+                    Err(error) => {
+                        let words = case["error"].as_str().unwrap();
+                        match words.split_once(" '") {
+                            Some((before_quote, _)) => assert!(error.0.starts_with(before_quote), "{text}"),
+                            None => assert_eq!(words, error.0, "{text}"),
+                        }
+                    }
                 }
             } else {
                 let text = case["file"].as_str().unwrap();
@@ -242,5 +284,11 @@ mod tests {
     fn secrets_are_not_shown() {
         let entry = parse_entry("a.B required password=\"swordfish\";").unwrap();
         assert!(!format!("{entry:?}").contains("swordfish"));
+        for wrong in
+            ["a=my swordfish;", "a=\"x b=\"swordfish\";", "a=\"x b=\"swordfish==\";", "a=x;y swordfish;"]
+        {
+            let error = parse_entry(&format!("a.B required {wrong}")).unwrap_err();
+            assert!(!error.0.contains("swordfish"), "{error}");
+        }
     }
 }
