@@ -13,10 +13,12 @@ use crate::names;
 
 /// The scripts. `{program}` is this program, and `{names}` are all its names.
 const BASH: &str = r#"_minikafka() {
-    local IFS=$' '
-    local line="${COMP_WORDS[*]:0:COMP_CWORD+1}"
-    IFS=$'\n'
-    COMPREPLY=($({program} complete bash "$line" 2>/dev/null))
+    local word
+    COMPREPLY=()
+    while IFS= read -r word; do
+        COMPREPLY+=("$word")
+    done <<< "$({program} complete bash "${COMP_LINE:0:COMP_POINT}" 2>/dev/null)"
+    [[ -n "${COMPREPLY[0]}" ]] || COMPREPLY=()
 }
 complete -o default -F _minikafka {names}
 "#;
@@ -52,29 +54,79 @@ pub(crate) fn print_script(shell: Shell) -> ExitCode {
 
 /// Prints what can come next in a command line.
 pub(crate) fn complete(shell: Shell, line: &str) -> ExitCode {
-    // Bash takes an address apart.
-    let line =
-        if shell == Shell::Bash { line.replace(" :", ":").replace(": ", ":") } else { line.to_owned() };
-    let mut words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    if line.ends_with(' ') || words.is_empty() {
-        words.push(String::new());
-    }
-    for candidate in candidates(&words) {
-        println!("{}", text(shell, &words[words.len() - 1], &candidate));
+    let line = Line::read(line);
+    for text in candidates(&line.words).iter().filter_map(|candidate| text(shell, &line, candidate)) {
+        println!("{text}");
     }
     ExitCode::SUCCESS
 }
 
-/// A candidate in the form that the shell expects. `last` is the word that it replaces.
-fn text(shell: Shell, last: &str, candidate: &Candidate) -> String {
-    let Candidate { word, about } = candidate;
-    match shell {
-        // Bash only replaces what follows the colon.
-        Shell::Bash => word[last.rfind(':').map_or(0, |at| at + 1)..].to_owned(),
-        Shell::Zsh if about.is_empty() => word.replace(':', r"\:"),
-        Shell::Zsh => format!("{}:{about}", word.replace(':', r"\:")),
-        Shell::Fish => format!("{word}\t{about}"),
+/// A command line up to the cursor.
+struct Line {
+    /// The words without their quotes. `--option=value` is two words. The last one is not complete.
+    words: Vec<String>,
+    /// The bytes of the last word that bash keeps. It only replaces what follows a colon, an equals sign or an open quote.
+    kept: usize,
+    /// The quote that is still open.
+    quote: Option<char>,
+}
+
+impl Line {
+    fn read(text: &str) -> Self {
+        let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
+        let (mut after_break, mut after_quote) = (0, 0);
+        let mut letters = text.chars();
+        while let Some(letter) = letters.next() {
+            let ends_word = letter.is_whitespace() || (letter == '=' && word.starts_with("--"));
+            match (quote, letter) {
+                (None | Some('"'), '\\') => word.extend(letters.next()),
+                (None, '"' | '\'') => (quote, after_quote) = (Some(letter), word.len()),
+                (Some(open), _) if open == letter => quote = None,
+                (None, _) if ends_word => {
+                    words.push(std::mem::take(&mut word));
+                    after_break = 0;
+                }
+                (None, ':' | '=') => {
+                    word.push(letter);
+                    after_break = word.len();
+                }
+                _ => word.push(letter),
+            }
+        }
+        words.retain(|word| !word.is_empty());
+        words.push(word);
+        Self { words, kept: if quote.is_some() { after_quote } else { after_break }, quote }
     }
+}
+
+/// A candidate in the form that the shell expects. `None`: it cannot be typed there.
+///
+/// Every client of a cluster can give any name to a group, so a name must never become a command.
+fn text(shell: Shell, line: &Line, candidate: &Candidate) -> Option<String> {
+    let Candidate { word, about } = candidate;
+    if word.contains(char::is_control) {
+        return None;
+    }
+    match shell {
+        Shell::Bash => for_bash(word.get(line.kept..)?, line.quote),
+        Shell::Zsh if about.is_empty() => Some(word.replace(':', r"\:")),
+        Shell::Zsh => Some(format!("{}:{about}", word.replace(':', r"\:"))),
+        Shell::Fish => Some(format!("{word}\t{about}")),
+    }
+}
+
+/// The other shells quote what they insert. Bash inserts it as it is.
+fn for_bash(word: &str, quote: Option<char>) -> Option<String> {
+    let special = match quote {
+        Some('"') => "\"$`\\!",
+        Some(_) => "'",
+        None => {
+            let is_plain = |letter: char| letter.is_alphanumeric() || "-_./,:=".contains(letter);
+            let escaped = |letter| (!is_plain(letter)).then_some('\\').into_iter().chain([letter]);
+            return Some(word.chars().flat_map(escaped).collect());
+        }
+    };
+    (!word.contains(|letter: char| special.contains(letter))).then(|| word.to_owned())
 }
 
 fn candidates(words: &[String]) -> Vec<Candidate> {
@@ -148,11 +200,34 @@ mod tests {
         assert_eq!((same.len(), &same), (2, &words("/opt/bin/kafka-topics --repl")));
     }
 
+    fn inserted(shell: Shell, line: &str, word: &str) -> Option<String> {
+        let candidate = Candidate { word: word.to_owned(), about: "An address.".to_owned() };
+        text(shell, &Line::read(line), &candidate)
+    }
+
     #[test]
     fn each_shell_has_its_form() {
-        let candidate = Candidate { word: "localhost:9092".to_owned(), about: "An address.".to_owned() };
-        assert_eq!(text(Shell::Bash, "localhost:9", &candidate), "9092");
-        assert_eq!(text(Shell::Zsh, "", &candidate), r"localhost\:9092:An address.");
-        assert_eq!(text(Shell::Fish, "", &candidate), "localhost:9092\tAn address.");
+        let form = |shell, line| inserted(shell, line, "localhost:9092").unwrap();
+        assert_eq!(form(Shell::Bash, "localhost:9"), "9092");
+        assert_eq!(form(Shell::Zsh, ""), r"localhost\:9092:An address.");
+        assert_eq!(form(Shell::Fish, ""), "localhost:9092\tAn address.");
+    }
+
+    #[test]
+    fn a_line_is_read_as_a_shell_reads_it() {
+        let line = Line::read(r#"tool  --server="a:1" --group my\ 'gr"#);
+        assert_eq!(line.words, ["tool", "--server", "a:1", "--group", "my gr"]);
+        assert_eq!((line.kept, line.quote), (3, Some('\'')));
+        assert_eq!(Line::read("tool --topic=").words, ["tool", "--topic", ""]);
+    }
+
+    #[test]
+    fn a_name_never_becomes_a_command() {
+        let bash = |line, word| inserted(Shell::Bash, line, word);
+        assert_eq!(bash("--group a", "a$(b c);*").as_deref(), Some(r"a\$\(b\ c\)\;\*"));
+        assert_eq!(bash("--group \"a", "a b").as_deref(), Some("a b"));
+        assert_eq!(bash("--group \"a", "a$(b)"), None);
+        assert_eq!(bash("--group 'a", "a';b"), None);
+        assert_eq!(bash("--group a", "a\nb"), None);
     }
 }
