@@ -59,3 +59,23 @@ fn programs_can_read_the_output() {
         }
     }
 }
+
+#[test]
+fn programs_can_read_a_failure() {
+    let node = Node::fresh(Target::Ours, &[]);
+    for (tool, words) in [
+        ("kafka-topics", "--describe --topic nothing"),
+        ("kafka-consumer-groups", "--describe --group nothing"),
+        ("kafka-share-groups", "--describe --group nothing"),
+        ("kafka-streams-groups", "--describe --group nothing"),
+        ("kafka-get-offsets", "--topic nothing"),
+    ] {
+        let mut command = Command::new(setup::minikafka());
+        command.args([tool, "--bootstrap-server", &node.bootstrap(), "--json"]).args(words.split(' '));
+        let ran = command.output().expect("the tool runs");
+        let json: Value =
+            serde_json::from_slice(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
+        assert!(json["error"].as_str().is_some_and(|error| !error.is_empty()), "{tool}: {json}");
+        assert_eq!(ran.status.code(), Some(1), "{tool}");
+    }
+}

@@ -33,9 +33,9 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         check(&options)?;
         act(&options).await.map_err(|refusal| match refusal {
             Refusal::Thrown(exception) => {
-                screen::out(format!("Error while executing ACL command: {}", exception.outer_message()));
+                screen::failure(format!("Error while executing ACL command: {}", exception.outer_message()));
                 advice::on(&exception);
-                screen::out(exception.trace());
+                screen::failure(exception.trace());
                 Refusal::Failed
             }
             other => other,

@@ -32,7 +32,10 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
     match act(&options, &admin).await {
         Ok(()) => 0,
         Err(exception) => {
-            screen::out(format!("Error while executing client metrics command : {}", exception.message()));
+            screen::failure(format!(
+                "Error while executing client metrics command : {}",
+                exception.message()
+            ));
             advice::on(&exception);
             screen::log_error(exception.unwrapped().trace(), CLASS);
             1

@@ -24,7 +24,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
     match list(&wanted, &admin, is_json).await {
         Ok(()) => 0,
         Err(exception) => {
-            screen::out(format!("Error while executing groups command : {}", exception.message()));
+            screen::failure(format!("Error while executing groups command : {}", exception.message()));
             advice::on(&exception);
             screen::log_error(exception.unwrapped().trace(), CLASS);
             1

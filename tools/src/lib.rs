@@ -73,7 +73,10 @@ macro_rules! tools {
 
         /// Runs a tool to its end. `None`: no tool has this name.
         pub fn run(name: &str, arguments: impl IntoIterator<Item = String>) -> Option<ExitCode> {
-            let arguments = arguments.into_iter().collect();
+            let arguments: Vec<String> = arguments.into_iter().collect();
+            if is_tool(name) && arguments.iter().any(|word| word == listing::JSON_OPTION) {
+                screen::expect_json();
+            }
             match without_ending(name) {
                 $($name => Some(block_on($run(arguments))),)+
                 _ => None,
@@ -150,7 +153,7 @@ fn without_ending(name: &str) -> &str {
 fn block_on(tool: impl Future<Output = u8>) -> ExitCode {
     match Builder::new_multi_thread().worker_threads(1).enable_all().build() {
         Ok(runtime) => {
-            let code = runtime.block_on(tool);
+            let code = screen::end(runtime.block_on(tool));
             advice::print();
             ExitCode::from(code)
         }

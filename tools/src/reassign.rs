@@ -54,11 +54,11 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         Ok(()) => 0,
         Err(exception) => {
             if exception.is("TerseException") {
-                screen::out(exception.message());
+                screen::failure(exception.message());
             } else {
-                screen::out(format!("Error: {}", exception.outer_message()));
+                screen::failure(format!("Error: {}", exception.outer_message()));
                 advice::on(&exception);
-                screen::out(exception.trace());
+                screen::failure(exception.trace());
             }
             1
         }

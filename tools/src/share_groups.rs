@@ -45,7 +45,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
 
 /// Prints what went wrong. The tool goes on.
 fn error(message: impl std::fmt::Display) {
-    screen::out(format!("\nError: {message}"));
+    screen::failure(format!("\nError: {message}"));
 }
 
 /// Checks that the options fit together.
