@@ -53,6 +53,7 @@ fn programs_can_read_the_output() {
                 .unwrap_or_else(|error| panic!("{tool} {words}: {error}\n{text}{ran:?}"));
             let count =
                 json.as_array().map_or_else(|| json.as_object().map_or(0, serde_json::Map::len), Vec::len);
+            assert!(!text.contains(r#""rack":"null""#), "{tool} {words}: null is no text: {text}");
             assert!(count >= *least, "{tool} {words} has {count} entries: {text}");
         } else {
             assert!(ran.status.success(), "{tool} {words}: {ran:?}");

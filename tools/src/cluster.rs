@@ -10,7 +10,7 @@ use crate::exception::{Exception, Thrown};
 use crate::listing::{JSON_OPTION, Listing};
 use crate::options::Refusal;
 use crate::screen;
-use crate::table::Table;
+use crate::table::{Shown, Table};
 
 pub(crate) const COMMANDS: Commands = Commands::with_json(include_str!("../usage/kafka-cluster.txt"));
 /// An option of `list-endpoints`.
@@ -73,7 +73,9 @@ async fn list(admin: &Admin, given: &Given) -> Thrown<()> {
     table.column("HOST", 0, nodes().map(|node| &node.host));
     table.column("PORT", 10, nodes().map(|node| node.port));
     let least = if nodes().any(|node| node.rack.is_some()) { 0 } else { 10 };
-    table.column("RACK", least, nodes().map(|node| node.rack.as_deref().unwrap_or("null")));
+    let racks =
+        nodes().map(|node| Shown(node.rack.as_deref().unwrap_or("null").to_owned(), node.rack.clone()));
+    table.column("RACK", least, racks);
     if !are_controllers {
         let states = cluster.nodes.iter().map(|_| "unfenced").chain(fenced.iter().map(|_| "fenced"));
         table.column("STATE", 10, states);
