@@ -74,6 +74,7 @@ pub struct Consumer {
     rounds: u64,
     /// By node.
     sessions: HashMap<i32, Session>,
+    wants_sessions: bool,
     tasks: JoinSet<Event>,
     is_learning: bool,
     group: Option<Group>,
@@ -135,6 +136,7 @@ impl Client {
             chunks: VecDeque::new(),
             rounds: 0,
             sessions: HashMap::new(),
+            wants_sessions: true,
             tasks: JoinSet::new(),
             is_learning: false,
             group,
@@ -153,6 +155,22 @@ impl Client {
 }
 
 impl Consumer {
+    /// Makes this new consumer fetch without sessions. That suits one that lives for a moment: a node has few places for
+    /// sessions, and keeps one that nobody has ended for minutes.
+    ///
+    /// ```no_run
+    /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
+    /// let mut consumer = client.consumer()?.without_sessions();
+    /// consumer.assign([("orders", 0)]);
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn without_sessions(mut self) -> Self {
+        self.wants_sessions = false;
+        self
+    }
+
     /// Reads these topics together with the other members of the group. This replaces an earlier subscription, and what
     /// [`Consumer::assign`] was told.
     ///

@@ -44,7 +44,7 @@ pub(crate) async fn look(
         Some(from) => (from, NEWS_WAIT),
         None => (newest(&client, &topic).await?, Duration::ZERO),
     };
-    let mut consumer = client.consumer()?;
+    let mut consumer = client.consumer()?.without_sessions();
     consumer.assign(from.keys().map(|partition| TopicPartition::new(&topic, *partition)));
     for (partition, offset) in &from {
         consumer.seek((topic.as_str(), *partition), *offset)?;

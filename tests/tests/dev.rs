@@ -8,10 +8,11 @@ use std::time::Instant;
 use minikafka_tests::browser::Browser;
 use minikafka_tests::node::{PATIENCE, Target};
 use minikafka_tests::output::Output;
-use minikafka_tests::scrape::exchange;
+use minikafka_tests::scrape::{Scrape, exchange};
 use minikafka_tests::setup;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
+use serde_json::Value;
 
 /// A running `minikafka dev`.
 struct Dev {
@@ -211,4 +212,28 @@ fn a_browser_sees_the_cluster() {
     assert_eq!(foreign.expect("an answer").status, 403, "another site gets nothing");
     let post = exchange(&brokers[0], b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\n");
     assert!(post.is_err(), "the page changes nothing");
+}
+
+/// What the page gets at this path.
+fn look(broker: &str, path: &str) -> Value {
+    let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    let answer = exchange(broker, request.as_bytes()).expect("an answer");
+    serde_json::from_str(&answer.body).unwrap_or_else(|error| panic!("{error}: {answer:?}"))
+}
+
+/// A node has 1,000 places for fetch sessions, and they are for Kafka's clients.
+#[test]
+fn the_page_leaves_no_fetch_sessions() {
+    if Target::from_env() == Target::Apache {
+        return;
+    }
+    let dev = Dev::start(&[], &[]);
+    let broker = dev.brokers().remove(0);
+    let mut wire = Wire::connect(&broker).expect("a connection");
+    wire.create_topic("orders", 1).expect("an answer");
+    wire.produce("orders", 0, batch(&["value"])).expect("an answer");
+    assert_eq!(look(&broker, "/records.json?topic=orders&from=0:0")["records"][0]["value"], "value");
+    let address = |line: &str| Some(line.split_once("Metrics: http://")?.1.split_once('/')?.0.to_owned());
+    let (_, metrics) = dev.output.wait(0, PATIENCE, address).expect("it names the address of its metrics");
+    assert_eq!(Scrape::of(&metrics).sum("kafka_server_fetchsessioncache_numincrementalfetchsessions"), 0.0);
 }

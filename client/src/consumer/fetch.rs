@@ -55,7 +55,7 @@ impl Consumer {
             .with_max_bytes(config.fetch_max_bytes)
             .with_isolation_level(config.isolation_level as i8)
             .with_session_id(changes.id)
-            .with_session_epoch(changes.epoch)
+            .with_session_epoch(if self.wants_sessions { changes.epoch } else { ENDS })
             .with_rack_id(text(&config.client_rack))
             .with_topics(topics.collect())
             .with_forgotten_topics_data(forgotten.collect());
