@@ -37,6 +37,8 @@ struct BrokerView {
 #[serde(rename_all = "camelCase")]
 struct TopicView {
     name: String,
+    /// Tells a topic from an earlier one with its name.
+    id: String,
     is_internal: bool,
     partitions: Vec<PartitionView>,
 }
@@ -141,7 +143,8 @@ fn topic_view(topic: Topic, starts: &Offsets, ends: &Offsets) -> TopicView {
             end: ends.get(&name).copied(),
         }
     });
-    TopicView { partitions: partitions.collect(), is_internal: topic.is_internal, name: topic.name }
+    let id = topic.id.to_string();
+    TopicView { partitions: partitions.collect(), is_internal: topic.is_internal, name: topic.name, id }
 }
 
 async fn group_view(admin: &Admin, group: GroupListing, ends: &Offsets) -> GroupView {

@@ -1,17 +1,21 @@
 //! The newest records of a topic as JSON, and those after them as they arrive.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
-use client::{Client, OffsetAt, Received, TopicPartition};
+use client::{Client, Consumer, OffsetAt, Received, TopicPartition};
 use serde::Serialize;
 
-/// The number of records that a first look shows, and the most that one answer has.
+/// The number of records that a first look shows.
 const NEWEST: i64 = 25;
+/// The offsets that it takes from each partition at least. The last one may be the marker of a transaction.
+const NEWEST_OF_EACH: i64 = 2;
+/// An answer is full with this many records. A visitor who is further behind goes on with the newest ones.
 const MOST: usize = 500;
 /// How long a browser waits for new records at most.
 const NEWS_WAIT: Duration = Duration::from_secs(20);
-/// How long the first look waits for the old records.
+/// How long a look waits for records that are there already.
 const FIRST_WAIT: Duration = Duration::from_millis(200);
 /// Longer texts are cut off.
 const TEXT_BYTES: usize = 4096;
@@ -40,18 +44,25 @@ pub(crate) async fn look(
     topic: String,
     from: Option<BTreeMap<i32, i64>>,
 ) -> client::Result<RecordsView> {
-    let (from, wait) = match from {
-        Some(from) => (from, NEWS_WAIT),
-        None => (newest(&client, &topic).await?, Duration::ZERO),
-    };
+    let wait = if from.is_some() { NEWS_WAIT } else { FIRST_WAIT };
+    let ranges = ranges(&client, &topic).await?;
+    let mut next = from.unwrap_or_default();
+    let moved = beginnings(&ranges, &next);
+    next.extend(moved);
     let mut consumer = client.consumer()?.without_sessions();
-    consumer.assign(from.keys().map(|partition| TopicPartition::new(&topic, *partition)));
-    for (partition, offset) in &from {
+    consumer.assign(next.keys().map(|partition| TopicPartition::new(&topic, *partition)));
+    for (partition, offset) in &next {
         consumer.seek((topic.as_str(), *partition), *offset)?;
     }
-    let mut records: Vec<Received> = consumer.poll(wait.max(FIRST_WAIT)).await?;
-    records.truncate(MOST);
-    let mut next = from;
+    let mut records: Vec<Received> = consumer.poll(wait).await?;
+    // Each broker answers for itself.
+    while !records.is_empty() && records.len() < MOST && is_behind(&consumer, &topic, &ranges) {
+        let more = consumer.poll(FIRST_WAIT).await?;
+        if more.is_empty() {
+            break;
+        }
+        records.extend(more);
+    }
     for record in &records {
         next.insert(record.partition, record.offset + 1);
     }
@@ -59,22 +70,50 @@ pub(crate) async fn look(
     Ok(RecordsView { records: records.iter().map(record_view).collect(), next })
 }
 
-/// The offset from which each partition has few records.
-async fn newest(client: &Client, topic: &str) -> client::Result<BTreeMap<i32, i64>> {
-    let (admin, found) = (client.admin(), client.topic(topic).await?);
+/// The offsets that each partition has.
+type Ranges = BTreeMap<i32, Range<i64>>;
+
+/// Asks for the partitions that the topic has now. Those that do not answer are left out.
+async fn ranges(client: &Client, topic: &str) -> client::Result<Ranges> {
+    let (admin, names) = (client.admin(), [topic]);
+    let found = admin.describe_topics(&names).await?.all()?;
     let places = |at: OffsetAt| -> Vec<_> {
-        let partitions = found.partitions.iter();
-        partitions.map(|partition| (TopicPartition::new(topic, partition.index), at)).collect()
+        let partitions = found.iter().flat_map(|(_, found)| &found.partitions);
+        let led = partitions.filter(|partition| partition.leader.is_some());
+        led.map(|partition| (TopicPartition::new(topic, partition.index), at)).collect()
     };
-    let each = (NEWEST / found.partitions.len().max(1) as i64).max(1);
     let (starts, ends) = futures_util::join!(
         admin.list_offsets(places(OffsetAt::Earliest)),
         admin.list_offsets(places(OffsetAt::Latest))
     );
     let starts: BTreeMap<i32, i64> =
-        starts.all()?.into_iter().filter_map(|(p, found)| Some((p.partition, found.offset?))).collect();
-    let ends = ends.all()?.into_iter().filter_map(|(p, found)| Some((p.partition, found.offset?)));
-    Ok(ends.map(|(p, end)| (p, (end - each).max(starts.get(&p).copied().unwrap_or(0)))).collect())
+        starts.into_iter().filter_map(|(p, found)| Some((p.partition, found.ok()?.offset?))).collect();
+    let ranges = ends.into_iter().filter_map(|(p, found)| {
+        let (start, end) = (*starts.get(&p.partition)?, found.ok()?.offset?);
+        Some((p.partition, start..end))
+    });
+    Ok(ranges.collect())
+}
+
+/// Where a look begins in each partition: where the visitor is, or at the newest records if that is far behind or nowhere.
+fn beginnings(ranges: &Ranges, from: &BTreeMap<i32, i64>) -> BTreeMap<i32, i64> {
+    let each = (NEWEST / ranges.len().max(1) as i64).max(NEWEST_OF_EACH);
+    let known = |partition: &i32, range: &Range<i64>| {
+        from.get(partition).copied().filter(|at| (range.start..=range.end).contains(at))
+    };
+    let behind = ranges.iter().filter_map(|(partition, range)| Some(range.end - known(partition, range)?));
+    let is_late = behind.fold(0, i64::saturating_add) > MOST as i64;
+    let beginnings = ranges.iter().map(|(partition, range)| {
+        let newest = (range.end - each).max(range.start);
+        let at = known(partition, range).unwrap_or(newest);
+        (*partition, if is_late { at.max(newest) } else { at })
+    });
+    beginnings.collect()
+}
+
+fn is_behind(consumer: &Consumer, topic: &str, ranges: &Ranges) -> bool {
+    let mut ranges = ranges.iter();
+    ranges.any(|(partition, range)| consumer.position((topic, *partition)).is_some_and(|at| at < range.end))
 }
 
 fn record_view(record: &Received) -> RecordView {
@@ -98,4 +137,29 @@ fn text(bytes: &[u8]) -> String {
         text.push_str(&format!("… ({} bytes)", bytes.len()));
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn begin(ends: &[i64], from: &[i64]) -> Vec<i64> {
+        let ranges: Ranges = (0..).zip(ends.iter().map(|end| 0..*end)).collect();
+        let from: BTreeMap<i32, i64> = (0..).zip(from.iter().copied()).collect();
+        beginnings(&ranges, &from).into_values().collect()
+    }
+
+    #[test]
+    fn a_first_look_reaches_behind_the_marker_of_a_transaction() {
+        assert_eq!(begin(&[100], &[]), [75]);
+        assert_eq!(begin(&[10; 30], &[]), [8; 30]);
+    }
+
+    #[test]
+    fn a_visitor_stays_with_the_newest_records() {
+        assert_eq!(begin(&[400, 7], &[3, 7]), [3, 7]);
+        assert_eq!(begin(&[300_000, 7], &[3, 7]), [299_988, 7]);
+        assert_eq!(begin(&[5, 1], &[5]), [5, 0], "a new partition");
+        assert_eq!(begin(&[1], &[50]), [0], "a new topic with the same name");
+    }
 }
