@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use client::{Admin, Client, GroupListing, Node, OffsetAt, Topic, TopicPartition};
+use client::{Admin, Client, Each, GroupDescription, GroupListing, Node, OffsetAt, Topic, TopicPartition};
 use futures_util::future::join_all;
 use serde::Serialize;
 
 use crate::timeline::Event;
 
-/// Lag is only computed for this many groups, so that a look at a large cluster stays cheap.
-const GROUPS: usize = 100;
+/// Members and lag are only read for this many groups, so that a look at a large cluster stays cheap.
+const GROUPS: usize = 200;
 /// Ends of partitions are only read for this many partitions.
-const PARTITIONS: usize = 2_000;
+const PARTITIONS: usize = 10_000;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -58,9 +58,11 @@ struct GroupView {
     group: String,
     kind: String,
     state: String,
-    members: Vec<MemberView>,
+    /// `None`: not known.
+    members: Option<Vec<MemberView>>,
     offsets: Vec<OffsetView>,
-    lag: i64,
+    /// `None`: not known.
+    lag: Option<i64>,
 }
 
 #[derive(Serialize)]
@@ -93,8 +95,8 @@ pub(crate) async fn look(client: Client, events: Vec<Event>) -> client::Result<C
     );
     // While a coordinator moves, the rest is still worth a look.
     let mut looks = Vec::new();
-    for group in groups.unwrap_or_default().into_iter().take(GROUPS) {
-        looks.push(group_view(&admin, group, &ends));
+    for (at, group) in groups.unwrap_or_default().into_iter().enumerate() {
+        looks.push(group_view(&admin, group, at < GROUPS, &ends));
     }
     let groups = join_all(looks).await;
     let broker = |node: &Node, is_fenced| BrokerView {
@@ -147,30 +149,94 @@ fn topic_view(topic: Topic, starts: &Offsets, ends: &Offsets) -> TopicView {
     TopicView { partitions: partitions.collect(), is_internal: topic.is_internal, name: topic.name, id }
 }
 
-async fn group_view(admin: &Admin, group: GroupListing, ends: &Offsets) -> GroupView {
-    let id = [group.id.as_str()];
-    let (described, committed) =
-        futures_util::join!(admin.describe_groups(&id), admin.committed(&group.id, None));
-    let members =
-        described.iter().filter_map(|(_, group)| group.as_ref().ok()).flat_map(|group| &group.members);
-    let members = members.map(|member| MemberView {
-        client_id: member.client_id.clone(),
-        host: member.host.trim_start_matches('/').to_owned(),
-        partitions: member.partitions.len(),
-    });
-    let offsets = committed.unwrap_or_default().into_iter().map(|(partition, committed)| OffsetView {
-        lag: ends.get(&partition).map(|end| (end - committed.offset).max(0)),
+async fn group_view(admin: &Admin, group: GroupListing, is_read: bool, ends: &Offsets) -> GroupView {
+    let (members, places) = match is_read {
+        true => futures_util::join!(members(admin, &group), places(admin, &group)),
+        false => (None, None),
+    };
+    let lag = places.as_ref().and_then(|places| lag(places, ends));
+    let offsets = places.unwrap_or_default().into_iter().map(|(partition, offset)| OffsetView {
+        lag: behind(ends, &partition, offset),
         topic: partition.topic,
         partition: partition.partition,
-        offset: committed.offset,
+        offset,
     });
-    let offsets: Vec<OffsetView> = offsets.collect();
     GroupView {
         kind: group.kind,
         state: group.state,
-        members: members.collect(),
-        lag: offsets.iter().filter_map(|offset| offset.lag).sum(),
-        offsets,
+        members,
+        lag,
+        offsets: offsets.collect(),
         group: group.id,
+    }
+}
+
+/// Each kind of group has its own request.
+async fn members(admin: &Admin, group: &GroupListing) -> Option<Vec<MemberView>> {
+    let id = [group.id.as_str()];
+    if group.kind.eq_ignore_ascii_case("share") {
+        return members_of(admin.describe_share_groups(&id).await);
+    }
+    if !group.kind.eq_ignore_ascii_case("streams") {
+        return members_of(admin.describe_groups(&id).await);
+    }
+    let (_, described) = admin.describe_streams_groups(&id).await.all().ok()?.pop()?;
+    let members = described.members.into_iter().map(|member| MemberView {
+        partitions: member.tasks.active.iter().map(|(_, partitions)| partitions.len()).sum(),
+        client_id: member.client_id,
+        host: String::new(),
+    });
+    Some(members.collect())
+}
+
+fn members_of(described: Each<String, GroupDescription>) -> Option<Vec<MemberView>> {
+    let (_, described) = described.all().ok()?.pop()?;
+    let members = described.members.into_iter().map(|member| MemberView {
+        host: member.host.trim_start_matches('/').to_owned(),
+        partitions: member.partitions.len(),
+        client_id: member.client_id,
+    });
+    Some(members.collect())
+}
+
+/// How far a group is. A share group commits no offsets: it is done with everything before its starts.
+async fn places(admin: &Admin, group: &GroupListing) -> Option<Offsets> {
+    if group.kind.eq_ignore_ascii_case("share") {
+        let starts = admin.share_starts(&group.id).await.ok()?;
+        return Some(
+            starts.into_iter().filter_map(|(partition, start)| Some((partition, start?.offset))).collect(),
+        );
+    }
+    let committed = admin.committed(&group.id, None).await.ok()?;
+    Some(committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect())
+}
+
+fn behind(ends: &Offsets, partition: &TopicPartition, offset: i64) -> Option<i64> {
+    ends.get(partition).map(|end| end.saturating_sub(offset).max(0))
+}
+
+/// The lag in all partitions. Without the end of one of them, any sum would be too small.
+fn lag(places: &Offsets, ends: &Offsets) -> Option<i64> {
+    let mut places = places.iter();
+    places.try_fold(0_i64, |sum, (partition, offset)| {
+        Some(sum.saturating_add(behind(ends, partition, *offset)?))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn offsets(all: &[i64]) -> Offsets {
+        (0..)
+            .zip(all)
+            .map(|(partition, offset)| (TopicPartition::new("orders", partition), *offset))
+            .collect()
+    }
+
+    #[test]
+    fn a_lag_that_is_not_known_is_not_zero() {
+        assert_eq!(lag(&offsets(&[2, 9]), &offsets(&[10, 7])), Some(8));
+        assert_eq!(lag(&offsets(&[10, 2]), &offsets(&[10])), None);
     }
 }

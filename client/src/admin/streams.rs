@@ -5,7 +5,7 @@ use protocol::messages::StreamsGroupDescribeRequest;
 use protocol::messages::streams_group_describe::{Assignment, DescribedSubtopology, Member};
 use protocol::offsets::{StreamsTopicInfo, TaskIds};
 
-use super::groups::AT_ONCE;
+use super::groups::{AT_ONCE, owned};
 use super::{Admin, Each};
 use crate::client::accepted;
 use crate::error::Result;
@@ -98,8 +98,10 @@ impl Admin {
     /// # }
     /// ```
     pub async fn describe_streams_groups(&self, groups: &[&str]) -> Each<String, StreamsGroupDescription> {
-        let each = stream::iter(groups)
-            .map(|group| async { ((*group).to_owned(), self.describe_streams_group(group).await) });
+        let each = stream::iter(owned(groups)).map(|group| async move {
+            let described = self.describe_streams_group(&group).await;
+            (group, described)
+        });
         each.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
     }
 
