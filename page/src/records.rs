@@ -19,6 +19,8 @@ const NEWS_WAIT: Duration = Duration::from_secs(20);
 const FIRST_WAIT: Duration = Duration::from_millis(200);
 /// Longer texts are cut off.
 const TEXT_BYTES: usize = 4096;
+/// More headers of a record are only counted.
+const HEADERS: usize = 20;
 
 #[derive(Serialize)]
 pub(crate) struct RecordsView {
@@ -117,17 +119,24 @@ fn is_behind(consumer: &Consumer, topic: &str, ranges: &Ranges) -> bool {
 }
 
 fn record_view(record: &Received) -> RecordView {
-    let headers = record
-        .headers()
-        .map(|header| (String::from_utf8_lossy(header.key).into_owned(), header.value.map(text)));
+    let headers = record.headers().map(|header| (text(header.key), header.value.map(text)));
     RecordView {
         partition: record.partition,
         offset: record.offset,
         timestamp: record.timestamp,
         key: record.key.as_deref().map(text),
         value: record.value.as_deref().map(text),
-        headers: headers.collect(),
+        headers: few(headers),
     }
+}
+
+fn few(mut headers: impl Iterator<Item = (String, Option<String>)>) -> Vec<(String, Option<String>)> {
+    let mut few: Vec<_> = headers.by_ref().take(HEADERS).collect();
+    let more = headers.count();
+    if more > 0 {
+        few.push(("…".to_owned(), Some(format!("{more} more"))));
+    }
+    few
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -153,6 +162,12 @@ mod tests {
     fn a_first_look_reaches_behind_the_marker_of_a_transaction() {
         assert_eq!(begin(&[100], &[]), [75]);
         assert_eq!(begin(&[10; 30], &[]), [8; 30]);
+    }
+
+    #[test]
+    fn many_headers_are_counted() {
+        let shown = few((0..50_000).map(|_| ("name".to_owned(), None)));
+        assert_eq!(shown[HEADERS..], [("…".to_owned(), Some("49980 more".to_owned()))]);
     }
 
     #[test]
