@@ -61,8 +61,12 @@ impl Browser {
 
     /// All text that the page shows.
     pub fn text(&self) -> String {
-        let script = json!({"script": "return document.body.innerText", "args": []});
-        self.ask("POST", &self.path("execute/sync"), &script).as_str().unwrap_or_default().to_owned()
+        self.run("return document.body.innerText").as_str().unwrap_or_default().to_owned()
+    }
+
+    /// Runs a script in the page, and returns its result.
+    pub fn run(&self, script: &str) -> Value {
+        self.ask("POST", &self.path("execute/sync"), &json!({"script": script, "args": []}))
     }
 
     fn path(&self, what: &str) -> String {

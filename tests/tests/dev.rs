@@ -204,8 +204,11 @@ fn a_browser_sees_the_cluster() {
     ] {
         browser.wait_for(text);
     }
+    browser.run("document.querySelector('button').focus()");
     produce("the second record");
     println!("a new record is on the page after {:?}", browser.wait_for("the second record"));
+    browser.wait_for("2 records");
+    assert_eq!(browser.run("return document.activeElement.tagName"), "BUTTON", "the focus stays");
 
     let foreign =
         exchange(&brokers[0], b"GET /cluster.json HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
