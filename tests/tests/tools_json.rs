@@ -23,6 +23,7 @@ const COMMANDS: &[(&str, &str, usize)] = &[
     ("kafka-consumer-groups", "--list --state --json", 1),
     ("kafka-consumer-groups", "--describe --group g --json", 2),
     ("kafka-consumer-groups", "--describe --group g --members --json", 0),
+    ("kafka-consumer-groups", "--group g --topic orders --reset-offsets --to-latest --dry-run --json", 2),
     ("kafka-features", "describe --json", 1),
     ("kafka-get-offsets", "--json", 2),
     ("kafka-groups", "--list --json", 1),

@@ -34,6 +34,11 @@ pub(crate) fn failure(text: impl Display) {
     if noted { err(text) } else { out(text) }
 }
 
+/// Prints a warning to standard output, unless a program expects JSON there.
+pub(crate) fn remark(text: impl Display) {
+    if note(|_| {}) { err(text) } else { out(text) }
+}
+
 /// Returns the exit code of a tool that ends with `code`. A program that expects JSON gets a failure as JSON, and as an
 /// exit code even where Apache Kafka's tool ends with 0.
 pub(crate) fn end(code: u8) -> u8 {

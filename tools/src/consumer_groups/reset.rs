@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 use super::{error, partitions_of, plan};
 use crate::exception::{Exception, Thrown};
 use crate::hash_order;
+use crate::listing::{JSON, Listing};
 use crate::options::{Options, Refusal};
 use crate::screen;
 use crate::table::Table;
@@ -95,7 +96,9 @@ pub(crate) async fn reset(
     table.column("TOPIC", 30, rows().map(|(_, partition, _)| &partition.topic));
     table.column("PARTITION", 10, rows().map(|(_, partition, _)| partition.partition));
     table.column("NEW-OFFSET", 15, rows().map(|(.., offset)| offset));
-    screen::out_text(&format!("\n{}", table.lines(" ")));
+    let mut listing = Listing::new(options.has(JSON));
+    listing.table("\n", &table, " ");
+    listing.end();
     Ok(())
 }
 
@@ -285,7 +288,7 @@ impl Reset<'_> {
         let missing: Vec<TopicPartition> =
             partitions.iter().filter(|partition| offset(&found, partition).is_none()).cloned().collect();
         for TopicPartition { topic, partition } in &missing {
-            screen::out(format!(
+            screen::remark(format!(
                 "\nWarn: Partition {partition} from topic {topic} is empty. Falling back to latest known offset."
             ));
         }
