@@ -23,6 +23,7 @@ const COMMANDS: &[(&str, &str, usize)] = &[
     ("kafka-consumer-groups", "--list --state --json", 1),
     ("kafka-consumer-groups", "--describe --group g --json", 2),
     ("kafka-consumer-groups", "--describe --group g --members --json", 0),
+    ("kafka-consumer-groups", "--group g --topic orders --reset-offsets --to-latest --dry-run --json", 2),
     ("kafka-features", "describe --json", 1),
     ("kafka-get-offsets", "--json", 2),
     ("kafka-groups", "--list --json", 1),
@@ -53,9 +54,30 @@ fn programs_can_read_the_output() {
                 .unwrap_or_else(|error| panic!("{tool} {words}: {error}\n{text}{ran:?}"));
             let count =
                 json.as_array().map_or_else(|| json.as_object().map_or(0, serde_json::Map::len), Vec::len);
+            assert!(!text.contains(r#""rack":"null""#), "{tool} {words}: null is no text: {text}");
             assert!(count >= *least, "{tool} {words} has {count} entries: {text}");
         } else {
             assert!(ran.status.success(), "{tool} {words}: {ran:?}");
         }
+    }
+}
+
+#[test]
+fn programs_can_read_a_failure() {
+    let node = Node::fresh(Target::Ours, &[]);
+    for (tool, words) in [
+        ("kafka-topics", "--describe --topic nothing"),
+        ("kafka-consumer-groups", "--describe --group nothing"),
+        ("kafka-share-groups", "--describe --group nothing"),
+        ("kafka-streams-groups", "--describe --group nothing"),
+        ("kafka-get-offsets", "--topic nothing"),
+    ] {
+        let mut command = Command::new(setup::minikafka());
+        command.args([tool, "--bootstrap-server", &node.bootstrap(), "--json"]).args(words.split(' '));
+        let ran = command.output().expect("the tool runs");
+        let json: Value =
+            serde_json::from_slice(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
+        assert!(json["error"].as_str().is_some_and(|error| !error.is_empty()), "{tool}: {json}");
+        assert_eq!(ran.status.code(), Some(1), "{tool}");
     }
 }
