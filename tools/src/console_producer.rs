@@ -224,7 +224,7 @@ fn producer_properties(options: &Options) -> Thrown<Properties> {
         options.value("producer.config")?.map(connect::properties).transpose()?.unwrap_or_default();
     properties.extend(options.values("producer-property").into_iter().map(owned_pair));
     let servers = options.value("bootstrap-server")?.unwrap_or_default();
-    let codec = match options.value("compression-codec")? {
+    let codec = match options.value("compression-codec")?.filter(|codec| !codec.is_empty()) {
         Some(codec) => codec,
         None if options.has("compression-codec") => "gzip",
         None => "none",

@@ -105,7 +105,9 @@ impl Options {
             // Words that are no options have no meaning for any of the tools.
             let Some(option) = argument.strip_prefix('-').filter(|rest| !rest.is_empty()) else { continue };
             let option = option.strip_prefix('-').unwrap_or(option);
-            let (name, value) = option.split_once('=').unwrap_or((option, ""));
+            // `--topic=` has a value, the empty one. It comes from a variable that is not set, and must not take the
+            // next word, which can be `--dry-run`.
+            let (name, value) = option.split_once('=').map_or((option, None), |(n, v)| (n, Some(v)));
             let at = options.known.iter().position(|known| known.name == name).ok_or_else(|| {
                 advice::did_you_mean(&format!("--{name}"), forms(&options.known).iter().map(String::as_str));
                 Exception::new(
@@ -113,7 +115,7 @@ impl Options {
                     format!("{name} is not a recognized option"),
                 )
             })?;
-            let value = Some(value).filter(|value| !value.is_empty()).map(str::to_owned);
+            let value = value.map(str::to_owned);
             let value = match options.known[at].value {
                 Value::None => None,
                 Value::Optional => {
@@ -304,5 +306,12 @@ mod tests {
         assert_eq!(twice.value("topic").unwrap_err().message(), expected);
         let wrong = read("--size many").unwrap().number::<i32>("size").unwrap_err().message();
         assert_eq!(wrong, "Cannot parse argument 'many' of option size");
+    }
+
+    #[test]
+    fn an_empty_value_does_not_take_the_next_word() {
+        let options = read("--topic= --list --codec= word").unwrap();
+        assert!(options.has("list"));
+        assert_eq!((options.value("topic").unwrap(), options.value("codec").unwrap()), (Some(""), Some("")));
     }
 }
