@@ -75,6 +75,11 @@ fn options(usage: &'static str) -> impl Iterator<Item = Known> {
     })
 }
 
+/// Whether a word is meant as an option. It is never the value of another one, even if that has none.
+fn is_option(word: &str) -> bool {
+    word.len() > 1 && word.starts_with('-') && word.parse::<f64>().is_err()
+}
+
 /// Whether words without an option have a meaning.
 fn takes_words(usage: &str) -> bool {
     usage.contains("\npositional arguments:")
@@ -162,16 +167,17 @@ impl Commands {
                 given.words.push(argument.clone());
                 continue;
             }
-            let Some(at) = given.known.iter().position(|known| known.is(form)) else {
-                advice::did_you_mean(form, given.known.iter().flat_map(Known::forms));
-                return Err(given.refuse(&format!("unrecognized arguments: '{argument}'")));
-            };
+            let at = given.find(form, argument)?;
             let known = &given.known[at];
             if known.is("--help") {
                 return Err(Refusal::Answer(given.usage.to_owned()));
             }
             let value = match value {
-                None if known.has_value => arguments.next().cloned(),
+                None if known.has_value => arguments.next_if(|next| !is_option(next)).cloned(),
+                Some(value) if !known.has_value => {
+                    let message = format!("argument {}: ignore implicit argument '{value}'", known.forms);
+                    return Err(given.refuse(&message));
+                }
                 value => value.map(str::to_owned),
             };
             if known.has_value && value.is_none() {
@@ -193,6 +199,29 @@ impl Commands {
 }
 
 impl Given {
+    /// Finds an option by one of its forms, or by a beginning that only one option has.
+    fn find(&self, form: &str, argument: &str) -> Result<usize, Refusal> {
+        if let Some(at) = self.known.iter().position(|known| known.is(form)) {
+            return Ok(at);
+        }
+        let all =
+            self.known.iter().enumerate().flat_map(|(at, known)| known.forms().map(move |long| (at, long)));
+        let longer: Vec<(usize, &str)> =
+            all.filter(|(_, long)| form.len() > 2 && long.starts_with(form)).collect();
+        match longer.first() {
+            // The tool and its command both have `--help`.
+            Some((at, first)) if longer.iter().all(|(_, other)| other == first) => Ok(*at),
+            Some(_) => {
+                let names = longer.iter().map(|(_, long)| *long).collect::<Vec<_>>().join(", ");
+                Err(self.refuse(&format!("ambiguous option: {form} could match {names}")))
+            }
+            None => {
+                advice::did_you_mean(form, self.known.iter().flat_map(Known::forms));
+                Err(self.refuse(&format!("unrecognized arguments: '{argument}'")))
+            }
+        }
+    }
+
     /// Says what is wrong, after the first lines of the usage text.
     pub(crate) fn refuse(&self, message: &str) -> Refusal {
         let usage = self.usage.split_once("\n\n").map_or(self.usage, |(usage, _)| usage);
@@ -308,5 +337,20 @@ mod tests {
         );
         assert_eq!(read("remove --id").unwrap_err(), "tool: error: argument --id/-i: expected one argument");
         assert!(read("remove -h").unwrap_err().starts_with("Answer(\"usage: tool remove"));
+    }
+
+    #[test]
+    fn an_option_is_no_value_and_a_switch_has_none() {
+        let missing = "tool: error: argument --id/-i: expected one argument";
+        assert_eq!(read("remove --id --dry-run").unwrap_err(), missing);
+        assert_eq!(read("remove --id -1").unwrap().value("--id"), Some("-1"));
+        assert!(read("remove --dry-run=false").unwrap_err().ends_with("ignore implicit argument 'false'"));
+    }
+
+    #[test]
+    fn the_beginning_of_an_option_is_enough() {
+        let given = read("--conf a remove --dry").unwrap();
+        assert!(given.has("--dry-run") && given.has("--config"));
+        assert!(read("remove --he").unwrap_err().starts_with("Answer("));
     }
 }
