@@ -65,8 +65,9 @@ pub(crate) async fn reset(
     groups: Vec<Movable>,
     scope: Scope,
 ) -> Result<(), Refusal> {
-    let ids: Vec<String> = groups.iter().map(|group| group.id.clone()).collect();
-    let reset = Reset { admin, topics: Topics::read(options, &scope)?, to: To::read(options, &ids)? };
+    // With `--all-groups`, the form of a plan must not depend on how many groups there are today.
+    let only = options.value("group").ok().flatten();
+    let reset = Reset { admin, topics: Topics::read(options, &scope)?, to: To::read(options, only)? };
     let mut moved: Vec<(String, Offsets)> = Vec::new();
     for Movable { id: group, state, topics } in groups {
         let mut offsets = Offsets::new();
@@ -86,7 +87,7 @@ pub(crate) async fn reset(
     }
     hash_order::sort(&mut moved, hash_order::DEFAULT, |(group, _)| group.clone());
     if options.has("export") {
-        screen::out(plan::write(&moved));
+        screen::out(plan::write(&moved, only));
         return Ok(());
     }
     let rows = || moved.iter().flat_map(|(group, offsets)| offsets.iter().map(move |(p, o)| (group, p, o)));
@@ -144,7 +145,7 @@ enum To {
 }
 
 impl To {
-    fn read(options: &Options, groups: &[String]) -> Result<Self, Refusal> {
+    fn read(options: &Options, only: Option<&str>) -> Result<Self, Refusal> {
         if let Some(offset) = options.number("to-offset")? {
             return Ok(To::Offset(offset));
         }
@@ -161,7 +162,7 @@ impl To {
         if let Some(path) = options.value("from-file")? {
             let text =
                 fs::read_to_string(path).map_err(|error| Exception::file(path, &error).unexpected())?;
-            return Ok(To::Plan(plan::read(&text, groups)?));
+            return Ok(To::Plan(plan::read(&text, only)?));
         }
         if options.has("to-earliest") {
             Ok(To::Found(OffsetAt::Earliest))
