@@ -2,6 +2,7 @@
 
 pub(crate) mod format;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{Client, Consumer, OffsetAt, Received, TopicPartition};
@@ -112,7 +113,7 @@ impl Task {
 
     /// Prints records until there are enough, none comes any more, or nobody reads the output.
     async fn print(&self, consumer: &mut Consumer, count: &mut u64) -> u8 {
-        let mut output = Vec::with_capacity(OUTPUT_SIZE);
+        let mut output = Output::default();
         while self.limit.is_none_or(|limit| *count < limit) {
             let record = match self.next(consumer, &mut output).await {
                 Ok(Some(record)) => record,
@@ -124,7 +125,12 @@ impl Task {
                 }
             };
             *count += 1;
-            if let Err(exception) = self.formatter.write(&record, None, &mut output) {
+            output.note(&record);
+            let formatted = self.formatter.write(&record, None, &mut output.bytes);
+            if (formatted.is_err() || output.bytes.len() >= OUTPUT_SIZE) && !output.write(consumer) {
+                return 0;
+            }
+            if let Err(exception) = formatted {
                 let what = if self.skips_errors {
                     "Error processing message, skipping this message: "
                 } else {
@@ -136,26 +142,58 @@ impl Task {
                     return 1;
                 }
             }
-            if output.len() >= OUTPUT_SIZE && !written(&mut output) {
-                return 0;
-            }
         }
-        written(&mut output);
+        output.write(consumer);
         0
     }
 
-    /// The next record. Writes the output before it waits. `None`: nobody reads the output.
-    async fn next(&self, consumer: &mut Consumer, output: &mut Vec<u8>) -> Thrown<Option<Received>> {
-        if let Some(record) = consumer.recv().now_or_never() {
-            return Ok(Some(record?));
-        }
-        if !written(output) {
+    /// The next record. Writes the output before it waits or fails. `None`: nobody reads the output.
+    async fn next(&self, consumer: &mut Consumer, output: &mut Output) -> Thrown<Option<Received>> {
+        let failure = match consumer.recv().now_or_never() {
+            Some(Ok(record)) => return Ok(Some(record)),
+            Some(Err(error)) => Some(error),
+            None => None,
+        };
+        if !output.write(consumer) {
             return Ok(None);
+        }
+        if let Some(error) = failure {
+            return Err(error.into());
         }
         match tokio::time::timeout(self.timeout, consumer.recv()).await {
             Ok(record) => Ok(Some(record?)),
             Err(_) => Err(Exception::new("org.apache.kafka.common.errors.TimeoutException", "null")),
         }
+    }
+}
+
+/// Records that the consumer counts as done, and that are not printed yet.
+#[derive(Default)]
+struct Output {
+    bytes: Vec<u8>,
+    /// Where each run of records from one partition begins: topic, partition and offset.
+    starts: Vec<(Arc<str>, i32, i64)>,
+}
+
+impl Output {
+    fn note(&mut self, record: &Received) {
+        let last = self.starts.last();
+        if !last.is_some_and(|(topic, index, _)| *index == record.partition && *topic == record.topic) {
+            self.starts.push((record.topic.clone(), record.partition, record.offset));
+        }
+    }
+
+    /// Prints the records. If that is not possible, the consumer goes back, so that its group does not lose them.
+    fn write(&mut self, consumer: &mut Consumer) -> bool {
+        let is_written = written(&mut self.bytes);
+        if !is_written {
+            for (topic, index, offset) in self.starts.iter().rev() {
+                // Another member can have the partition by now.
+                let _ = consumer.seek(TopicPartition::new(&**topic, *index), *offset);
+            }
+        }
+        self.starts.clear();
+        is_written
     }
 }
 

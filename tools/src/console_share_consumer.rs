@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use client::{Acknowledge, ShareConsumer, SharedRecord};
-use futures_util::FutureExt;
 
 use crate::connect::{self, Properties};
 use crate::console_consumer::format::Formatter;
@@ -86,9 +85,8 @@ impl Task {
     async fn print(&mut self, count: &mut u64) -> u8 {
         let mut output = Vec::new();
         while self.limit.is_none_or(|limit| *count < limit) {
-            let shared = match self.next(&mut output).await {
-                Ok(Some(shared)) => shared,
-                Ok(None) => return 0,
+            let shared = match self.next().await {
+                Ok(shared) => shared,
                 Err(exception) => {
                     screen::log_error("Error processing message, terminating consumer process: ", CLASS);
                     screen::err(exception);
@@ -96,7 +94,12 @@ impl Task {
                 }
             };
             *count += 1;
-            match self.formatter.write(&shared.record, Some(shared.delivery_count), &mut output) {
+            let formatted = self.formatter.write(&shared.record, Some(shared.delivery_count), &mut output);
+            // An acknowledgement cannot be taken back, so the record is printed first.
+            if !written(&mut output) {
+                return 0;
+            }
+            match formatted {
                 Ok(()) => self.consumer.acknowledge(&shared, self.how),
                 Err(exception) if self.rejects_errors => {
                     screen::log_error("Error processing message, rejecting this message: ", CLASS);
@@ -110,20 +113,12 @@ impl Task {
                 }
             }
         }
-        written(&mut output);
         0
     }
 
-    /// The next record. Writes the output before it waits. `None`: nobody reads the output.
-    async fn next(&mut self, output: &mut Vec<u8>) -> Thrown<Option<SharedRecord>> {
-        if let Some(record) = self.consumer.recv().now_or_never() {
-            return Ok(Some(record?));
-        }
-        if !written(output) {
-            return Ok(None);
-        }
+    async fn next(&mut self) -> Thrown<SharedRecord> {
         match tokio::time::timeout(self.timeout, self.consumer.recv()).await {
-            Ok(record) => Ok(Some(record?)),
+            Ok(record) => Ok(record?),
             Err(_) => Err(Exception::new("org.apache.kafka.common.errors.TimeoutException", "null")),
         }
     }

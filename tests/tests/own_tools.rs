@@ -1,0 +1,45 @@
+//! What the tools of the binary `minikafka` do with pipes, signals and other things that a script of commands cannot show.
+
+use std::process::Command;
+
+use minikafka_tests::kafka_tools::{Ran, run_ours};
+use minikafka_tests::node::{Node, Target};
+use minikafka_tests::setup;
+
+fn run(node: &Node, tool: &str, words: &str, input: &str) -> Ran {
+    let line = format!("--bootstrap-server {} {words}", node.bootstrap());
+    run_ours(tool, &line.split_whitespace().collect::<Vec<_>>(), input)
+}
+
+fn command(node: &Node, tool: &str, words: &str) -> Command {
+    let mut command = Command::new(setup::minikafka());
+    command.arg(tool).arg("--bootstrap-server").arg(node.bootstrap()).args(words.split_whitespace());
+    command
+}
+
+/// A node whose topic `lines` has these records.
+fn node_with(lines: &str) -> Node {
+    let node = Node::fresh(Target::Ours, &[]);
+    assert_eq!(run(&node, "kafka-topics", "--create --topic lines --partitions 1", "").code, 0);
+    assert_eq!(run(&node, "kafka-console-producer", "--topic lines", lines).code, 0);
+    node
+}
+
+#[test]
+fn a_consumer_prints_what_came_before_a_wrong_record() {
+    let node = node_with("1234\nx\n");
+    let words = "--topic lines --from-beginning --value-deserializer IntegerDeserializer";
+    let ran = run(&node, "kafka-console-consumer", words, "");
+    assert!(ran.code == 1 && ran.text.starts_with("825373492\n"), "{ran:?}");
+}
+
+#[test]
+fn a_group_keeps_the_records_that_nobody_has_read() {
+    let node = node_with("first\nsecond\n");
+    let words = "--topic lines --from-beginning --group readers --max-messages 2 --timeout-ms 20000";
+    let (reader, writer) = std::io::pipe().expect("a pipe can be made");
+    drop(reader);
+    command(&node, "kafka-console-consumer", words).stdout(writer).status().expect("the tool runs");
+    let ran = run(&node, "kafka-console-consumer", words, "");
+    assert!(ran.text.starts_with("first\nsecond\n"), "{ran:?}");
+}
