@@ -1,10 +1,12 @@
 //! What the tools of the binary `minikafka` do with pipes, signals and other things that a script of commands cannot show.
 
-use std::process::Command;
+use std::io::Write;
+use std::process::{Command, Stdio};
 
 use minikafka_tests::kafka_tools::{Ran, run_ours};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::setup;
+use rustix::process::{Pid, Signal, kill_process};
 
 fn run(node: &Node, tool: &str, words: &str, input: &str) -> Ran {
     let line = format!("--bootstrap-server {} {words}", node.bootstrap());
@@ -42,4 +44,19 @@ fn a_group_keeps_the_records_that_nobody_has_read() {
     command(&node, "kafka-console-consumer", words).stdout(writer).status().expect("the tool runs");
     let ran = run(&node, "kafka-console-consumer", words, "");
     assert!(ran.text.starts_with("first\nsecond\n"), "{ran:?}");
+}
+
+#[test]
+fn a_producer_sends_its_last_lines_at_a_signal() {
+    let node = node_with("");
+    // Of two batches, the first is sent because the second begins. The second waits for a minute.
+    let mut producer = command(&node, "kafka-console-producer", "--topic lines --timeout 60000");
+    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the tool starts");
+    let mut input = producer.stdin.take().expect("stdin is piped");
+    let line = "x".repeat(10_000);
+    input.write_all(format!("{line}\n{line}\n").as_bytes()).expect("the tool reads");
+    run(&node, "kafka-console-consumer", "--topic lines --partition 0 --offset 0 --max-messages 1", "");
+    kill_process(Pid::from_child(&producer), Signal::TERM).expect("the tool can be signalled");
+    assert_eq!(producer.wait().expect("the tool ends").code(), Some(143));
+    assert_eq!(run(&node, "kafka-get-offsets", "--topic lines", "").text, "lines:0:2\n");
 }

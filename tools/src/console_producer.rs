@@ -16,6 +16,7 @@ use crate::connect::{self, Properties};
 use crate::exception::{Exception, Thrown};
 use crate::options::{Options, Refusal, owned_pair};
 use crate::screen;
+use crate::signals;
 use crate::usage::Usage;
 
 pub(crate) const USAGE: Usage = Usage::new(include_str!("../usage/kafka-console-producer.txt"));
@@ -28,11 +29,10 @@ const AHEAD: usize = 10_000;
 pub(crate) async fn run(arguments: Vec<String>) -> u8 {
     let done = async {
         let task = Task::new(&arguments)?;
-        task.run().await?;
-        Ok(())
+        Result::<u8, Refusal>::Ok(task.run().await?)
     };
     match done.await {
-        Ok(()) => 0,
+        Ok(code) => code,
         Err(Refusal::Thrown(exception)) => {
             advice::on(&exception);
             screen::err(exception.trace());
@@ -74,14 +74,27 @@ impl Task {
         })
     }
 
-    async fn run(&self) -> Thrown<()> {
+    /// Returns the exit code. People end the tool with Ctrl-C, while their last lines still wait in a batch.
+    async fn run(&self) -> Thrown<u8> {
+        let mut open = VecDeque::new();
+        let ended = tokio::select! {
+            ended = self.send_lines(&mut open) => ended.map(|()| 0),
+            code = signals::end() => Ok(code),
+        };
+        // Without a broker this takes minutes, so a further signal ends it.
+        tokio::select! {
+            () = self.finish(open) => ended,
+            code = signals::end() => Ok(code),
+        }
+    }
+
+    async fn send_lines(&self, open: &mut VecDeque<Sent>) -> Thrown<()> {
         let mut lines = read_lines();
-        let mut open: VecDeque<Sent> = VecDeque::new();
         let mut number = 0;
-        let ended = loop {
+        loop {
             let text = tokio::select! {
                 text = lines.recv(), if open.len() < AHEAD => text,
-                result = first_result(&mut open) => {
+                result = first_result(open) => {
                     if let Some(sent) = open.pop_front() {
                         self.report(&sent, result);
                     }
@@ -90,10 +103,7 @@ impl Task {
             };
             let Some(text) = text else { break Ok(()) };
             number += 1;
-            let line = match self.format.read(&text, number) {
-                Ok(line) => line,
-                Err(error) => break Err(error),
-            };
+            let line = self.format.read(&text, number)?;
             let mut sent = self.send(&line).await;
             if self.in_step {
                 // Nothing follows that the batch could wait for.
@@ -102,13 +112,15 @@ impl Task {
             } else {
                 open.push_back(sent);
             }
-        };
+        }
+    }
+
+    async fn finish(&self, open: VecDeque<Sent>) {
         self.producer.flush().await;
         for mut sent in open {
             let result = sent.result().await;
             self.report(&sent, result);
         }
-        ended
     }
 
     async fn send(&self, line: &Line<'_>) -> Sent {
