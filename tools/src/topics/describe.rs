@@ -145,7 +145,7 @@ pub(super) async fn print(options: &Options, admin: &Admin, topics: &[Described]
     let shown = Shown {
         wanted: Wanted::from_options(options),
         live: cluster?.nodes.iter().map(|node| node.id).collect(),
-        moves: moves?,
+        moves: known_moves(moves)?,
     };
     let mut all: Vec<_> = topics.iter().zip(configs?.all()?.into_iter().map(|(_, config)| config)).collect();
     for (_, config) in &mut all {
@@ -157,6 +157,20 @@ pub(super) async fn print(options: &Options, admin: &Admin, topics: &[Described]
     );
     listing.end();
     Ok(())
+}
+
+/// The moves are a detail. Who may only see topics, or has brokers that cannot tell them, gets the description without.
+fn known_moves(
+    moves: client::Result<BTreeMap<TopicPartition, Reassignment>>,
+) -> Thrown<BTreeMap<TopicPartition, Reassignment>> {
+    match moves.map_err(Exception::from) {
+        Err(error)
+            if error.is("ClusterAuthorizationException") || error.is("UnsupportedVersionException") =>
+        {
+            Ok(BTreeMap::new())
+        }
+        moves => moves,
+    }
 }
 
 /// The parts of the description that the options ask for.
@@ -345,5 +359,12 @@ mod tests {
             "\tTopic: orders\tPartition: 0\tLeader: 1\tReplicas: 1,2,3\tIsr: 1\tAdding Replicas: 3\tRemoving Replicas: \
              2\tElr: \tLastKnownElr: N/A\n"
         );
+    }
+
+    #[test]
+    fn a_description_needs_no_right_for_the_cluster() {
+        let moves = |code| known_moves(Err(client::Error::Missing { code, what: "no".into() }));
+        assert!(moves(ErrorCode::CLUSTER_AUTHORIZATION_FAILED).unwrap().is_empty());
+        assert!(moves(ErrorCode::UNKNOWN_SERVER_ERROR).is_err());
     }
 }
