@@ -105,7 +105,11 @@ pub(super) fn to_add(options: &Options) -> Result<Chosen, Refusal> {
 
 /// The entries to remove. A resource without entries means all of its entries.
 pub(super) fn to_remove(options: &Options) -> Result<Chosen, Refusal> {
-    let resources = resources(options)?;
+    let mut resources = resources(options)?;
+    if options.has("idempotent") {
+        // This right is for the cluster, whatever the pattern of the topics is.
+        resources.insert(cluster());
+    }
     if resources.is_empty() {
         let message = "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or \
                        --delegation-token <Delegation Token ID>";
@@ -140,9 +144,9 @@ pub(super) fn to_remove(options: &Options) -> Result<Chosen, Refusal> {
     Ok(chosen)
 }
 
-/// The code of an operation, such as `Read` or `READ`; 0 if there is none of this name.
+/// The code of an operation, such as `Read` or `read`; 0 if there is none of this name.
 fn operation(name: &str) -> i8 {
-    let is_named = |word: &&Operation| word.name() == name || word.name().to_uppercase() == name;
+    let is_named = |word: &&Operation| word.name().eq_ignore_ascii_case(name);
     Operation::ALL_WORDS.iter().find(is_named).map_or(0, |word| word.code())
 }
 
@@ -207,15 +211,23 @@ pub(super) fn resources(options: &Options) -> Thrown<BTreeSet<Resource>> {
     ] {
         resources.extend(options.values(option).into_iter().map(|name| Resource {
             kind: kind.code(),
-            name: name.trim().to_owned(),
+            // Apache Kafka's tool takes a transactional id as it is.
+            name: if option == "transactional-id" { name } else { name.trim() }.to_owned(),
             pattern,
         }));
     }
-    if pattern == PatternType::Literal.code() && (options.has("cluster") || options.has("idempotent")) {
-        let kind = ResourceType::Cluster.code();
-        resources.insert(Resource { kind, name: CLUSTER.to_owned(), pattern });
+    if pattern == PatternType::Literal.code() && options.has("cluster") {
+        resources.insert(cluster());
     }
     Ok(resources)
+}
+
+fn cluster() -> Resource {
+    Resource {
+        kind: ResourceType::Cluster.code(),
+        name: CLUSTER.to_owned(),
+        pattern: PatternType::Literal.code(),
+    }
 }
 
 /// The code of `--resource-pattern-type`.
@@ -230,6 +242,31 @@ fn pattern(options: &Options) -> Thrown<i8> {
                 let message = format!("Cannot parse argument '{name}' of option resource-pattern-type");
                 Exception::new("joptsimple.OptionArgumentConversionException", message)
             })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn added(line: &str) -> Chosen {
+        let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        to_add(&Options::read(crate::acls::USAGE, &words).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn the_case_of_an_operation_does_not_count() {
+        assert_eq!(operation("read"), Operation::Read.code());
+        assert_eq!(operation("describeConfigs"), Operation::DescribeConfigs.code());
+        assert_eq!(operation("fly"), 0);
+    }
+
+    #[test]
+    fn an_idempotent_producer_gets_the_cluster_with_every_pattern() {
+        for pattern in ["literal", "prefixed"] {
+            let line = "--allow-principal User:a --producer --idempotent --topic t --resource-pattern-type";
+            assert_eq!(added(&format!("{line} {pattern}"))[&cluster()].len(), 1);
         }
     }
 }
