@@ -140,7 +140,7 @@ async fn remove(admin: &Admin, options: &Options, chosen: &Chosen) -> Result<(),
                 lines(entries)
             ),
         };
-        if !options.has("force") && !is_confirmed(&question) {
+        if !options.has("force") && !is_confirmed(&question)? {
             continue;
         }
         let filter = DeleteAclsFilter::default()
@@ -172,10 +172,17 @@ async fn remove(admin: &Admin, options: &Options, chosen: &Chosen) -> Result<(),
     Ok(())
 }
 
-fn is_confirmed(question: &str) -> bool {
+fn is_confirmed(question: &str) -> Thrown<bool> {
     screen::out(question);
-    let mut answer = String::new();
-    stdin().lock().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y")
+    is_yes(stdin().lock())
+}
+
+/// No answer is a failure: a script that has forgotten `--force` must not believe that the rights are gone.
+fn is_yes(input: impl BufRead) -> Thrown<bool> {
+    match input.lines().next() {
+        Some(Ok(answer)) => Ok(answer.trim_end().eq_ignore_ascii_case("y")),
+        _ => Err(Exception::new("java.lang.NullPointerException", "There is no answer. --force needs none.")),
+    }
 }
 
 async fn list(admin: &Admin, options: &Options) -> Result<(), Refusal> {
@@ -243,5 +250,16 @@ fn print(acls: &Chosen, listing: &mut Listing) {
             || format!("Current ACLs for resource `{resource}`:\n{}\n\n", lines(entries)),
             || entries.iter().map(|entry| resource.value(entry)).collect(),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_answer_is_a_failure() {
+        let answer = |text: &str| is_yes(text.as_bytes()).ok();
+        assert_eq!([answer("Y\n"), answer("n\n"), answer("")], [Some(true), Some(false), None]);
     }
 }
