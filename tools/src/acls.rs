@@ -106,6 +106,11 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
+/// Who takes a change: every broker passes it on, but a controller that does not lead refuses it.
+fn changer(admin: &Admin) -> Target<'static> {
+    if admin.client().config().bootstrap_controllers.is_empty() { Target::Any } else { Target::Controller }
+}
+
 async fn add(admin: &Admin, chosen: &Chosen) -> Result<(), Refusal> {
     for (resource, entries) in chosen {
         screen::out(format!("Adding ACLs for resource `{resource}`: \n {}\n", lines(entries)));
@@ -120,7 +125,7 @@ async fn add(admin: &Admin, chosen: &Chosen) -> Result<(), Refusal> {
                 .with_permission_type(entry.permission)
         });
         let request = CreateAclsRequest::default().with_creations(creations.collect());
-        let response = admin.call(Target::Any, &request).await.map_err(Exception::from)?;
+        let response = admin.call(changer(admin), &request).await.map_err(Exception::from)?;
         for result in &response.results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
@@ -164,7 +169,7 @@ async fn remove(admin: &Admin, options: &Options, chosen: &Chosen) -> Result<(),
             filters.push(filter);
         }
         let request = DeleteAclsRequest::default().with_filters(filters);
-        let response = admin.call(Target::Any, &request).await.map_err(Exception::from)?;
+        let response = admin.call(changer(admin), &request).await.map_err(Exception::from)?;
         for result in &response.filter_results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }

@@ -47,6 +47,15 @@ impl Resource {
             _ => Target::Any,
         }
     }
+
+    /// Brokers pass a change on. Among controllers only the active one takes it, unless it is about their own loggers.
+    fn changer(&self, to_controllers: bool) -> Target<'static> {
+        if to_controllers && !matches!(self, Resource::BrokerLogger(_)) {
+            Target::Controller
+        } else {
+            self.target()
+        }
+    }
 }
 
 /// A key of a configuration with its value.
@@ -115,7 +124,9 @@ impl Admin {
     /// A broker that is needed does not answer in time.
     pub async fn describe_configs(&self, resources: &[Resource]) -> Result<Each<Resource, Vec<ConfigEntry>>> {
         let mut each = Vec::new();
-        for (target, resources) in by_target(resources.iter().map(|resource| (resource, ()))) {
+        for (target, resources) in
+            by_target(resources.iter().map(|resource| (resource, ())), Resource::target)
+        {
             let asked = resources.iter().map(|(resource, ())| {
                 let (kind, name) = resource.in_message();
                 DescribeConfigsResource::default()
@@ -155,7 +166,9 @@ impl Admin {
         changes: &[(Resource, Vec<(String, Alteration)>)],
     ) -> Result<Each<Resource, ()>> {
         let mut each = Vec::new();
-        for (target, resources) in by_target(changes.iter().map(|(resource, changes)| (resource, changes))) {
+        let to_controllers = !self.client.config().bootstrap_controllers.is_empty();
+        let changes = changes.iter().map(|(resource, changes)| (resource, changes));
+        for (target, resources) in by_target(changes, |resource| resource.changer(to_controllers)) {
             let changed = resources.iter().map(|(resource, changes)| {
                 let (kind, name) = resource.in_message();
                 AlterConfigsResource::default()
@@ -178,12 +191,15 @@ impl Admin {
 type Targeted<'a, T> = Vec<(Target<'static>, Vec<(&'a Resource, T)>)>;
 
 /// Groups resources by the node that must be asked.
-fn by_target<'a, T>(resources: impl Iterator<Item = (&'a Resource, T)>) -> Targeted<'a, T> {
+fn by_target<'a, T>(
+    resources: impl Iterator<Item = (&'a Resource, T)>,
+    target_of: impl Fn(&Resource) -> Target<'static>,
+) -> Targeted<'a, T> {
     let mut targets: Targeted<'a, T> = Vec::new();
     for (resource, value) in resources {
-        match targets.iter_mut().find(|(target, _)| *target == resource.target()) {
+        match targets.iter_mut().find(|(target, _)| *target == target_of(resource)) {
             Some((_, resources)) => resources.push((resource, value)),
-            None => targets.push((resource.target(), vec![(resource, value)])),
+            None => targets.push((target_of(resource), vec![(resource, value)])),
         }
     }
     targets
@@ -207,5 +223,18 @@ fn entry(found: &DescribeConfigsResourceResult) -> ConfigEntry {
         is_read_only: found.read_only,
         is_sensitive: found.is_sensitive,
         synonyms: synonyms.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_active_controller_takes_a_change() {
+        let broker = Resource::Broker(Some(3));
+        assert_eq!((broker.changer(false), broker.changer(true)), (Target::Node(3), Target::Controller));
+        assert_eq!(Resource::Topic("orders".to_owned()).changer(true), Target::Controller);
+        assert_eq!(Resource::BrokerLogger(3).changer(true), Target::Node(3));
     }
 }
