@@ -4,6 +4,7 @@
 //! consumers do not get past it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Instant;
 
 use client::messages::describe_producers_request::TopicRequest;
 use client::messages::describe_producers_response::ProducerState;
@@ -233,6 +234,11 @@ async fn describe_producers(given: &Given, admin: &Admin) -> Result<(), Refusal>
     Ok(())
 }
 
+/// The producer whose open transaction begins at this offset. Those without one have -1 there.
+fn began_at(producers: Vec<ProducerState>, start: i64) -> Option<ProducerState> {
+    producers.into_iter().find(|producer| start >= 0 && producer.current_txn_start_offset == start)
+}
+
 async fn abort(given: &Given, admin: &Admin) -> Result<(), Refusal> {
     let partition = partition(given)?;
     let start: Option<i64> = number(given, "--start-offset")?;
@@ -241,8 +247,7 @@ async fn abort(given: &Given, admin: &Admin) -> Result<(), Refusal> {
         (Some(start), _) => {
             let what = format!("Failed to validate producer state for partition {partition}");
             let found = producers(&partition, None, admin).await.map_err(failed(what))?;
-            let Some(producer) = found.into_iter().find(|found| found.current_txn_start_offset == start)
-            else {
+            let Some(producer) = began_at(found, start) else {
                 return terse(format!(
                     "Could not find any open transactions starting at offset {start} on partition {partition}"
                 ));
@@ -346,6 +351,11 @@ async fn searched(
 ) -> Result<Vec<TopicPartition>, Refusal> {
     let topics = admin.list_topics().await.map_err(Exception::from);
     let topics = topics.map_err(failed("Failed to list topics"))?;
+    if topic.is_some_and(|topic| topics.iter().all(|known| known.name != topic)) {
+        // An empty table would say that nothing hangs.
+        let unknown = Exception::of_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None);
+        return Err(failed("Failed to describe 1 topics")(unknown));
+    }
     let wanted = topics.iter().filter(|known| topic.is_none_or(|topic| topic == known.name));
     let all = wanted.flat_map(|topic| topic.partitions.iter().map(move |partition| (topic, partition)));
     let here = all.filter(|(_, partition)| broker.is_none_or(|id| partition.replicas.contains(&id)));
@@ -380,18 +390,37 @@ async fn hanging(open: Vec<Open>, admin: &Admin) -> Result<Vec<Open>, Refusal> {
 
 /// Ends the open transaction of an id by taking the id over, as a new producer would.
 async fn terminate(id: &str, admin: &Admin) -> Result<(), Refusal> {
+    let config = admin.client().config();
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(TransactionalId(text(id))))
-        .with_transaction_timeout_ms(1)
+        .with_transaction_timeout_ms(i32::try_from(config.request_timeout.as_millis()).unwrap_or(i32::MAX))
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
     let fenced = async {
-        let answer = admin.call(Target::Transaction(id), &request).await?;
-        match ErrorCode(answer.error_code) {
-            // The coordinator ends the transaction now.
-            ErrorCode::CONCURRENT_TRANSACTIONS => Ok(()),
-            code => Exception::check(code.0, None),
+        let start = Instant::now();
+        loop {
+            let code = admin.call(Target::Transaction(id), &request).await?.error_code;
+            // This code says that the markers are on their way. The transaction is over when it no longer comes.
+            if ErrorCode(code) != ErrorCode::CONCURRENT_TRANSACTIONS
+                || start.elapsed() >= config.default_api_timeout
+            {
+                return Exception::check(code, None);
+            }
+            tokio::time::sleep(config.retry_backoff).await;
         }
     };
     fenced.await.map_err(failed(format!("Failed to force terminate transactionalId `{id}`")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_producer_without_a_transaction_is_never_aborted() {
+        let producers =
+            || [-1, 7].map(|start| ProducerState::default().with_current_txn_start_offset(start)).to_vec();
+        assert!(began_at(producers(), 7).is_some());
+        assert!(began_at(producers(), -1).is_none());
+    }
 }
