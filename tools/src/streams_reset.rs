@@ -161,7 +161,6 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
     if !input.is_empty() {
         screen::out(format!("Following input topics offsets will be reset to (for consumer group {group})"));
         offsets = place(options, admin, &input).await?;
-        // A file may leave partitions out. They keep their offsets.
         for (partition, offset) in input.iter().filter_map(|partition| offsets.get_key_value(partition)) {
             let TopicPartition { topic, partition: index } = partition;
             screen::out(format!("Topic: {topic} Partition: {index} Offset: {offset}"));
@@ -240,7 +239,9 @@ async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Th
             |partition| committed.get(partition).map_or_else(|| ends[partition], |found| found.offset);
         input.iter().map(|partition| (partition.clone(), position(partition).saturating_add(count))).collect()
     } else if let Some(path) = options.value("from-file")? {
-        plan(&fs::read_to_string(path).map_err(|error| Exception::file(path, &error))?)?
+        let plan = plan(&fs::read_to_string(path).map_err(|error| Exception::file(path, &error))?)?;
+        check_plan(&plan, input)?;
+        plan
     } else {
         let at = if options.has("to-latest") { OffsetAt::Latest } else { OffsetAt::Earliest };
         return found(admin, input, at).await;
@@ -289,6 +290,18 @@ fn plan(text: &str) -> Thrown<Offsets> {
         _ => Err(invalid("Reset plan CSV file is not following the format `TOPIC,PARTITION,OFFSET`.")),
     };
     text.trim_end_matches('\n').split('\n').map(line).collect()
+}
+
+/// Refuses a plan for other partitions than those of the input. The state of the application is deleted next, and a
+/// partition that keeps its offset would not bring its part back.
+fn check_plan(plan: &Offsets, input: &[TopicPartition]) -> Thrown<()> {
+    if let Some(missing) = input.iter().find(|partition| !plan.contains_key(*partition)) {
+        return Err(Exception::illegal_argument(format!("The reset plan has no offset for {missing}")));
+    }
+    match plan.keys().find(|partition| !input.contains(*partition)) {
+        Some(other) => Err(Exception::illegal_argument(format!("{other} is no partition of an input topic"))),
+        None => Ok(()),
+    }
 }
 
 /// Deletes the topics that the application has created for itself.
@@ -357,5 +370,13 @@ mod tests {
         assert_eq!(plan("a,0,7\na,1,8\n").unwrap().len(), 2);
         assert!(plan("a,0").is_err() && plan("").is_err());
         assert_eq!((limited(5, 2, 9), limited(1, 2, 9), limited(12, 2, 9)), (5, 2, 9));
+    }
+
+    #[test]
+    fn a_plan_is_for_exactly_the_input() {
+        let input = [TopicPartition::new("a", 0), TopicPartition::new("a", 1)];
+        let fits = |text: &str| check_plan(&plan(text).unwrap(), &input).is_ok();
+        assert!(fits("a,0,7\na,1,8"));
+        assert!(!fits("a,0,7") && !fits("a,0,7\na,1,8\nb,0,1"));
     }
 }
