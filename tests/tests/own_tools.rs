@@ -60,3 +60,10 @@ fn a_producer_sends_its_last_lines_at_a_signal() {
     assert_eq!(producer.wait().expect("the tool ends").code(), Some(143));
     assert_eq!(run(&node, "kafka-get-offsets", "--topic lines", "").text, "lines:0:2\n");
 }
+
+#[test]
+fn offsets_are_deleted_for_one_group_or_for_none() {
+    let node = node_with("");
+    let ran = run(&node, "kafka-consumer-groups", "--delete-offsets --group a --group b --topic lines", "");
+    assert!(ran.code == 0 && ran.text.contains("Found multiple arguments for option group"), "{ran:?}");
+}

@@ -35,7 +35,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
     };
     match act(&options).await {
         Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) if exception.is_about_arguments() => {
+        Err(Refusal::Thrown(exception)) if exception.is("IllegalArgumentException") => {
             Refusal::Usage(exception.message()).print(USAGE)
         }
         // Apache Kafka's tool ends without an error too.
@@ -139,7 +139,12 @@ async fn act(options: &Options) -> Result<(), Refusal> {
         let scope = Scope { all: "all-topics", topic: "topic" };
         reset::reset(options, &admin, movable(&admin, &groups).await?, scope).await?;
     } else {
-        delete_offsets::delete_offsets(&admin, &groups[0], &options.values("topic")).await?;
+        delete_offsets::delete_offsets(
+            &admin,
+            options.value("group")?.unwrap_or_default(),
+            &options.values("topic"),
+        )
+        .await?;
     }
     Ok(())
 }
