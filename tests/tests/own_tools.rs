@@ -1,6 +1,6 @@
 //! What the tools of the binary `minikafka` do with pipes, signals and other things that a script of commands cannot show.
 
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 
 use minikafka_tests::kafka_tools::{Ran, run_ours};
@@ -66,4 +66,19 @@ fn offsets_are_deleted_for_one_group_or_for_none() {
     let node = node_with("");
     let ran = run(&node, "kafka-consumer-groups", "--delete-offsets --group a --group b --topic lines", "");
     assert!(ran.code == 0 && ran.text.contains("Found multiple arguments for option group"), "{ran:?}");
+}
+
+#[test]
+fn an_expression_finds_topics_that_come_later() {
+    let node = node_with("early\n");
+    let words = "--include l{1,2}ines.* --from-beginning --max-messages 2 --timeout-ms 20000 \
+                 --consumer-property metadata.max.age.ms=100";
+    let mut consumer = command(&node, "kafka-console-consumer", words);
+    let mut consumer = consumer.stdout(Stdio::piped()).spawn().expect("the tool starts");
+    let output = BufReader::new(consumer.stdout.take().expect("stdout is piped"));
+    let mut lines = output.lines().map_while(Result::ok);
+    assert_eq!(lines.next().as_deref(), Some("early"));
+    run(&node, "kafka-console-producer", "--topic lines-too", "late\n");
+    assert_eq!(lines.next().as_deref(), Some("late"));
+    consumer.wait().expect("the tool ends");
 }

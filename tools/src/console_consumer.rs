@@ -59,12 +59,15 @@ struct Task {
     /// The tool ends when no record comes for so long.
     timeout: Duration,
     skips_errors: bool,
+    /// Whether an expression can choose the topics that Kafka itself uses.
+    with_internal: bool,
 }
 
 /// The records that are read.
 enum Reads {
     Topic(String),
-    Matching(TopicFilter),
+    /// The text of the expression, too.
+    Matching(String, TopicFilter),
     From(TopicPartition, Place),
 }
 
@@ -77,7 +80,8 @@ impl Task {
     fn new(arguments: &[String]) -> Result<Self, Refusal> {
         let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
         check(&options)?;
-        let client = connect::connect(&consumer_properties(&options)?)?;
+        let properties = consumer_properties(&options)?;
+        let client = connect::connect(&properties)?;
         let formatter =
             Formatter::new(options.value("formatter")?.unwrap_or_default(), &formatter_properties(&options)?);
         let limit = options.number::<i32>("max-messages")?;
@@ -89,6 +93,9 @@ impl Task {
             limit: limit.and_then(|limit| u64::try_from(limit).ok()),
             timeout: timeout.map_or(Duration::MAX, Duration::from_millis),
             skips_errors: options.has("skip-message-on-error"),
+            with_internal: properties
+                .get("exclude.internal.topics")
+                .is_some_and(|text| text.trim().eq_ignore_ascii_case("false")),
         })
     }
 
@@ -96,9 +103,13 @@ impl Task {
         let mut consumer = self.client.consumer()?;
         match &self.reads {
             Reads::Topic(topic) => consumer.subscribe([topic.as_str()])?,
-            Reads::Matching(filter) => {
-                let topics = self.client.admin().list_topics().await?.into_iter().map(|topic| topic.name);
-                consumer.subscribe(topics.filter(|topic| filter.fits(topic)))?;
+            // The client follows new topics. But it never reads internal ones, and its expressions cannot look ahead.
+            Reads::Matching(text, filter) => {
+                if self.with_internal || consumer.subscribe_pattern(text).is_err() {
+                    let topics = self.client.admin().list_topics().await?.into_iter();
+                    let topics = topics.filter(|topic| self.with_internal || !topic.is_internal);
+                    consumer.subscribe(topics.map(|topic| topic.name).filter(|topic| filter.fits(topic)))?;
+                }
             }
             Reads::From(partition, place) => {
                 consumer.assign([partition.clone()]);
@@ -228,7 +239,8 @@ fn check(options: &Options) -> Result<(), Refusal> {
 impl Reads {
     fn new(options: &Options) -> Result<Self, Refusal> {
         let Some(topic) = options.value("topic")? else {
-            return Ok(Reads::Matching(TopicFilter::new(options.value("include")?.unwrap_or_default())?));
+            let text = options.value("include")?.unwrap_or_default();
+            return Ok(Reads::Matching(text.to_owned(), TopicFilter::single(text)?));
         };
         let Some(partition) = options.number::<i32>("partition")? else {
             return Ok(Reads::Topic(topic.to_owned()));
