@@ -82,3 +82,17 @@ fn an_expression_finds_topics_that_come_later() {
     assert_eq!(lines.next().as_deref(), Some("late"));
     consumer.wait().expect("the tool ends");
 }
+
+#[test]
+fn a_verifiable_producer_is_never_far_ahead_of_what_it_tells() {
+    let node = node_with("");
+    // Nobody reads the output for now.
+    let mut producer = command(&node, "kafka-verifiable-producer", "--topic lines");
+    let mut producer = producer.stdout(Stdio::piped()).spawn().expect("the tool starts");
+    let words = "--topic lines --partition 0 --offset 0 --max-messages 1";
+    run(&node, "kafka-console-consumer", words, "");
+    kill_process(Pid::from_child(&producer), Signal::TERM).expect("the tool can be signalled");
+    let output = BufReader::new(producer.stdout.take().expect("stdout is piped"));
+    assert!(output.lines().take(50_000).count() < 50_000);
+    assert_eq!(producer.wait().expect("the tool ends").code(), Some(143));
+}

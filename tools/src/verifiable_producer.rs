@@ -17,6 +17,8 @@ use crate::screen;
 use crate::signals;
 
 pub(crate) const COMMANDS: Commands = Commands::new(include_str!("../usage/kafka-verifiable-producer.txt"));
+/// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after the last one.
+const AHEAD: usize = 10_000;
 
 /// Runs the tool. Returns its exit code.
 pub(crate) async fn run(arguments: Vec<String>) -> u8 {
@@ -34,7 +36,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         Err(refusal) => return refusal.print_alone(),
     };
     let start = Instant::now();
-    let (results, sent) = mpsc::unbounded_channel();
+    let (results, sent) = mpsc::channel(AHEAD);
     let telling = tokio::spawn(tell(sent));
     let mut count = 0;
     let code = tokio::select! {
@@ -116,10 +118,12 @@ impl Task {
     }
 
     /// Sends all records. What becomes of them is told elsewhere.
-    async fn send(&self, results: &mpsc::UnboundedSender<Sent>, count: &mut u64) {
+    async fn send(&self, results: &mpsc::Sender<Sent>, count: &mut u64) {
         events::print("startup_complete", &[]);
         let (start, began_at) = (Instant::now(), Timestamp::now().as_millisecond());
         while self.limit.is_none_or(|limit| *count < limit) {
+            // The receiver ends after the sender.
+            let Ok(place) = results.reserve().await else { return };
             let key = self.keys.map(|keys| (*count % keys.max(1)).to_string());
             let value = self.prefix.map_or_else(|| count.to_string(), |prefix| format!("{prefix}.{count}"));
             let mut record = Record::to(&self.topic).value(&value);
@@ -131,8 +135,7 @@ impl Task {
             }
             let delivery = self.producer.send(record).await;
             *count += 1;
-            // The receiver ends after the sender.
-            let _ = results.send(Sent { key, value, topic: self.topic.clone(), delivery });
+            place.send(Sent { key, value, topic: self.topic.clone(), delivery });
             match u32::try_from(self.throughput) {
                 Ok(0) => std::future::pending().await,
                 Ok(throughput) => {
@@ -154,7 +157,7 @@ fn number(given: &Given, option: &str, default: i32) -> Result<i32, Refusal> {
 }
 
 /// Tells what became of each record. Returns how many were written.
-async fn tell(mut sent: mpsc::UnboundedReceiver<Sent>) -> u64 {
+async fn tell(mut sent: mpsc::Receiver<Sent>) -> u64 {
     let mut acked = 0;
     while let Some(Sent { key, value, topic, delivery }) = sent.recv().await {
         let (key, value) = (text_or_null(key.as_deref().map(str::as_bytes)), text(&value));
