@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use client::{Admin, ErrorCode, TopicPartition};
+use client::{Admin, ErrorCode, Reassignment, TopicPartition};
 
 use super::assignment::{Assignment, to_json};
 use super::{moves, terse, throttles};
@@ -59,7 +59,7 @@ pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &How) -
     }
     check_brokers(admin, assignment).await?;
     let current = current_replicas(admin, assignment).await?;
-    check_partitions(assignment, &current, how.keeps_count)?;
+    check_partitions(assignment, &after_moves(&current, &moving), how.keeps_count)?;
     screen::out(format!(
         "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during \
          rollback",
@@ -155,6 +155,18 @@ pub(super) async fn current_replicas(
     Ok(current)
 }
 
+/// The replicas that stay. During a move, a partition has the old ones and the new ones.
+fn after_moves(
+    current: &BTreeMap<TopicPartition, Vec<i32>>,
+    moving: &BTreeMap<TopicPartition, Reassignment>,
+) -> BTreeMap<TopicPartition, Vec<i32>> {
+    let mut staying = current.clone();
+    for (partition, replicas) in &mut staying {
+        replicas.retain(|id| moving.get(partition).is_none_or(|change| !change.removing.contains(id)));
+    }
+    staying
+}
+
 /// Checks that all partitions exist, and perhaps that they keep their number of replicas.
 fn check_partitions(
     assignment: &Assignment,
@@ -196,5 +208,13 @@ mod tests {
         assert_eq!(check(1, false), Ok(()));
         assert_eq!(check(0, false).unwrap_err(), "Unable to find partition: orders-1");
         assert!(check(1, true).unwrap_err().ends_with("The replication factor is changed from 1 to 2"));
+    }
+
+    #[test]
+    fn replicas_that_leave_do_not_count() {
+        let partition = TopicPartition::new("orders", 0);
+        let change = Reassignment { replicas: vec![2, 1], adding: vec![2], removing: vec![1] };
+        let current = BTreeMap::from([(partition.clone(), vec![2, 1])]);
+        assert_eq!(after_moves(&current, &BTreeMap::from([(partition.clone(), change)]))[&partition], [2]);
     }
 }

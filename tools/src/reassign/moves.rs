@@ -26,6 +26,11 @@ pub(super) struct Place {
 }
 
 impl Place {
+    /// Whether no move is in progress. A replica that is missing can still be on its way.
+    pub(super) fn is_settled(&self) -> bool {
+        self.current.is_some() && self.future.is_none()
+    }
+
     /// Says how far the move of a replica to a directory is.
     pub(super) fn describe(&self, replica: &Replica, wanted: &str) -> String {
         let Replica { broker, partition } = replica;
@@ -152,5 +157,11 @@ mod tests {
         assert!(state(Some("/old"), None).contains("is not being moved from log dir /old to /new"));
         assert!(state(Some("/old"), Some("/other")).contains("to log dir /other instead of /new"));
         assert!(state(None, None).contains("is not found in any live log dir on broker 1"));
+    }
+
+    #[test]
+    fn a_missing_replica_keeps_its_throttles() {
+        assert!(!Place::default().is_settled());
+        assert!(Place { current: Some("/old".to_owned()), future: None }.is_settled());
     }
 }

@@ -24,7 +24,7 @@ pub(super) async fn verify(admin: &Admin, assignment: &Assignment, keeps_throttl
     let places = moves::places(admin, assignment.dirs.keys()).await?;
     let states = places.iter().map(|(replica, place)| place.describe(replica, &assignment.dirs[*replica]));
     screen::out(states.collect::<Vec<_>>().join("\n"));
-    let is_moving = !moving.is_empty() || places.values().any(|place| place.future.is_some());
+    let is_moving = !moving.is_empty() || places.values().any(|place| !place.is_settled());
     if is_moving || keeps_throttles { Ok(()) } else { throttles::clear(admin, assignment).await }
 }
 
