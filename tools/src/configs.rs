@@ -79,7 +79,7 @@ impl Changes {
                 "Invalid character found for config key: {key}"
             )));
         }
-        let deleted = options.values("delete-config").into_iter().flat_map(|list| list.split(','));
+        let deleted = options.listed("delete-config").into_iter();
         Ok(Self { added, deleted: deleted.map(|key| key.trim().to_owned()).collect() })
     }
 }
@@ -99,7 +99,7 @@ fn pairs(list: &str) -> Thrown<Vec<(String, String)>> {
         let (key, value) = pair.split_once('=').ok_or_else(|| Exception::illegal_argument(NO_PAIRS))?;
         Ok((key.trim().to_owned(), value.replace(['[', ']'], "").trim().to_owned()))
     };
-    list.split(outside).map(pair).collect()
+    list.trim_end_matches(',').split(outside).map(pair).collect()
 }
 
 async fn describe(admin: &Admin, entities: &Entities, with_all: bool, listing: &mut Listing) -> Thrown<()> {

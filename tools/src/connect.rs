@@ -9,7 +9,7 @@ use client::{Client, Config, ConfigError};
 use tokio::net::TcpStream;
 
 use crate::exception::{Exception, Thrown};
-use crate::options::{Options, Refusal};
+use crate::options::{Options, Refusal, parts};
 use crate::screen;
 
 /// The keys and values of a properties file.
@@ -99,7 +99,7 @@ pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
         let port = address.rsplit_once(':').map(|(_, port)| port);
         port.is_some_and(|port| !port.is_empty() && port.bytes().all(|digit| digit.is_ascii_digit()))
     };
-    if list.split(',').all(has_port) {
+    if parts(list).all(has_port) {
         return Ok(());
     }
     Err(Refusal::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()))

@@ -15,7 +15,7 @@ use crate::exception::{Exception, Thrown};
 use crate::group_type;
 use crate::hash_order;
 use crate::listing::{JSON, Listing};
-use crate::options::{Options, Refusal};
+use crate::options::{Options, Refusal, parts};
 use crate::screen;
 use crate::table::Table;
 use crate::usage::Usage;
@@ -232,7 +232,7 @@ fn chosen(options: &Options, option: &str, what: &str, valid: &[&'static str]) -
             Exception::illegal_argument(message)
         })
     };
-    list.split(',').map(find).collect()
+    parts(list).map(find).collect()
 }
 
 async fn delete(admin: &Admin, groups: &[String]) {
@@ -269,7 +269,7 @@ fn partitions_of(topic: &str) -> Thrown<Option<Vec<TopicPartition>>> {
         let index = index.parse().map_err(|_| Exception::illegal_argument(invalid()))?;
         Ok(TopicPartition::new(name, index))
     };
-    partitions.split(',').map(partition).collect::<Thrown<_>>().map(Some)
+    parts(partitions).map(partition).collect::<Thrown<_>>().map(Some)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use protocol::control::ControlRecord;
 use storage::producer_state::ProducerStates;
 
 use crate::exception::{Exception, Thrown};
-use crate::options::{Options, Refusal};
+use crate::options::{Options, Refusal, parts};
 use crate::record_decoder::Decoder;
 use crate::screen;
 use crate::usage::Usage;
@@ -50,7 +50,7 @@ fn dump(arguments: &[String]) -> Result<(), Refusal> {
         limit: options.number("max-bytes")?.unwrap_or(i32::MAX),
     };
     let mut complaints = String::new();
-    for file in options.values("files").into_iter().flat_map(|list| list.split(',')) {
+    for file in options.values("files").into_iter().flat_map(parts) {
         screen::out(format!("Dumping {file}"));
         match Path::new(file).extension().and_then(|extension| extension.to_str()) {
             Some("log" | "checkpoint") => complaints.push_str(&dump.log(file)?),

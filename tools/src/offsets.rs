@@ -7,7 +7,7 @@ use crate::advice;
 use crate::connect;
 use crate::exception::{Exception, Thrown};
 use crate::listing::{JSON, Listing};
-use crate::options::{Options, Refusal};
+use crate::options::{Options, Refusal, parts};
 use crate::screen;
 use crate::topic_filter::{TopicFilter, is_internal};
 use crate::usage::Usage;
@@ -66,7 +66,7 @@ fn prepare(arguments: &[String]) -> Result<Question, Refusal> {
     }
     let at = offset_at(options.value("time")?.unwrap_or_default())?;
     let rules = match options.value("topic-partitions")? {
-        Some(list) => list.split(',').map(Rule::new).collect::<Thrown<_>>()?,
+        Some(list) => parts(list).map(Rule::new).collect::<Thrown<_>>()?,
         None => vec![Rule {
             topics: TopicFilter::new(options.value("topic")?.unwrap_or(".*"))?,
             partitions: Partitions::Some(partitions(options.value("partitions")?.unwrap_or_default())?),
@@ -94,7 +94,7 @@ fn offset_at(text: &str) -> Thrown<OffsetAt> {
 
 /// Reads `--partitions`.
 fn partitions(text: &str) -> Thrown<Vec<i32>> {
-    let numbers = text.split(',').filter(|_| !text.is_empty()).map(str::parse);
+    let numbers = parts(text).filter(|_| !text.is_empty()).map(str::parse);
     numbers.collect::<Result<_, _>>().map_err(|_| {
         terse(format!(
             "--partitions expects a comma separated list of numeric partition ids, but received: {text}"

@@ -181,6 +181,15 @@ impl Options {
         if given.is_empty() { known.default.as_deref().into_iter().collect() } else { given }
     }
 
+    /// The same for an option that takes lists, without their empty parts. A list of nothing else is one value.
+    pub(crate) fn listed(&self, name: &str) -> Vec<&str> {
+        let lists = self.values(name).into_iter().flat_map(|list| {
+            let parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
+            if parts.is_empty() { vec![list] } else { parts }
+        });
+        lists.collect()
+    }
+
     /// The value of an option that is given at most once, or its default.
     pub(crate) fn value(&self, name: &str) -> Thrown<Option<&str>> {
         match self.values(name)[..] {
@@ -248,6 +257,11 @@ fn looks_like_an_option(argument: &str) -> bool {
     argument.len() > 1 && argument != "--" && argument.starts_with('-')
 }
 
+/// The parts of a list. As in Java, commas at the end do not count: scripts that build a list in a loop leave one there.
+pub(crate) fn parts(list: &str) -> impl Iterator<Item = &str> {
+    list.trim_end_matches(',').split(',')
+}
+
 /// Splits `key=value`; a key without a value has an empty one.
 pub(crate) fn key_and_value(pair: &str) -> (&str, &str) {
     pair.split_once('=').unwrap_or((pair, ""))
@@ -313,5 +327,11 @@ mod tests {
         let options = read("--topic= --list --codec= word").unwrap();
         assert!(options.has("list"));
         assert_eq!((options.value("topic").unwrap(), options.value("codec").unwrap()), (Some(""), Some("")));
+    }
+
+    #[test]
+    fn a_list_can_end_with_a_comma() {
+        assert_eq!(parts("a,,b,").collect::<Vec<_>>(), ["a", "", "b"]);
+        assert_eq!(read("--topic a,,b, --topic=").unwrap().listed("topic"), ["a", "b", ""]);
     }
 }

@@ -60,11 +60,6 @@ fn read(arguments: &[String]) -> Result<Options, Refusal> {
     Ok(options)
 }
 
-/// The topics that an option lists.
-fn topics<'a>(options: &'a Options, option: &str) -> Vec<&'a str> {
-    options.values(option).into_iter().flat_map(|list| list.split(',')).collect()
-}
-
 async fn reset(options: &Options) -> Result<(), Refusal> {
     let group = options.value("application-id")?.unwrap_or_default();
     let properties = connect::config_file(options, "config-file")?;
@@ -121,11 +116,11 @@ async fn dismiss(admin: &Admin, group: &str, is_forced: bool) -> Thrown<()> {
 
 /// Gives the group new offsets. Returns whether all topics exist.
 async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<bool> {
-    let input = topics(options, "input-topics");
+    let input = options.listed("input-topics");
     if options.has("intermediate-topics") {
         screen::out("WARN: `--intermediate-topics` is deprecated and will be removed in a future release");
     }
-    let intermediate = topics(options, "intermediate-topics");
+    let intermediate = options.listed("intermediate-topics");
     if input.is_empty() && intermediate.is_empty() {
         screen::out("No input or intermediate topics specified. Skipping seek.");
         return Ok(true);
@@ -307,11 +302,11 @@ fn check_plan(plan: &Offsets, input: &[TopicPartition]) -> Thrown<()> {
 /// Deletes the topics that the application has created for itself.
 async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<()> {
     let prefix = format!("{}-", options.value("application-id")?.unwrap_or_default());
-    let named = [topics(options, "input-topics"), topics(options, "intermediate-topics")].concat();
+    let named = [options.listed("input-topics"), options.listed("intermediate-topics")].concat();
     let is_own = |topic: &&str| !named.contains(topic) && topic.starts_with(&prefix) && is_internal(topic);
     let mut inferred: Vec<&str> = known.iter().copied().filter(is_own).collect();
     inferred.sort_unstable();
-    let specified = topics(options, "internal-topics");
+    let specified = options.listed("internal-topics");
     let (what, chosen) = if specified.is_empty() {
         ("inferred", inferred)
     } else if specified.iter().all(|topic| inferred.contains(topic)) {

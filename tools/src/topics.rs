@@ -11,7 +11,7 @@ use crate::advice;
 use crate::connect;
 use crate::exception::{Exception, Thrown};
 use crate::listing::{JSON, Listing};
-use crate::options::{Options, Refusal, key_and_value};
+use crate::options::{Options, Refusal, key_and_value, parts};
 use crate::screen;
 use crate::topic_filter::{TopicFilter, is_internal};
 use crate::usage::Usage;
@@ -208,7 +208,7 @@ fn assignment(options: &Options) -> Thrown<Vec<Vec<i32>>> {
         return Ok(Vec::new());
     };
     let mut partitions: Vec<Vec<i32>> = Vec::new();
-    for partition in text.split(',') {
+    for partition in parts(text) {
         let number = |broker: &str| {
             let message = || format!("For input string: \"{broker}\"");
             broker.trim().parse().map_err(|_| Exception::new("java.lang.NumberFormatException", message()))

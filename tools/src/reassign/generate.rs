@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::assignment::{repeated, to_json};
 use crate::exception::{Exception, Thrown};
 use crate::json;
-use crate::options::Options;
+use crate::options::{Options, parts};
 use crate::screen;
 
 /// The file that `--topics-to-move-json-file` names.
@@ -25,7 +25,7 @@ struct TopicToMove {
 
 /// Prints the current replicas and a proposal.
 pub(super) async fn generate(options: &Options, admin: &Admin) -> Thrown<()> {
-    let brokers = options.value("broker-list")?.unwrap_or_default().split(',').map(|id| {
+    let brokers = parts(options.value("broker-list")?.unwrap_or_default()).map(|id| {
         let invalid = || format!("For input string: \"{id}\"");
         id.parse().map_err(|_| Exception::new("java.lang.NumberFormatException", invalid()))
     });
