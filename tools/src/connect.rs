@@ -65,9 +65,16 @@ pub(crate) fn config_file(options: &Options, option: &str) -> Thrown<Properties>
 
 /// Makes the client of a tool that has the option `--command-config`.
 pub(crate) fn to_brokers(servers: &str, options: &Options) -> Thrown<Client> {
+    with_addresses(command_config(options)?, Some(servers), None)
+}
+
+/// Makes the client of a tool for groups. Its `--timeout` limits each call.
+pub(crate) fn to_groups(options: &Options) -> Thrown<Client> {
     let mut properties = command_config(options)?;
-    properties.insert(SERVERS.to_owned(), servers.to_owned());
-    connect(&properties)
+    if let Some(ms) = options.number::<i64>("timeout")? {
+        properties.insert("default.api.timeout.ms".to_owned(), ms.to_string());
+    }
+    with_addresses(properties, options.value("bootstrap-server")?, None)
 }
 
 /// Makes the client of a tool that can talk to controllers too, with `--bootstrap-controller`.
@@ -103,4 +110,21 @@ pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     Err(Refusal::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::usage::Usage;
+
+    #[tokio::test]
+    async fn a_tool_for_groups_waits_as_long_as_it_is_told() {
+        let words = ["--bootstrap-server", "a:1", "--timeout", "2000"].map(str::to_owned);
+        let options =
+            Options::parse(Usage::new(include_str!("../usage/kafka-consumer-groups.txt")).options(), &words);
+        assert_eq!(
+            to_groups(&options.unwrap()).unwrap().config().default_api_timeout,
+            Duration::from_secs(2)
+        );
+    }
 }

@@ -122,7 +122,7 @@ async fn act(options: &Options) -> Result<(), Refusal> {
         validate(expression);
         return Ok(());
     }
-    let admin = connect::to_brokers(options.value("bootstrap-server")?.unwrap_or_default(), options)?.admin();
+    let admin = connect::to_groups(options)?.admin();
     if options.has("list") {
         return Ok(list(options, &admin).await?);
     }

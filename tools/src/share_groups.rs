@@ -92,7 +92,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
 }
 
 async fn act(options: &Options) -> Result<(), Refusal> {
-    let admin = connect::to_brokers(options.value("bootstrap-server")?.unwrap_or_default(), options)?.admin();
+    let admin = connect::to_groups(options)?.admin();
     if options.has("list") {
         return Ok(list(options, &admin).await?);
     }
