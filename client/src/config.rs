@@ -98,7 +98,7 @@ impl FromText for Duration {
 
 impl FromText for bool {
     fn from_text(text: &str) -> Result<Self, String> {
-        text.parse().map_err(|_| "true or false is expected".to_owned())
+        text.to_ascii_lowercase().parse().map_err(|_| "true or false is expected".to_owned())
     }
 }
 

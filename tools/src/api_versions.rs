@@ -37,9 +37,12 @@ fn prepare(arguments: &[String]) -> Result<(Client, String, Listing), Refusal> {
     options.require(&["bootstrap-server"])?;
     let servers = options.value("bootstrap-server")?.unwrap_or_default();
     let mut properties = connect::command_config(&options)?;
-    properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
     properties.insert("default.api.timeout.ms".to_owned(), PATIENCE_MS.to_owned());
-    Ok((connect::connect(&properties)?, servers.to_owned(), Listing::new(options.has(JSON))))
+    Ok((
+        connect::with_addresses(properties, Some(servers), None)?,
+        servers.to_owned(),
+        Listing::new(options.has(JSON)),
+    ))
 }
 
 async fn describe(client: &Client, servers: &str, mut listing: Listing) -> Thrown<()> {

@@ -19,6 +19,10 @@ pub(crate) type Properties = BTreeMap<String, String>;
 const PATIENCE: Duration = Duration::from_secs(2);
 const SERVERS: &str = "bootstrap.servers";
 const CONTROLLERS: &str = "bootstrap.controllers";
+/// Keys of producers and consumers for which Java has more values than our client, such as classes. They mean nothing to
+/// an administrator, who often uses the file of an application.
+const OF_APPLICATIONS: [&str; 3] =
+    ["partitioner.class", "partition.assignment.strategy", "auto.offset.reset"];
 
 /// Reads a Java properties file.
 pub(crate) fn properties(path: &str) -> Thrown<Properties> {
@@ -83,13 +87,16 @@ pub(crate) fn to_either(options: &Options) -> Thrown<Client> {
     with_addresses(command_config(options)?, servers, controllers)
 }
 
-/// Makes a client from properties, and from the addresses of brokers or controllers.
+/// Makes the client of an administrator from properties, and from the addresses of brokers or controllers. These replace
+/// all addresses in the properties.
 pub(crate) fn with_addresses(
     mut properties: Properties,
     servers: Option<&str>,
     controllers: Option<&str>,
 ) -> Thrown<Client> {
+    properties.retain(|key, _| !OF_APPLICATIONS.contains(&key.as_str()));
     for (key, addresses) in [(SERVERS, servers), (CONTROLLERS, controllers)] {
+        properties.remove(key);
         if let Some(addresses) = addresses {
             properties.insert(key.to_owned(), addresses.to_owned());
         }
@@ -126,5 +133,14 @@ mod tests {
             to_groups(&options.unwrap()).unwrap().config().default_api_timeout,
             Duration::from_secs(2)
         );
+    }
+
+    #[tokio::test]
+    async fn an_administrator_can_use_the_file_of_an_application() {
+        let pairs =
+            [(SERVERS, "a:1"), ("partitioner.class", "com.example.Mine"), ("enable.auto.commit", "FALSE")];
+        let properties = Properties::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let client = with_addresses(properties, None, Some("b:2")).unwrap();
+        assert_eq!(client.config().bootstrap_controllers, "b:2");
     }
 }

@@ -36,9 +36,13 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         let partitions = partitions(&options)?;
         let mut properties = connect::config_file(&options, "admin.config")?;
         let servers = options.value("bootstrap-server")?.unwrap_or_default();
-        properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
         properties.entry("default.api.timeout.ms".to_owned()).or_insert_with(|| PATIENCE_MS.to_owned());
-        elect(&connect::connect(&properties)?.admin(), election, partitions.as_deref()).await
+        elect(
+            &connect::with_addresses(properties, Some(servers), None)?.admin(),
+            election,
+            partitions.as_deref(),
+        )
+        .await
     };
     match done.await {
         Ok(()) => 0,

@@ -74,8 +74,8 @@ impl Task {
         given.required("--topic")?;
         given.required("--group-id")?;
         let limit = given.value("--max-messages").map(|_| given.required_number::<i32>("--max-messages"));
-        let servers = Some(given.required("--bootstrap-server")?);
-        let client = connect::with_addresses(properties(&given)?, servers, None)?;
+        given.required("--bootstrap-server")?;
+        let client = connect::connect(&properties(&given)?)?;
         let mut consumer = client.consumer().map_err(Exception::from)?;
         consumer.subscribe([given.required("--topic")?]).map_err(Exception::from)?;
         Ok(Self {
@@ -161,6 +161,7 @@ fn properties(given: &Given) -> Result<connect::Properties, Refusal> {
     if let Some(id) = given.value("--group-instance-id") {
         set("group.instance.id", id);
     }
+    set("bootstrap.servers", given.required("--bootstrap-server")?);
     set("group.id", given.required("--group-id")?);
     set("enable.auto.commit", if given.has("--enable-autocommit") { "true" } else { "false" });
     set("auto.offset.reset", given.value("--reset-policy").unwrap_or("earliest"));

@@ -94,7 +94,7 @@ impl Task {
                 given.refuse(&format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"))
             );
         }
-        let servers = Some(given.required("--bootstrap-server")?);
+        let servers = given.required("--bootstrap-server")?;
         let mut properties = connect::Properties::new();
         properties.insert("acks".to_owned(), acks.to_string());
         // Apache Kafka's tool repeats nothing, so it needs no producer id.
@@ -102,6 +102,7 @@ impl Task {
         if let Some(path) = given.value("--producer.config") {
             properties.extend(connect::properties(path)?);
         }
+        properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
         let limit = number(&given, "--max-messages", -1)?;
         let created_at: i64 = optional(&given, "--message-create-time")?.unwrap_or(-1);
         Ok(Self {
@@ -110,9 +111,7 @@ impl Task {
             keys: optional::<i32>(&given, "--repeating-keys")?.and_then(|keys| u64::try_from(keys).ok()),
             limit: u64::try_from(limit).ok(),
             created_at: Some(created_at).filter(|time| *time != -1),
-            producer: connect::with_addresses(properties, servers, None)?
-                .producer()
-                .map_err(Exception::from)?,
+            producer: connect::connect(&properties)?.producer().map_err(Exception::from)?,
             topic,
         })
     }
