@@ -96,3 +96,14 @@ fn a_verifiable_producer_is_never_far_ahead_of_what_it_tells() {
     assert!(output.lines().take(50_000).count() < 50_000);
     assert_eq!(producer.wait().expect("the tool ends").code(), Some(143));
 }
+
+#[test]
+fn every_topic_grows_that_can() {
+    let node = node_with("");
+    run(&node, "kafka-topics", "--create --topic large --partitions 3", "");
+    assert_eq!(run(&node, "kafka-topics", "--alter --topic l.* --partitions 2", "").code, 1);
+    // The controller answers this, and it knows of the change at once.
+    let again = run(&node, "kafka-topics", "--alter --topic lines --partitions 2", "");
+    assert!(again.text.contains("already has 2 partition"), "{again:?}");
+    assert_eq!(run(&node, "kafka-topics", "--describe --topic-id wrong!", "").code, 1);
+}

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use client::{Admin, NewTopic, messages};
 use protocol::parse_base64_id;
+use uuid::Uuid;
 
 use crate::advice;
 use crate::connect;
@@ -131,7 +132,7 @@ async fn act(options: &Options, admin: &Admin) -> Thrown<()> {
         listing.end();
         Ok(())
     } else if options.has("describe") {
-        let chosen = match options.value("topic-id")?.and_then(parse_base64_id).filter(|id| !id.is_nil()) {
+        let chosen = match topic_id(options)? {
             Some(id) => describe::by_id(admin, id, !options.has("if-exists")).await?,
             None => describe::by_name(admin, &existing(options, admin).await?, page_size(options)?).await?,
         };
@@ -142,6 +143,13 @@ async fn act(options: &Options, admin: &Admin) -> Thrown<()> {
         admin.delete_topics(&names).await?.all()?;
         Ok(())
     }
+}
+
+/// The id that was given. A wrong one must not count as none, which means all topics.
+fn topic_id(options: &Options) -> Thrown<Option<Uuid>> {
+    let Some(text) = options.value("topic-id")? else { return Ok(None) };
+    let invalid = || Exception::illegal_argument(format!("Input string `{text}` is not a base64 UUID"));
+    Ok(Some(parse_base64_id(text).ok_or_else(invalid)?).filter(|id| !id.is_nil()))
 }
 
 fn page_size(options: &Options) -> Thrown<i32> {
@@ -241,12 +249,17 @@ async fn alter(options: &Options, admin: &Admin) -> Thrown<()> {
     if names.is_empty() {
         return Ok(());
     }
+    // A topic that is large enough already must not keep the others from growing.
+    let mut result: client::Result<()> = Ok(());
     for (name, topic) in admin.describe_topics(&names).await?.all()? {
         let new = assignment.get(topic.partitions.len()..).unwrap_or_default();
         let new = Some(new).filter(|_| !assignment.is_empty());
-        admin.create_partitions(&name, count, new).await?;
+        match admin.create_partitions(&name, count, new).await {
+            Err(error @ client::Error::Refused { .. }) => result = result.and(Err(error)),
+            other => other?,
+        }
     }
-    Ok(())
+    Ok(result?)
 }
 
 /// The names of the topics that the options choose, and of the others.

@@ -130,6 +130,7 @@ async fn all(admin: &Admin, kind: Kind) -> Thrown<Vec<String>> {
     let resources = async |kind: i8| {
         let request = ListConfigResourcesRequest::default().with_resource_types(vec![kind]);
         let answer = admin.call(Target::Any, &request).await?;
+        Exception::check(answer.error_code, None)?;
         Thrown::Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name.to_string()))
     };
     let mut names: Vec<String> = match kind {
