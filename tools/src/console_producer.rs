@@ -211,7 +211,8 @@ fn read_lines() -> mpsc::Receiver<String> {
             }
             let line = String::from_utf8(line)
                 .unwrap_or_else(|e| String::from_utf8_lossy(e.as_bytes()).into_owned());
-            if sender.blocking_send(line).is_err() {
+            // For Java, a carriage return alone ends a line too.
+            if line.split('\r').any(|line| sender.blocking_send(line.to_owned()).is_err()) {
                 return;
             }
         }

@@ -1,5 +1,7 @@
 //! Makes a record of each line of input: headers, key and value with separators between them.
 
+use regex::Regex;
+
 use crate::connect::Properties;
 use crate::exception::{Exception, Thrown};
 
@@ -11,7 +13,8 @@ pub(super) struct LineFormat {
     ignores_errors: bool,
     key_separator: String,
     headers_delimiter: String,
-    headers_separator: String,
+    /// Only this separator is a regular expression.
+    headers_separator: Regex,
     header_key_separator: String,
     /// The text that stands for null.
     null: Option<String>,
@@ -41,7 +44,9 @@ impl LineFormat {
             ignores_errors: is_set("ignore.error"),
             key_separator: text("key.separator", "\t"),
             headers_delimiter: text("headers.delimiter", "\t"),
-            headers_separator: text("headers.separator", ","),
+            headers_separator: Regex::new(&text("headers.separator", ",")).map_err(|error| {
+                Exception::new("java.util.regex.PatternSyntaxException", error.to_string())
+            })?,
             header_key_separator: text("headers.key.separator", ":"),
             null: properties.get("null.marker").cloned(),
         };
@@ -51,11 +56,11 @@ impl LineFormat {
 
     /// Equal separators would make lines ambiguous.
     fn check(&self) -> Thrown<()> {
-        let delimiter = ("headers.delimiter", Some(&self.headers_delimiter));
-        let separator = ("headers.separator", Some(&self.headers_separator));
-        let of_header = ("headers.key.separator", Some(&self.header_key_separator));
-        let of_key = ("key.separator", Some(&self.key_separator));
-        let null = ("null.marker", self.null.as_ref());
+        let delimiter = ("headers.delimiter", Some(self.headers_delimiter.as_str()));
+        let separator = ("headers.separator", Some(self.headers_separator.as_str()));
+        let of_header = ("headers.key.separator", Some(self.header_key_separator.as_str()));
+        let of_key = ("key.separator", Some(self.key_separator.as_str()));
+        let null = ("null.marker", self.null.as_deref());
         let pairs = [
             (delimiter, separator),
             (delimiter, of_header),
@@ -85,9 +90,14 @@ impl LineFormat {
         if self.has_key {
             (key, rest) = part(rest, &self.key_separator, "key separator")?;
         }
-        let headers = self.unless_null(headers).filter(|headers| !headers.is_empty());
-        let headers = headers.into_iter().flat_map(|headers| headers.split(&*self.headers_separator));
-        let headers = headers.map(|pair| self.header(pair, number)).collect::<Thrown<_>>()?;
+        let mut pairs: Vec<&str> = self
+            .unless_null(headers)
+            .map(|headers| self.headers_separator.split(headers).collect())
+            .unwrap_or_default();
+        while pairs.last().is_some_and(|pair| pair.is_empty()) {
+            pairs.pop();
+        }
+        let headers = pairs.into_iter().map(|pair| self.header(pair, number)).collect::<Thrown<_>>()?;
         Ok(Line { key: self.unless_null(key), value: self.unless_null(Some(rest)), headers })
     }
 
@@ -133,5 +143,11 @@ mod tests {
         let error = format(&[("headers.separator", "\t")]).unwrap_err().message();
         assert_eq!(error, "headers.delimiter and headers.separator may not be equal");
         assert!(format(&[("null.marker", ":")]).is_err());
+    }
+
+    #[test]
+    fn an_expression_separates_headers() {
+        let format = format(&[("parse.headers", "true"), ("headers.separator", r"\|")]).unwrap();
+        assert_eq!(format.read("a:1|b:2|\tv", 1).unwrap().headers, [("a", Some("1")), ("b", Some("2"))]);
     }
 }
