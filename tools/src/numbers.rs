@@ -16,6 +16,11 @@ pub(crate) fn double(number: f64) -> String {
     }
 }
 
+/// `Float.toString`. The way through a text keeps its few digits.
+pub(crate) fn float(number: f32) -> String {
+    double(number.to_string().parse().unwrap_or(f64::NAN))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -24,5 +29,10 @@ mod tests {
     fn large_and_small_numbers_have_an_exponent() {
         let texts = [1000.0, 0.5, 1e7, 1.25e-5, 12_345_678.0].map(double);
         assert_eq!(texts, ["1000.0", "0.5", "1.0E7", "1.25E-5", "1.2345678E7"]);
+    }
+
+    #[test]
+    fn a_float_has_few_digits() {
+        assert_eq!([0.1, 1.5e-9].map(float), ["0.1", "1.5E-9"]);
     }
 }

@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use crate::connect::Properties;
 use crate::exception::{Exception, Thrown};
+use crate::numbers::{double, float};
 use crate::record_decoder::Decoder;
 
 /// The formatter, by the name of its class in Apache Kafka.
@@ -61,7 +62,9 @@ impl Formatter {
     /// Finds the formatter with the name of this class.
     pub(crate) fn new(class: &str, properties: &Properties) -> Thrown<Self> {
         match class.rsplit('.').next().unwrap_or_default() {
-            "DefaultMessageFormatter" => Ok(Formatter::Default(Parts::new(properties)?)),
+            "DefaultMessageFormatter" | "LoggingMessageFormatter" => {
+                Ok(Formatter::Default(Parts::new(properties)?))
+            }
             "NoOpMessageFormatter" => Ok(Formatter::Nothing),
             "OffsetsMessageFormatter" => Ok(Formatter::Internal(Decoder::Offsets, 0..=1)),
             "GroupMetadataMessageFormatter" => Ok(Formatter::Internal(Decoder::Offsets, 2..=2)),
@@ -181,6 +184,8 @@ enum Deserializer {
     Short,
     Integer,
     Long,
+    Float,
+    Double,
     Boolean,
     Uuid,
 }
@@ -193,6 +198,8 @@ impl Deserializer {
             "ShortDeserializer" => Ok(Deserializer::Short),
             "IntegerDeserializer" => Ok(Deserializer::Integer),
             "LongDeserializer" => Ok(Deserializer::Long),
+            "FloatDeserializer" => Ok(Deserializer::Float),
+            "DoubleDeserializer" => Ok(Deserializer::Double),
             "BooleanDeserializer" => Ok(Deserializer::Boolean),
             "UUIDDeserializer" => Ok(Deserializer::Uuid),
             _ => Err(Exception::new("java.lang.ClassNotFoundException", class)),
@@ -216,6 +223,8 @@ impl Deserializer {
             Deserializer::Short => bytes.try_into().ok().map(|bytes| i16::from_be_bytes(bytes).to_string()),
             Deserializer::Integer => bytes.try_into().ok().map(|bytes| i32::from_be_bytes(bytes).to_string()),
             Deserializer::Long => bytes.try_into().ok().map(|bytes| i64::from_be_bytes(bytes).to_string()),
+            Deserializer::Float => bytes.try_into().ok().map(|bytes| float(f32::from_be_bytes(bytes))),
+            Deserializer::Double => bytes.try_into().ok().map(|bytes| double(f64::from_be_bytes(bytes))),
             Deserializer::Boolean => matches!(bytes, [0 | 1]).then(|| (bytes == [1]).to_string()),
             Deserializer::Uuid => std::str::from_utf8(bytes)
                 .ok()
