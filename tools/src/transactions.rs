@@ -58,19 +58,14 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
 }
 
 fn terse<T>(message: impl std::fmt::Display) -> Result<T, Refusal> {
-    Err(twice(message))
-}
-
-/// Apache Kafka's tool prints its last message twice.
-fn twice(message: impl std::fmt::Display) -> Refusal {
-    Refusal::Terse(format!("{message}\n{message}"))
+    Err(Refusal::Terse(message.to_string()))
 }
 
 /// The end of the tool after a call has failed.
 fn failed(what: impl std::fmt::Display) -> impl FnOnce(Exception) -> Refusal {
     move |error| {
         let message = error.message();
-        twice(format!("{what}: {message}. Enable debug logging for additional detail."))
+        Refusal::Terse(format!("{what}: {message}. Enable debug logging for additional detail."))
     }
 }
 

@@ -75,7 +75,6 @@ public class Tools {
         List<Runnable> hooks = Collections.synchronizedList(new ArrayList<>());
         Exit.Procedure end = (status, message) -> {
             if (code == null) code = status;
-            if (message != null) console.println(message);
             throw new Ended();
         };
         Exit.setExitProcedure(end);
