@@ -27,8 +27,9 @@ use crate::transport::{Transport, until_left};
 
 /// The time for the whole login of a client.
 const LOGIN_TIME: Duration = Duration::from_secs(10);
-/// The largest message before a client is known, whatever `sasl.server.max.receive.size` allows.
-const MESSAGE_BYTES: usize = 60 * 1024;
+/// The largest message before a client is known, whatever `sasl.server.max.receive.size` allows. With the rest of a
+/// connection, that is less than 64 KiB.
+const MESSAGE_BYTES: usize = 40 * 1024;
 
 /// How the clients of a listener prove who they are. By default they do not.
 #[derive(Clone, Debug, Default)]

@@ -597,7 +597,7 @@ fn a_crowd_costs_little_and_goes(listener: usize, bytes: &[u8]) {
 
 #[test]
 fn strangers_send_most_of_the_largest_frame() {
-    const SIZE: usize = 60 * 1024;
+    const SIZE: usize = 40 * 1024;
     a_crowd_costs_little_and_goes(0, &[&(SIZE as u32).to_be_bytes()[..], &[0; SIZE - 1]].concat());
 }
 

@@ -106,6 +106,11 @@ fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
+/// Who takes a change: every broker passes it on, but a controller that does not lead refuses it.
+fn changer(admin: &Admin) -> Target<'static> {
+    if admin.client().config().bootstrap_controllers.is_empty() { Target::Any } else { Target::Controller }
+}
+
 async fn add(admin: &Admin, chosen: &Chosen) -> Result<(), Refusal> {
     for (resource, entries) in chosen {
         screen::out(format!("Adding ACLs for resource `{resource}`: \n {}\n", lines(entries)));
@@ -120,7 +125,7 @@ async fn add(admin: &Admin, chosen: &Chosen) -> Result<(), Refusal> {
                 .with_permission_type(entry.permission)
         });
         let request = CreateAclsRequest::default().with_creations(creations.collect());
-        let response = admin.call(Target::Any, &request).await.map_err(Exception::from)?;
+        let response = admin.call(changer(admin), &request).await.map_err(Exception::from)?;
         for result in &response.results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
@@ -140,7 +145,7 @@ async fn remove(admin: &Admin, options: &Options, chosen: &Chosen) -> Result<(),
                 lines(entries)
             ),
         };
-        if !options.has("force") && !is_confirmed(&question) {
+        if !options.has("force") && !is_confirmed(&question)? {
             continue;
         }
         let filter = DeleteAclsFilter::default()
@@ -164,7 +169,7 @@ async fn remove(admin: &Admin, options: &Options, chosen: &Chosen) -> Result<(),
             filters.push(filter);
         }
         let request = DeleteAclsRequest::default().with_filters(filters);
-        let response = admin.call(Target::Any, &request).await.map_err(Exception::from)?;
+        let response = admin.call(changer(admin), &request).await.map_err(Exception::from)?;
         for result in &response.filter_results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
@@ -172,10 +177,17 @@ async fn remove(admin: &Admin, options: &Options, chosen: &Chosen) -> Result<(),
     Ok(())
 }
 
-fn is_confirmed(question: &str) -> bool {
+fn is_confirmed(question: &str) -> Thrown<bool> {
     screen::out(question);
-    let mut answer = String::new();
-    stdin().lock().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y")
+    is_yes(stdin().lock())
+}
+
+/// No answer is a failure: a script that has forgotten `--force` must not believe that the rights are gone.
+fn is_yes(input: impl BufRead) -> Thrown<bool> {
+    match input.lines().next() {
+        Some(Ok(answer)) => Ok(answer.trim_end().eq_ignore_ascii_case("y")),
+        _ => Err(Exception::new("java.lang.NullPointerException", "There is no answer. --force needs none.")),
+    }
 }
 
 async fn list(admin: &Admin, options: &Options) -> Result<(), Refusal> {
@@ -243,5 +255,16 @@ fn print(acls: &Chosen, listing: &mut Listing) {
             || format!("Current ACLs for resource `{resource}`:\n{}\n\n", lines(entries)),
             || entries.iter().map(|entry| resource.value(entry)).collect(),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_answer_is_a_failure() {
+        let answer = |text: &str| is_yes(text.as_bytes()).ok();
+        assert_eq!([answer("Y\n"), answer("n\n"), answer("")], [Some(true), Some(false), None]);
     }
 }

@@ -11,7 +11,7 @@ use security::sasl::Mechanism;
 use tokio::net::TcpStream;
 
 use crate::exception::{Exception, Thrown};
-use crate::options::{Options, Refusal};
+use crate::options::{Options, Refusal, parts};
 use crate::screen;
 
 /// The keys and values of a properties file.
@@ -22,6 +22,10 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const SERVERS: &str = "bootstrap.servers";
 const CONTROLLERS: &str = "bootstrap.controllers";
 const LOGIN: &str = "sasl.jaas.config";
+/// Keys of producers and consumers for which Java has more values than our client, such as classes. They mean nothing to
+/// an administrator, who often uses the file of an application.
+const OF_APPLICATIONS: [&str; 3] =
+    ["partitioner.class", "partition.assignment.strategy", "auto.offset.reset"];
 
 /// Reads a Java properties file.
 pub(crate) fn properties(path: &str) -> Thrown<Properties> {
@@ -86,9 +90,16 @@ pub(crate) fn config_file(options: &Options, option: &str) -> Thrown<Properties>
 
 /// Makes the client of a tool that has the option `--command-config`.
 pub(crate) fn to_brokers(servers: &str, options: &Options) -> Thrown<Client> {
+    with_addresses(command_config(options)?, Some(servers), None)
+}
+
+/// Makes the client of a tool for groups. Its `--timeout` limits each call.
+pub(crate) fn to_groups(options: &Options) -> Thrown<Client> {
     let mut properties = command_config(options)?;
-    properties.insert(SERVERS.to_owned(), servers.to_owned());
-    connect(&properties)
+    if let Some(ms) = options.number::<i64>("timeout")? {
+        properties.insert("default.api.timeout.ms".to_owned(), ms.to_string());
+    }
+    with_addresses(properties, options.value("bootstrap-server")?, None)
 }
 
 /// Makes the client of a tool that can talk to controllers too, with `--bootstrap-controller`.
@@ -97,13 +108,16 @@ pub(crate) fn to_either(options: &Options) -> Thrown<Client> {
     with_addresses(command_config(options)?, servers, controllers)
 }
 
-/// Makes a client from properties, and from the addresses of brokers or controllers.
+/// Makes the client of an administrator from properties, and from the addresses of brokers or controllers. These replace
+/// all addresses in the properties.
 pub(crate) fn with_addresses(
     mut properties: Properties,
     servers: Option<&str>,
     controllers: Option<&str>,
 ) -> Thrown<Client> {
+    properties.retain(|key, _| !OF_APPLICATIONS.contains(&key.as_str()));
     for (key, addresses) in [(SERVERS, servers), (CONTROLLERS, controllers)] {
+        properties.remove(key);
         if let Some(addresses) = addresses {
             properties.insert(key.to_owned(), addresses.to_owned());
         }
@@ -120,7 +134,7 @@ pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
         let port = address.rsplit_once(':').map(|(_, port)| port);
         port.is_some_and(|port| !port.is_empty() && port.bytes().all(|digit| digit.is_ascii_digit()))
     };
-    if list.split(',').all(has_port) {
+    if parts(list).all(has_port) {
         return Ok(());
     }
     Err(Refusal::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()))
@@ -129,6 +143,7 @@ pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::usage::Usage;
 
     #[test]
     fn the_login_can_be_in_a_jaas_file() {
@@ -143,5 +158,25 @@ mod tests {
         assert_eq!(jaas::parse_entry(&login).unwrap().option("password"), Some(r#"a\"b"#));
         properties.insert(LOGIN.to_owned(), login);
         assert_eq!(login_in_file(&properties, &options), Ok(None));
+    }
+
+    #[tokio::test]
+    async fn a_tool_for_groups_waits_as_long_as_it_is_told() {
+        let words = ["--bootstrap-server", "a:1", "--timeout", "2000"].map(str::to_owned);
+        let options =
+            Options::parse(Usage::new(include_str!("../usage/kafka-consumer-groups.txt")).options(), &words);
+        assert_eq!(
+            to_groups(&options.unwrap()).unwrap().config().default_api_timeout,
+            Duration::from_secs(2)
+        );
+    }
+
+    #[tokio::test]
+    async fn an_administrator_can_use_the_file_of_an_application() {
+        let pairs =
+            [(SERVERS, "a:1"), ("partitioner.class", "com.example.Mine"), ("enable.auto.commit", "FALSE")];
+        let properties = Properties::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        let client = with_addresses(properties, None, Some("b:2")).unwrap();
+        assert_eq!(client.config().bootstrap_controllers, "b:2");
     }
 }

@@ -15,7 +15,7 @@ use crate::exception::{Exception, Thrown};
 use crate::group_type;
 use crate::hash_order;
 use crate::listing::{JSON, Listing};
-use crate::options::{Options, Refusal};
+use crate::options::{Options, Refusal, parts};
 use crate::screen;
 use crate::table::Table;
 use crate::usage::Usage;
@@ -35,7 +35,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
     };
     match act(&options).await {
         Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) if exception.is_about_arguments() => {
+        Err(Refusal::Thrown(exception)) if exception.is("IllegalArgumentException") => {
             Refusal::Usage(exception.message()).print(USAGE)
         }
         // Apache Kafka's tool ends without an error too.
@@ -122,7 +122,7 @@ async fn act(options: &Options) -> Result<(), Refusal> {
         validate(expression);
         return Ok(());
     }
-    let admin = connect::to_brokers(options.value("bootstrap-server")?.unwrap_or_default(), options)?.admin();
+    let admin = connect::to_groups(options)?.admin();
     if options.has("list") {
         return Ok(list(options, &admin).await?);
     }
@@ -139,7 +139,12 @@ async fn act(options: &Options) -> Result<(), Refusal> {
         let scope = Scope { all: "all-topics", topic: "topic" };
         reset::reset(options, &admin, movable(&admin, &groups).await?, scope).await?;
     } else {
-        delete_offsets::delete_offsets(&admin, &groups[0], &options.values("topic")).await?;
+        delete_offsets::delete_offsets(
+            &admin,
+            options.value("group")?.unwrap_or_default(),
+            &options.values("topic"),
+        )
+        .await?;
     }
     Ok(())
 }
@@ -227,7 +232,7 @@ fn chosen(options: &Options, option: &str, what: &str, valid: &[&'static str]) -
             Exception::illegal_argument(message)
         })
     };
-    list.split(',').map(find).collect()
+    parts(list).map(find).collect()
 }
 
 async fn delete(admin: &Admin, groups: &[String]) {
@@ -264,7 +269,7 @@ fn partitions_of(topic: &str) -> Thrown<Option<Vec<TopicPartition>>> {
         let index = index.parse().map_err(|_| Exception::illegal_argument(invalid()))?;
         Ok(TopicPartition::new(name, index))
     };
-    partitions.split(',').map(partition).collect::<Thrown<_>>().map(Some)
+    parts(partitions).map(partition).collect::<Thrown<_>>().map(Some)
 }
 
 #[cfg(test)]

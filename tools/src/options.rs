@@ -105,7 +105,9 @@ impl Options {
             // Words that are no options have no meaning for any of the tools.
             let Some(option) = argument.strip_prefix('-').filter(|rest| !rest.is_empty()) else { continue };
             let option = option.strip_prefix('-').unwrap_or(option);
-            let (name, value) = option.split_once('=').unwrap_or((option, ""));
+            // `--topic=` has a value, the empty one. It comes from a variable that is not set, and must not take the
+            // next word, which can be `--dry-run`.
+            let (name, value) = option.split_once('=').map_or((option, None), |(n, v)| (n, Some(v)));
             let at = options.known.iter().position(|known| known.name == name).ok_or_else(|| {
                 advice::did_you_mean(&format!("--{name}"), forms(&options.known).iter().map(String::as_str));
                 Exception::new(
@@ -113,7 +115,7 @@ impl Options {
                     format!("{name} is not a recognized option"),
                 )
             })?;
-            let value = Some(value).filter(|value| !value.is_empty()).map(str::to_owned);
+            let value = value.map(str::to_owned);
             let value = match options.known[at].value {
                 Value::None => None,
                 Value::Optional => {
@@ -177,6 +179,15 @@ impl Options {
         let given = self.given.iter().filter(|(given, _)| *given == at);
         let given: Vec<&str> = given.filter_map(|(_, value)| value.as_deref()).collect();
         if given.is_empty() { known.default.as_deref().into_iter().collect() } else { given }
+    }
+
+    /// The same for an option that takes lists, without their empty parts. A list of nothing else is one value.
+    pub(crate) fn listed(&self, name: &str) -> Vec<&str> {
+        let lists = self.values(name).into_iter().flat_map(|list| {
+            let parts: Vec<&str> = list.split(',').filter(|part| !part.is_empty()).collect();
+            if parts.is_empty() { vec![list] } else { parts }
+        });
+        lists.collect()
     }
 
     /// The value of an option that is given at most once, or its default.
@@ -246,6 +257,11 @@ fn looks_like_an_option(argument: &str) -> bool {
     argument.len() > 1 && argument != "--" && argument.starts_with('-')
 }
 
+/// The parts of a list. As in Java, commas at the end do not count: scripts that build a list in a loop leave one there.
+pub(crate) fn parts(list: &str) -> impl Iterator<Item = &str> {
+    list.trim_end_matches(',').split(',')
+}
+
 /// Splits `key=value`; a key without a value has an empty one.
 pub(crate) fn key_and_value(pair: &str) -> (&str, &str) {
     pair.split_once('=').unwrap_or((pair, ""))
@@ -304,5 +320,18 @@ mod tests {
         assert_eq!(twice.value("topic").unwrap_err().message(), expected);
         let wrong = read("--size many").unwrap().number::<i32>("size").unwrap_err().message();
         assert_eq!(wrong, "Cannot parse argument 'many' of option size");
+    }
+
+    #[test]
+    fn an_empty_value_does_not_take_the_next_word() {
+        let options = read("--topic= --list --codec= word").unwrap();
+        assert!(options.has("list"));
+        assert_eq!((options.value("topic").unwrap(), options.value("codec").unwrap()), (Some(""), Some("")));
+    }
+
+    #[test]
+    fn a_list_can_end_with_a_comma() {
+        assert_eq!(parts("a,,b,").collect::<Vec<_>>(), ["a", "", "b"]);
+        assert_eq!(read("--topic a,,b, --topic=").unwrap().listed("topic"), ["a", "b", ""]);
     }
 }

@@ -60,11 +60,6 @@ fn read(arguments: &[String]) -> Result<Options, Refusal> {
     Ok(options)
 }
 
-/// The topics that an option lists.
-fn topics<'a>(options: &'a Options, option: &str) -> Vec<&'a str> {
-    options.values(option).into_iter().flat_map(|list| list.split(',')).collect()
-}
-
 async fn reset(options: &Options) -> Result<(), Refusal> {
     let group = options.value("application-id")?.unwrap_or_default();
     let properties = connect::config_file(options, "config-file")?;
@@ -121,11 +116,11 @@ async fn dismiss(admin: &Admin, group: &str, is_forced: bool) -> Thrown<()> {
 
 /// Gives the group new offsets. Returns whether all topics exist.
 async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<bool> {
-    let input = topics(options, "input-topics");
+    let input = options.listed("input-topics");
     if options.has("intermediate-topics") {
         screen::out("WARN: `--intermediate-topics` is deprecated and will be removed in a future release");
     }
-    let intermediate = topics(options, "intermediate-topics");
+    let intermediate = options.listed("intermediate-topics");
     if input.is_empty() && intermediate.is_empty() {
         screen::out("No input or intermediate topics specified. Skipping seek.");
         return Ok(true);
@@ -161,7 +156,6 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
     if !input.is_empty() {
         screen::out(format!("Following input topics offsets will be reset to (for consumer group {group})"));
         offsets = place(options, admin, &input).await?;
-        // A file may leave partitions out. They keep their offsets.
         for (partition, offset) in input.iter().filter_map(|partition| offsets.get_key_value(partition)) {
             let TopicPartition { topic, partition: index } = partition;
             screen::out(format!("Topic: {topic} Partition: {index} Offset: {offset}"));
@@ -240,7 +234,9 @@ async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Th
             |partition| committed.get(partition).map_or_else(|| ends[partition], |found| found.offset);
         input.iter().map(|partition| (partition.clone(), position(partition).saturating_add(count))).collect()
     } else if let Some(path) = options.value("from-file")? {
-        plan(&fs::read_to_string(path).map_err(|error| Exception::file(path, &error))?)?
+        let plan = plan(&fs::read_to_string(path).map_err(|error| Exception::file(path, &error))?)?;
+        check_plan(&plan, input)?;
+        plan
     } else {
         let at = if options.has("to-latest") { OffsetAt::Latest } else { OffsetAt::Earliest };
         return found(admin, input, at).await;
@@ -291,14 +287,26 @@ fn plan(text: &str) -> Thrown<Offsets> {
     text.trim_end_matches('\n').split('\n').map(line).collect()
 }
 
+/// Refuses a plan for other partitions than those of the input. The state of the application is deleted next, and a
+/// partition that keeps its offset would not bring its part back.
+fn check_plan(plan: &Offsets, input: &[TopicPartition]) -> Thrown<()> {
+    if let Some(missing) = input.iter().find(|partition| !plan.contains_key(*partition)) {
+        return Err(Exception::illegal_argument(format!("The reset plan has no offset for {missing}")));
+    }
+    match plan.keys().find(|partition| !input.contains(*partition)) {
+        Some(other) => Err(Exception::illegal_argument(format!("{other} is no partition of an input topic"))),
+        None => Ok(()),
+    }
+}
+
 /// Deletes the topics that the application has created for itself.
 async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<()> {
     let prefix = format!("{}-", options.value("application-id")?.unwrap_or_default());
-    let named = [topics(options, "input-topics"), topics(options, "intermediate-topics")].concat();
+    let named = [options.listed("input-topics"), options.listed("intermediate-topics")].concat();
     let is_own = |topic: &&str| !named.contains(topic) && topic.starts_with(&prefix) && is_internal(topic);
     let mut inferred: Vec<&str> = known.iter().copied().filter(is_own).collect();
     inferred.sort_unstable();
-    let specified = topics(options, "internal-topics");
+    let specified = options.listed("internal-topics");
     let (what, chosen) = if specified.is_empty() {
         ("inferred", inferred)
     } else if specified.iter().all(|topic| inferred.contains(topic)) {
@@ -357,5 +365,13 @@ mod tests {
         assert_eq!(plan("a,0,7\na,1,8\n").unwrap().len(), 2);
         assert!(plan("a,0").is_err() && plan("").is_err());
         assert_eq!((limited(5, 2, 9), limited(1, 2, 9), limited(12, 2, 9)), (5, 2, 9));
+    }
+
+    #[test]
+    fn a_plan_is_for_exactly_the_input() {
+        let input = [TopicPartition::new("a", 0), TopicPartition::new("a", 1)];
+        let fits = |text: &str| check_plan(&plan(text).unwrap(), &input).is_ok();
+        assert!(fits("a,0,7\na,1,8"));
+        assert!(!fits("a,0,7") && !fits("a,0,7\na,1,8\nb,0,1"));
     }
 }

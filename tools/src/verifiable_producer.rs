@@ -17,6 +17,8 @@ use crate::screen;
 use crate::signals;
 
 pub(crate) const COMMANDS: Commands = Commands::new(include_str!("../usage/kafka-verifiable-producer.txt"));
+/// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after the last one.
+const AHEAD: usize = 10_000;
 
 /// Runs the tool. Returns its exit code.
 pub(crate) async fn run(arguments: Vec<String>) -> u8 {
@@ -34,7 +36,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         Err(refusal) => return refusal.print_alone(),
     };
     let start = Instant::now();
-    let (results, sent) = mpsc::unbounded_channel();
+    let (results, sent) = mpsc::channel(AHEAD);
     let telling = tokio::spawn(tell(sent));
     let mut count = 0;
     let code = tokio::select! {
@@ -92,7 +94,7 @@ impl Task {
                 given.refuse(&format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"))
             );
         }
-        let servers = Some(given.required("--bootstrap-server")?);
+        let servers = given.required("--bootstrap-server")?;
         let mut properties = connect::Properties::new();
         properties.insert("acks".to_owned(), acks.to_string());
         // Apache Kafka's tool repeats nothing, so it needs no producer id.
@@ -100,6 +102,7 @@ impl Task {
         if let Some(path) = given.value("--producer.config") {
             properties.extend(connect::properties(path)?);
         }
+        properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
         let limit = number(&given, "--max-messages", -1)?;
         let created_at: i64 = optional(&given, "--message-create-time")?.unwrap_or(-1);
         Ok(Self {
@@ -108,18 +111,18 @@ impl Task {
             keys: optional::<i32>(&given, "--repeating-keys")?.and_then(|keys| u64::try_from(keys).ok()),
             limit: u64::try_from(limit).ok(),
             created_at: Some(created_at).filter(|time| *time != -1),
-            producer: connect::with_addresses(properties, servers, None)?
-                .producer()
-                .map_err(Exception::from)?,
+            producer: connect::connect(&properties)?.producer().map_err(Exception::from)?,
             topic,
         })
     }
 
     /// Sends all records. What becomes of them is told elsewhere.
-    async fn send(&self, results: &mpsc::UnboundedSender<Sent>, count: &mut u64) {
+    async fn send(&self, results: &mpsc::Sender<Sent>, count: &mut u64) {
         events::print("startup_complete", &[]);
         let (start, began_at) = (Instant::now(), Timestamp::now().as_millisecond());
         while self.limit.is_none_or(|limit| *count < limit) {
+            // The receiver ends after the sender.
+            let Ok(place) = results.reserve().await else { return };
             let key = self.keys.map(|keys| (*count % keys.max(1)).to_string());
             let value = self.prefix.map_or_else(|| count.to_string(), |prefix| format!("{prefix}.{count}"));
             let mut record = Record::to(&self.topic).value(&value);
@@ -131,8 +134,7 @@ impl Task {
             }
             let delivery = self.producer.send(record).await;
             *count += 1;
-            // The receiver ends after the sender.
-            let _ = results.send(Sent { key, value, topic: self.topic.clone(), delivery });
+            place.send(Sent { key, value, topic: self.topic.clone(), delivery });
             match u32::try_from(self.throughput) {
                 Ok(0) => std::future::pending().await,
                 Ok(throughput) => {
@@ -154,7 +156,7 @@ fn number(given: &Given, option: &str, default: i32) -> Result<i32, Refusal> {
 }
 
 /// Tells what became of each record. Returns how many were written.
-async fn tell(mut sent: mpsc::UnboundedReceiver<Sent>) -> u64 {
+async fn tell(mut sent: mpsc::Receiver<Sent>) -> u64 {
     let mut acked = 0;
     while let Some(Sent { key, value, topic, delivery }) = sent.recv().await {
         let (key, value) = (text_or_null(key.as_deref().map(str::as_bytes)), text(&value));

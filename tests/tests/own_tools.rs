@@ -1,0 +1,109 @@
+//! What the tools of the binary `minikafka` do with pipes, signals and other things that a script of commands cannot show.
+
+use std::io::{BufRead, BufReader, Write};
+use std::process::{Command, Stdio};
+
+use minikafka_tests::kafka_tools::{Ran, run_ours};
+use minikafka_tests::node::{Node, Target};
+use minikafka_tests::setup;
+use rustix::process::{Pid, Signal, kill_process};
+
+fn run(node: &Node, tool: &str, words: &str, input: &str) -> Ran {
+    let line = format!("--bootstrap-server {} {words}", node.bootstrap());
+    run_ours(tool, &line.split_whitespace().collect::<Vec<_>>(), input)
+}
+
+fn command(node: &Node, tool: &str, words: &str) -> Command {
+    let mut command = Command::new(setup::minikafka());
+    command.arg(tool).arg("--bootstrap-server").arg(node.bootstrap()).args(words.split_whitespace());
+    command
+}
+
+/// A node whose topic `lines` has these records.
+fn node_with(lines: &str) -> Node {
+    let node = Node::fresh(Target::Ours, &[]);
+    assert_eq!(run(&node, "kafka-topics", "--create --topic lines --partitions 1", "").code, 0);
+    assert_eq!(run(&node, "kafka-console-producer", "--topic lines", lines).code, 0);
+    node
+}
+
+#[test]
+fn a_consumer_prints_what_came_before_a_wrong_record() {
+    let node = node_with("1234\nx\n");
+    let words = "--topic lines --from-beginning --value-deserializer IntegerDeserializer";
+    let ran = run(&node, "kafka-console-consumer", words, "");
+    assert!(ran.code == 1 && ran.text.starts_with("825373492\n"), "{ran:?}");
+}
+
+#[test]
+fn a_group_keeps_the_records_that_nobody_has_read() {
+    let node = node_with("first\nsecond\n");
+    let words = "--topic lines --from-beginning --group readers --max-messages 2 --timeout-ms 20000";
+    let (reader, writer) = std::io::pipe().expect("a pipe can be made");
+    drop(reader);
+    command(&node, "kafka-console-consumer", words).stdout(writer).status().expect("the tool runs");
+    let ran = run(&node, "kafka-console-consumer", words, "");
+    assert!(ran.text.starts_with("first\nsecond\n"), "{ran:?}");
+}
+
+#[test]
+fn a_producer_sends_its_last_lines_at_a_signal() {
+    let node = node_with("");
+    // Of two batches, the first is sent because the second begins. The second waits for a minute.
+    let mut producer = command(&node, "kafka-console-producer", "--topic lines --timeout 60000");
+    let mut producer = producer.stdin(Stdio::piped()).spawn().expect("the tool starts");
+    let mut input = producer.stdin.take().expect("stdin is piped");
+    let line = "x".repeat(10_000);
+    input.write_all(format!("{line}\n{line}\n").as_bytes()).expect("the tool reads");
+    run(&node, "kafka-console-consumer", "--topic lines --partition 0 --offset 0 --max-messages 1", "");
+    kill_process(Pid::from_child(&producer), Signal::TERM).expect("the tool can be signalled");
+    assert_eq!(producer.wait().expect("the tool ends").code(), Some(143));
+    assert_eq!(run(&node, "kafka-get-offsets", "--topic lines", "").text, "lines:0:2\n");
+}
+
+#[test]
+fn offsets_are_deleted_for_one_group_or_for_none() {
+    let node = node_with("");
+    let ran = run(&node, "kafka-consumer-groups", "--delete-offsets --group a --group b --topic lines", "");
+    assert!(ran.code == 0 && ran.text.contains("Found multiple arguments for option group"), "{ran:?}");
+}
+
+#[test]
+fn an_expression_finds_topics_that_come_later() {
+    let node = node_with("early\n");
+    let words = "--include l{1,2}ines.* --from-beginning --max-messages 2 --timeout-ms 20000 \
+                 --consumer-property metadata.max.age.ms=100";
+    let mut consumer = command(&node, "kafka-console-consumer", words);
+    let mut consumer = consumer.stdout(Stdio::piped()).spawn().expect("the tool starts");
+    let output = BufReader::new(consumer.stdout.take().expect("stdout is piped"));
+    let mut lines = output.lines().map_while(Result::ok);
+    assert_eq!(lines.next().as_deref(), Some("early"));
+    run(&node, "kafka-console-producer", "--topic lines-too", "late\n");
+    assert_eq!(lines.next().as_deref(), Some("late"));
+    consumer.wait().expect("the tool ends");
+}
+
+#[test]
+fn a_verifiable_producer_is_never_far_ahead_of_what_it_tells() {
+    let node = node_with("");
+    // Nobody reads the output for now.
+    let mut producer = command(&node, "kafka-verifiable-producer", "--topic lines");
+    let mut producer = producer.stdout(Stdio::piped()).spawn().expect("the tool starts");
+    let words = "--topic lines --partition 0 --offset 0 --max-messages 1";
+    run(&node, "kafka-console-consumer", words, "");
+    kill_process(Pid::from_child(&producer), Signal::TERM).expect("the tool can be signalled");
+    let output = BufReader::new(producer.stdout.take().expect("stdout is piped"));
+    assert!(output.lines().take(50_000).count() < 50_000);
+    assert_eq!(producer.wait().expect("the tool ends").code(), Some(143));
+}
+
+#[test]
+fn every_topic_grows_that_can() {
+    let node = node_with("");
+    run(&node, "kafka-topics", "--create --topic large --partitions 3", "");
+    assert_eq!(run(&node, "kafka-topics", "--alter --topic l.* --partitions 2", "").code, 1);
+    // The controller answers this, and it knows of the change at once.
+    let again = run(&node, "kafka-topics", "--alter --topic lines --partitions 2", "");
+    assert!(again.text.contains("already has 2 partition"), "{again:?}");
+    assert_eq!(run(&node, "kafka-topics", "--describe --topic-id wrong!", "").code, 1);
+}
