@@ -133,7 +133,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
     class("sasl.server.callback.handler.class"),
     int("sasl.server.max.receive.size")
         .or("524288")
-        .does_at_start("Size of the largest message during a login. More than 60 KiB are never accepted."),
+        .does_at_start("Size of the largest message during a login. More than 40 KiB are never accepted."),
     string("security.inter.broker.protocol")
         .or("PLAINTEXT")
         .one_of(SECURITY_PROTOCOLS)

@@ -63,7 +63,7 @@ impl History {
                     self.world.apply(change.records);
                 }
             }
-            Step::Standbys(count) => self.world.settings.standby_replicas = count.try_into().unwrap(),
+            Step::Standbys(count) => self.world.settings.standby_replicas = count,
             Step::FailOver => {
                 self.world.group = StreamsGroup::new("g".into());
                 for record in &self.world.log {
