@@ -26,6 +26,7 @@ mod leave;
 mod member;
 mod partitions;
 mod pattern;
+mod re2;
 mod reconcile;
 mod records;
 mod subscriptions;

@@ -1,0 +1,206 @@
+//! Translates the syntax of RE2 into that of the crate `regex`, for names that have only ASCII.
+//!
+//! The two look alike, but RE2 takes much as plain text that the crate refuses or reads as an operator: `[\w-.]`, `${env}`,
+//! `[a&&b]`. So every character that is no letter or digit comes out as an escape.
+//!
+//! Invariant: the result needs no Unicode. With Unicode, `\w` alone compiles to 50 KB, and a few classes take seconds.
+
+use regex::Regex;
+
+/// Stands for every character that is not ASCII. No name has it.
+const NOT_ASCII: u8 = 0x80;
+/// The largest number of classes like `\pL` in one pattern. Each of them takes time.
+const MAX_UNICODE_CLASSES: usize = 32;
+
+/// Why a pattern is invalid.
+type Invalid = &'static str;
+
+struct Translation<'a> {
+    rest: &'a str,
+    out: String,
+    unicode_classes: usize,
+}
+
+/// The same pattern for a [`regex::bytes::Regex`] without Unicode, which still has to check brackets and repetitions.
+pub(super) fn translate(pattern: &str) -> Result<String, Invalid> {
+    let mut translation = Translation { rest: pattern, out: String::new(), unicode_classes: 0 };
+    while !translation.rest.is_empty() {
+        translation.item()?;
+    }
+    Ok(translation.out)
+}
+
+impl<'a> Translation<'a> {
+    fn item(&mut self) -> Result<(), Invalid> {
+        const OPERATORS: [&str; 13] =
+            ["(", ")", "|", "*", "+", "?", ".", "^", "$", r"\A", r"\z", r"\b", r"\B"];
+        if self.skip("(?") {
+            self.group()?;
+        } else if self.skip("[") {
+            self.class()?;
+        } else if self.skip(r"\Q") {
+            let (text, after) = self.rest.split_once(r"\E").unwrap_or((self.rest, ""));
+            self.rest = after;
+            text.chars().for_each(|character| self.literal(character.into()));
+        } else if !(self.copy(&OPERATORS) || self.repetition() || self.named_class()?) {
+            let character = self.character()?;
+            self.literal(character);
+        }
+        Ok(())
+    }
+
+    /// What follows `(?`: a name, or flags.
+    fn group(&mut self) -> Result<(), Invalid> {
+        if self.skip("P<") || self.skip("<") {
+            let name = self.take(usize::MAX, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
+            if name.is_empty() || !self.skip(">") {
+                return Err("invalid name of a group");
+            }
+            self.out.push('(');
+            return Ok(());
+        }
+        let flags = self.take(usize::MAX, |byte| b"imsU-".contains(&byte));
+        if flags.is_empty() && self.skip(")") {
+            return Ok(());
+        }
+        self.out.extend(["(?", flags]);
+        if self.copy(&[":", ")"]) { Ok(()) } else { Err("invalid or unsupported Perl syntax") }
+    }
+
+    /// What follows `[`. The first character may be a `]`.
+    fn class(&mut self) -> Result<(), Invalid> {
+        self.out.push('[');
+        self.copy(&["^"]);
+        loop {
+            if !(self.posix_class() || self.named_class()?) {
+                let first = self.character()?;
+                self.literal(first);
+                if !self.rest.starts_with("-]") && self.copy(&["-"]) {
+                    let last = self.character()?;
+                    self.literal(last);
+                }
+            }
+            if self.copy(&["]"]) {
+                return Ok(());
+            }
+        }
+    }
+
+    /// `{2}`, `{2,}` or `{2,5}`, if it comes next. Any other brace is text.
+    fn repetition(&mut self) -> bool {
+        let start = self.rest;
+        let digits = |this: &mut Self| this.take(usize::MAX, |byte| byte.is_ascii_digit());
+        let begins = self.skip("{") && !digits(self).is_empty();
+        if begins && self.skip(",") {
+            digits(self);
+        }
+        let is_whole = begins && self.skip("}");
+        self.copy_or_go_back(start, is_whole)
+    }
+
+    /// `[:alpha:]` and the like, if it comes next.
+    fn posix_class(&mut self) -> bool {
+        let start = self.rest;
+        let is_whole = self.skip("[:")
+            && !self.take(usize::MAX, |byte| byte.is_ascii_lowercase() || byte == b'^').is_empty()
+            && self.skip(":]");
+        self.copy_or_go_back(start, is_whole)
+    }
+
+    /// `\w`, `\pL` and the like, if it comes next.
+    fn named_class(&mut self) -> Result<bool, Invalid> {
+        let mut is_negated = self.skip(r"\P");
+        if !is_negated && !self.skip(r"\p") {
+            return Ok(self.copy(&[r"\d", r"\D", r"\s", r"\S", r"\w", r"\W"]));
+        }
+        self.unicode_classes += 1;
+        if self.unicode_classes > MAX_UNICODE_CLASSES {
+            return Err("too many Unicode classes");
+        }
+        let has_braces = self.skip("{");
+        is_negated ^= has_braces && self.skip("^");
+        let longest = if has_braces { usize::MAX } else { 1 };
+        let name = self.take(longest, |byte| byte.is_ascii_alphabetic() || byte == b'_');
+        let class = Regex::new(&format!(r"\p{{{name}}}")).ok().filter(|_| !has_braces || self.skip("}"));
+        let class = class.ok_or("unknown Unicode class")?;
+        self.out.push_str(if is_negated { "[^" } else { "[" });
+        let members = (0..NOT_ASCII).filter(|byte| class.is_match(&char::from(*byte).to_string()));
+        members.chain([NOT_ASCII]).for_each(|byte| self.literal(byte.into()));
+        self.out.push(']');
+        Ok(true)
+    }
+
+    /// The code of the next character, which may be written as an escape.
+    fn character(&mut self) -> Result<u32, Invalid> {
+        const INVALID: Invalid = "invalid escape sequence";
+        let is_escaped = self.skip(r"\");
+        let octal = if is_escaped { self.take(3, |byte| matches!(byte, b'0'..=b'7')) } else { "" };
+        if !octal.is_empty() {
+            // Any other single digit refers to a group, which RE2 cannot do.
+            let code = u32::from_str_radix(octal, 8).ok();
+            return code.filter(|_| octal == "0" || octal.len() > 1).ok_or(INVALID);
+        }
+        let mut characters = self.rest.chars();
+        let character = characters.next().ok_or("the expression ends too early")?;
+        self.rest = characters.as_str();
+        match character {
+            _ if !is_escaped || !character.is_ascii_alphanumeric() => Ok(character.into()),
+            'a' => Ok(0x07),
+            't' => Ok(0x09),
+            'n' => Ok(0x0a),
+            'v' => Ok(0x0b),
+            'f' => Ok(0x0c),
+            'r' => Ok(0x0d),
+            'x' => {
+                let has_braces = self.skip("{");
+                let digits = self.take(if has_braces { 8 } else { 2 }, |byte| byte.is_ascii_hexdigit());
+                let is_whole = if has_braces { self.skip("}") } else { digits.len() == 2 };
+                u32::from_str_radix(digits, 16).ok().filter(|_| is_whole).ok_or(INVALID)
+            }
+            _ => Err(INVALID),
+        }
+    }
+
+    fn literal(&mut self, code: u32) {
+        let byte = u8::try_from(code).map_or(NOT_ASCII, |byte| byte.min(NOT_ASCII));
+        if byte.is_ascii_alphanumeric() {
+            self.out.push(char::from(byte));
+        } else {
+            self.out.push_str(r"\x");
+            let digits = [byte / 16, byte % 16];
+            self.out.extend(digits.into_iter().filter_map(|digit| char::from_digit(digit.into(), 16)));
+        }
+    }
+
+    /// Goes past `text`, if it comes next.
+    fn skip(&mut self, text: &str) -> bool {
+        let Some(rest) = self.rest.strip_prefix(text) else { return false };
+        self.rest = rest;
+        true
+    }
+
+    /// Copies one of these texts, if it comes next.
+    fn copy(&mut self, texts: &[&str]) -> bool {
+        let start = self.rest;
+        let is_next = texts.iter().any(|text| self.skip(text));
+        self.copy_or_go_back(start, is_next)
+    }
+
+    /// Copies what was read since `start`, or reads it again.
+    fn copy_or_go_back(&mut self, start: &'a str, copies: bool) -> bool {
+        if copies {
+            self.out.push_str(&start[..start.len() - self.rest.len()]);
+        } else {
+            self.rest = start;
+        }
+        copies
+    }
+
+    /// Goes past the next bytes that `wanted` accepts, and returns them. It must accept only ASCII.
+    fn take(&mut self, longest: usize, wanted: impl Fn(u8) -> bool) -> &'a str {
+        let length = self.rest.bytes().take(longest).take_while(|byte| wanted(*byte)).count();
+        let (taken, rest) = self.rest.split_at(length);
+        self.rest = rest;
+        taken
+    }
+}
