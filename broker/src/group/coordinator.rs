@@ -8,6 +8,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use metadata::authorizer::{Access, Resource};
 use metadata::delta::MetadataDelta;
@@ -29,6 +30,9 @@ use super::shard::{
     ShardResponse, Wait,
 };
 use super::{ClientContext, GroupConfig, Groups, TopicLookup};
+
+/// The pause before a shard whose lock was not free is asked again.
+const BUSY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The coordinator of every group whose partition of `__consumer_offsets` this broker leads.
 pub type GroupCoordinator = Coordinator<Shard>;
@@ -143,8 +147,13 @@ impl GroupCoordinator {
         tokio::spawn(async move {
             let sees = move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
             let found = blocking(move || look_up(&patterns, &metadata, sees)).await;
-            // If this broker is no longer the coordinator, another one looks them up.
-            let _ = this.with_id(&id, |shard, cx| (shard.looked_up(&id, found, cx), None));
+            // The group starts no other look-up until it has this result, so a busy shard is asked again. If this broker is
+            // no longer the coordinator, another one looks them up.
+            let tell =
+                || this.with_id(&id, |shard, cx| (shard.looked_up(&id, found.clone(), cx), None)).err();
+            while tell() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
+                tokio::time::sleep(BUSY_PAUSE).await;
+            }
         });
     }
 

@@ -74,7 +74,6 @@ impl ConsumerGroup {
             timer: MemberTimer::Session,
             when: When::In(metadata.session_timeout_ms(view.settings)),
         });
-        noted.is_looking_up |= !look_up.is_empty();
         Ok(Change { records, alarms, noted, look_up, classic: None, answer })
     }
 

@@ -41,7 +41,9 @@ impl ConsumerGroup {
         };
         sender.check_epoch(request.member_epoch, owned.as_ref())?;
         let metadata = told(&sender.member.metadata, request, client);
-        let followed = self.follow(&sender, &metadata, owned.as_ref(), view, records)?;
+        let mut followed = self.follow(&sender, &metadata, owned.as_ref(), view, records)?;
+        // Only a heartbeat starts a look-up. After the JoinGroup of a classic member, it is still due.
+        followed.noted.is_looking_up |= !followed.look_up.is_empty();
         let current = &followed.answer;
         let tells_all = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())

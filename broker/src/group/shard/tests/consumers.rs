@@ -10,6 +10,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::group::classic::{JoinReply, SyncReply};
+use crate::group::consumer::look_up;
 use crate::group::{ClientContext, Refused};
 
 /// The id of the topic `t`.
@@ -82,6 +83,17 @@ impl World {
             protocol::messages::consumer_group_heartbeat_response::TopicPartitions,
         >| { topics.into_iter().flat_map(|topic| topic.partitions).collect() };
         (response.member_epoch, response.assignment.map(|assignment| partitions(assignment.topic_partitions)))
+    }
+
+    /// Whether the heartbeat starts a look-up. If so, its result comes at once.
+    fn looks_up(&mut self, request: &ConsumerGroupHeartbeatRequest) -> bool {
+        let token = self.token();
+        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+        let (beat, _) =
+            self.run(|shard, cx| shard.consumer_heartbeat(request, client, None, token, cx)).unwrap();
+        let found = look_up(&beat.look_up, &self.shard.cluster.look().metadata, |_| true);
+        self.run(|shard, cx| shard.looked_up("g", found, cx));
+        !beat.look_up.is_empty()
     }
 
     fn kind(&self) -> (&'static str, &'static str) {
@@ -277,4 +289,16 @@ fn an_empty_group_goes_with_its_last_offset() {
     world.told(&heartbeat("c", -1));
     world.pass(600_000);
     assert!(world.shard.list().is_empty() && world.replayed().list().is_empty());
+}
+
+#[test]
+fn a_classic_member_does_not_end_the_look_ups() {
+    let mut world = world();
+    assert!(world.looks_up(&heartbeat("c", 0).with_subscribed_topic_regex(Some("a".into()))));
+    // The next look-up must wait, and is due when the classic member joins.
+    let other = heartbeat("d", 0).with_subscribed_topic_regex(Some("b".into()));
+    assert!(!world.looks_up(&other));
+    world.pass(10_001);
+    assert_eq!(world.join("", &[]).error, ErrorCode::NONE);
+    assert!(world.looks_up(&heartbeat("d", 2)));
 }
