@@ -218,6 +218,10 @@ impl NewerGroup for ConsumerGroup {
         }
     }
 
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
+    }
+
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::ConsumerGroup(_, Some(value)) => {

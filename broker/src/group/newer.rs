@@ -21,6 +21,9 @@ pub(in crate::group) trait NewerGroup {
     /// The member that goes with this record.
     fn removed_by(record: &OffsetsRecord) -> Option<&str>;
 
+    /// Whether the group has this member.
+    fn has_member(&self, member_id: &str) -> bool;
+
     /// Applies a record of this group that is in the log.
     fn apply(&mut self, record: OffsetsRecord) -> Applied;
 

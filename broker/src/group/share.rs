@@ -135,6 +135,10 @@ impl NewerGroup for ShareGroup {
         }
     }
 
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
+    }
+
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::ShareGroup(_, Some(value)) => {

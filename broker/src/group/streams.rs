@@ -178,6 +178,10 @@ impl NewerGroup for StreamsGroup {
         }
     }
 
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
+    }
+
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::StreamsGroup(_, Some(value)) => {

@@ -92,9 +92,12 @@ impl<G: NewerGroup> ServedGroups<G> {
         self.0.get(id).map(|served| served.end_offset)
     }
 
-    /// Keeps the memory for what a member has told, until it tells something else or leaves.
+    /// Keeps the memory for what a member has told, until it tells something else or leaves. What it tells while it
+    /// leaves is not kept: nothing would ever give that memory back.
     pub(super) fn keep(&mut self, id: &str, member: &str, memory: Option<Charge>) {
-        if let (Some(served), Some(memory)) = (self.0.get_mut(id), memory) {
+        if let (Some(served), Some(memory)) = (self.0.get_mut(id), memory)
+            && served.group.has_member(member)
+        {
             served.memory.insert(member.into(), memory);
         }
     }

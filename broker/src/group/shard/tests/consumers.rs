@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::*;
 use crate::group::classic::{JoinReply, SyncReply};
 use crate::group::consumer::look_up;
+use crate::group::member_memory::MemberMemory;
 use crate::group::{ClientContext, Refused};
 
 /// The id of the topic `t`.
@@ -301,4 +302,15 @@ fn a_classic_member_does_not_end_the_look_ups() {
     world.pass(10_001);
     assert_eq!(world.join("", &[]).error, ErrorCode::NONE);
     assert!(world.looks_up(&heartbeat("d", 2)));
+}
+
+#[test]
+fn a_member_that_leaves_keeps_no_memory() {
+    let (mut world, memory) = (world(), MemberMemory::new(100));
+    let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+    for epoch in [0, -1] {
+        let (request, told, token) = (heartbeat("c", epoch), memory.charge(49), world.token());
+        assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
+    }
+    assert!(memory.charge(100).is_some());
 }
