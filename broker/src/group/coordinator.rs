@@ -24,7 +24,7 @@ use crate::transaction_marker::TransactionMarker;
 use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest};
 use super::cluster_view::ClusterView;
 use super::consumer::{Refused, look_up};
-use super::member_memory::{Charge, MemberMemory};
+use super::member_memory::{Charge, MemberMemory, memory_of_names};
 use super::shard::{
     CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, ListedGroup, Shard,
     ShardResponse, Wait,
@@ -339,13 +339,6 @@ impl ShardResponse {
 fn told_bytes(request: &ConsumerGroupHeartbeatRequest) -> usize {
     let names = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
     memory_of_names(names.chain(request.subscribed_topic_regex.as_deref()))
-}
-
-/// The memory that a group needs to keep these names.
-fn memory_of_names<'a>(names: impl Iterator<Item = &'a str>) -> usize {
-    /// What a name takes beside its text.
-    const NAME: usize = 48;
-    names.map(|name| name.len() + NAME).sum()
 }
 
 /// Splits a shard's result into the value and the token of the parked request.

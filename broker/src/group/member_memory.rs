@@ -35,6 +35,23 @@ impl AsRef<[u8]> for Kept {
     }
 }
 
+impl Charge {
+    /// Counts at least `bytes`. They are in use already, so they may go beyond the limit.
+    pub(crate) fn at_least(mut self, bytes: usize) -> Self {
+        let more = bytes.saturating_sub(self.bytes);
+        self.memory.used.fetch_add(more, Ordering::Relaxed);
+        self.bytes += more;
+        self
+    }
+}
+
+/// The memory that a group needs to keep these names.
+pub(super) fn memory_of_names<'a>(names: impl Iterator<Item = &'a str>) -> usize {
+    /// What a name takes beside its text.
+    const NAME: usize = 48;
+    names.map(|name| name.len() + NAME).sum()
+}
+
 impl Drop for Charge {
     fn drop(&mut self) {
         self.memory.used.fetch_sub(self.bytes, Ordering::Relaxed);

@@ -16,7 +16,7 @@ use crate::coordinator::{Now, Token, write_error};
 use super::super::classic::{JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
 use super::super::cluster_view::Surroundings;
 use super::super::consumer::{Change, ConsumerGroup, Matches, MemberTimer, Refused, Settings, Upgrade, View};
-use super::super::member_memory::Charge;
+use super::super::member_memory::{Charge, memory_of_names};
 use super::super::newer::NewerGroup;
 use super::super::{ClientContext, records};
 use super::served::CONSUMER;
@@ -52,7 +52,12 @@ impl Shard {
         };
         let look_up = change.look_up.clone();
         let response = self.carry_out(&id, first, change, cx)?;
-        self.consumers.keep(&id, response.member_id.as_deref().unwrap_or_default(), memory);
+        let member_id = response.member_id.as_deref().unwrap_or_default();
+        // A member that tells only its pattern keeps its topics, and the other way round.
+        let memory = memory.zip(self.consumers.get(&id)).map(|(memory, served)| {
+            memory.at_least(memory_of_names(served.group.subscription_of(member_id).into_iter()))
+        });
+        self.consumers.keep(&id, member_id, memory);
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
         Ok((Beat { response, look_up }, wait))
     }

@@ -314,3 +314,14 @@ fn a_member_that_leaves_keeps_no_memory() {
     }
     assert!(memory.charge(100).is_some());
 }
+
+#[test]
+fn topics_still_count_when_a_member_tells_only_its_pattern() {
+    let (mut world, memory) = (world(), MemberMemory::new(100));
+    let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+    for request in [heartbeat("c", 0), heartbeat("c", 1).with_subscribed_topic_regex(Some("a".into()))] {
+        let (told, token) = (memory.charge(49), world.token());
+        assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
+    }
+    assert!(memory.charge(3).is_none() && memory.charge(2).is_some());
+}
