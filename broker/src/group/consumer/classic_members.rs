@@ -45,6 +45,10 @@ impl ConsumerGroup {
         let subscription = request.protocols.first().and_then(|(_, metadata)| subscription(metadata));
         let subscription = subscription.ok_or_else(|| refuse("The subscription cannot be read."))?;
         let owned = owned(&subscription, view);
+        if !is_unknown && request.instance_id.is_some() {
+            // A replaced process must hear that it is fenced. After any other error it joins anew, and replaces its successor.
+            self.known(member_id, request.instance_id.as_deref())?;
+        }
         let was_removed = !is_unknown && !self.members.contains_key(member_id);
         if was_removed && !owned.is_empty() && !planted::is(planted::Bug::RemovedMemberForgiven) {
             // The group has removed this member, and others may read its partitions. With this error it gives them up. Apache
@@ -53,12 +57,8 @@ impl ConsumerGroup {
         }
         let old = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance));
         let old = old.and_then(|id| self.members.get_key_value(id));
-        let (sender, records) = match (&request.instance_id, old) {
-            (Some(_), Some((old_id, old))) if is_unknown => self.replace(old_id, old, member_id),
-            (Some(instance), _) if !is_unknown => {
-                self.known(member_id, Some(instance))?;
-                (self.new_or_known(member_id), Vec::new())
-            }
+        let (sender, records) = match old {
+            Some((old_id, old)) if is_unknown => self.replace(old_id, old, member_id),
             _ => (self.new_or_known(member_id), Vec::new()),
         };
         let metadata = told(&sender.member.metadata, request, &subscription);
@@ -182,7 +182,7 @@ impl ConsumerGroup {
     }
 
     /// Whether all classic members support one of the protocols.
-    fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
+    pub(super) fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         let classic = || self.members.values().filter_map(|member| member.metadata.classic.as_ref());
         let by_all = |(name, _): &Protocol| {
             classic().all(|member| member.supported_protocols.iter().any(|own| *own.name == **name))

@@ -30,7 +30,7 @@ use uuid::Uuid;
 use super::classic_members::{assignment, classic_metadata, owned, subscription, version_of};
 use super::member::{Current, MemberMetadata, Reconciliation};
 use super::{Alarm, ConsumerGroup, MemberTimer, Partitions, Refused, Subscriptions, View, When};
-use crate::group::classic::{ClassicGroup, Converted, Protocol};
+use crate::group::classic::{ClassicGroup, Converted, JoinRequest, Protocol};
 use crate::group::newer::NewerGroup;
 
 /// A classic group that becomes a consumer group.
@@ -166,18 +166,15 @@ impl ConsumerGroup {
         Some(ClassicGroup::converted(self.epoch, members, assigned, view.now))
     }
 
-    /// Whether only this static member speaks the newer protocol. If it comes
-    /// back with the classic protocol, the group is a classic one again.
-    pub(crate) fn is_last_of_its_kind(&self, instance_id: &str) -> bool {
-        let member = self.static_members.get(instance_id);
-        member.is_some_and(|id| {
-            self.members.iter().all(|(other, member)| (other == id) == member.metadata.classic.is_none())
-        })
-    }
-
-    /// The id of a static member.
-    pub(crate) fn static_member(&self, instance_id: &str) -> Option<&Arc<str>> {
-        self.static_members.get(instance_id)
+    /// The only member of the newer protocol, if it is a static one that comes back with this JoinGroup. Then the group is a
+    /// classic one again. A request with a member id is from a process that was replaced, and must not take the place back.
+    pub(crate) fn last_replaced_by(&self, request: &JoinRequest) -> Option<&Arc<str>> {
+        let id = self.static_members.get(request.instance_id.as_ref()?)?;
+        let is_last =
+            self.members.iter().all(|(other, member)| (other == id) == member.metadata.classic.is_none());
+        let may_join =
+            request.member_id.is_empty() && self.supports(&request.protocol_type, &request.protocols);
+        (is_last && may_join).then_some(id)
     }
 }
 

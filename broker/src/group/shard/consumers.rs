@@ -202,15 +202,11 @@ impl Shard {
         let around = self.surroundings(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
         let (id, group) = (id.clone(), &served.group);
-        let last = request
-            .instance_id
-            .as_deref()
-            .filter(|instance| around.settings.may_downgrade && group.is_last_of_its_kind(instance));
-        if let Some(old) = last.and_then(|instance| group.static_member(instance)) {
+        if let Some(old) = group.last_replaced_by(&request).filter(|_| around.settings.may_downgrade) {
             // Without its old self, the group is a classic one, or empty.
             let change = group.without(&[old], &around.view(), ());
             match self.carry_out(&id, Vec::new(), change, cx) {
-                Ok(()) => self.join(group_id, JoinRequest { member_id: "".into(), ..request }, token, cx),
+                Ok(()) => self.join(group_id, request, token, cx),
                 Err(error) => cx.answers.push((token, ShardResponse::Done(Err(error)))),
             }
             return;

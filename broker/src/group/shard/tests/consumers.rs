@@ -105,11 +105,16 @@ impl World {
 
     /// A classic consumer joins. `owned` is what it reads.
     fn join(&mut self, member_id: &str, owned: &[i32]) -> JoinReply {
+        self.join_as(member_id, None, owned)
+    }
+
+    fn join_as(&mut self, member_id: &str, instance_id: Option<&str>, owned: &[i32]) -> JoinReply {
         let mut metadata = vec![0, 1, 0, 0, 0, 1, 0, 1, b't', 255, 255, 255, 255, 0, 0, 0, 1, 0, 1, b't'];
         metadata.extend(i32::try_from(owned.len()).unwrap().to_be_bytes());
         metadata.extend(owned.iter().flat_map(|partition| partition.to_be_bytes()));
         let protocols = vec![("range".into(), Bytes::from(metadata))];
-        let request = JoinRequest { protocols, ..join_of(member_id, "m") };
+        let request =
+            JoinRequest { protocols, instance_id: instance_id.map(Arc::from), ..join_of(member_id, "m") };
         let token = self.token();
         self.run(|shard, cx| shard.join("g", request, token, cx));
         if !self.answers.contains_key(&token) {
@@ -324,4 +329,20 @@ fn topics_still_count_when_a_member_tells_only_its_pattern() {
         assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
     }
     assert!(memory.charge(3).is_none() && memory.charge(2).is_some());
+}
+
+/// The first heartbeat of the static member `i`.
+fn static_join() -> ConsumerGroupHeartbeatRequest {
+    heartbeat("c", 0).with_instance_id(Some("i".into()))
+}
+
+#[test]
+fn a_replaced_classic_member_stays_fenced() {
+    let mut world = world();
+    world.join_as("", Some("i"), &[]);
+    world.sync(1, &assignment(0, &[0, 1]));
+    assert_eq!(world.told(&static_join()), (1, Some(vec![0, 1])));
+    assert_eq!(world.join_as("m", Some("i"), &[]).error, ErrorCode::FENCED_INSTANCE_ID);
+    assert_eq!(world.join_as("m", Some("i"), &[0, 1]).error, ErrorCode::FENCED_INSTANCE_ID);
+    assert_eq!(world.told(&heartbeat("c", 1)), (1, None));
 }
