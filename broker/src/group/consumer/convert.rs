@@ -12,6 +12,10 @@
 //! forgotten by then what they are. So a member also keeps what it told when it joined, unless somebody else has it.
 //! Apache Kafka 4.1 does not look at that, and can give such a partition to a second reader.
 //!
+//! A classic group may change while partitions have no reader: during a rebalance, or before its leader has heard of new ones.
+//! A static member that takes the place of its old self causes no new assignment, so the change itself must. In Apache Kafka 4.1,
+//! these partitions stay unread.
+//!
 //! One more difference from Kafka: the last member of the newer protocol may be a static one that comes back with the classic
 //! protocol. Here the group then rebalances, also if nothing else has changed.
 
@@ -30,7 +34,7 @@ use uuid::Uuid;
 use super::classic_members::{assignment, classic_metadata, owned, subscription, version_of};
 use super::member::{Current, MemberMetadata, Reconciliation};
 use super::{Alarm, ConsumerGroup, MemberTimer, Partitions, Refused, Subscriptions, View, When};
-use crate::group::classic::{ClassicGroup, Converted, JoinRequest, Protocol};
+use crate::group::classic::{ClassicGroup, Converted, JoinRequest, Protocol, State};
 use crate::group::newer::NewerGroup;
 
 /// A classic group that becomes a consumer group.
@@ -96,23 +100,30 @@ impl ConsumerGroup {
             members.push((member_id, metadata, assigned));
         }
         keep_claimed(&mut members, claims);
-        Ok(Self::with_members(id, classic.generation, &members, view))
+        Ok(Self::with_members(id, classic, &members, view))
     }
 
     fn with_members(
         id: Arc<str>,
-        epoch: i32,
+        classic: &ClassicGroup,
         members: &[(&Arc<str>, MemberMetadata, Partitions)],
         view: &View<'_>,
     ) -> Upgrade {
-        let mut group = Self::new(id);
+        let (mut group, epoch) = (Self::new(id), classic.generation);
         let matches = std::collections::BTreeMap::new();
-        let hash =
-            Subscriptions::new(members.iter().map(|(_, metadata, _)| metadata), &matches).hash(view.metadata);
+        let subscriptions = Subscriptions::new(members.iter().map(|(_, metadata, _)| metadata), &matches);
+        let targets = targets(members, view);
+        let assigned: usize = targets.iter().map(|target| target.iter().count()).sum();
+        let is_complete =
+            classic.state() == State::Stable && assigned == subscriptions.partitions(view.metadata);
+        // With the hash of no topics, the group assigns at once, even if the member that joins changes nothing.
+        let hash = if is_complete { subscriptions.hash(view.metadata) } else { 0 };
         let mut records: Vec<OffsetsRecord> = Vec::with_capacity(3 * members.len() + 2);
         records.extend(members.iter().map(|(id, metadata, _)| group.member_record(id, Some(metadata))));
         records.push(group.epoch_record(epoch, hash));
-        records.extend(members.iter().map(|(id, _, assigned)| group.target_record(id, Some(assigned))));
+        records.extend(
+            members.iter().zip(&targets).map(|((id, _, _), target)| group.target_record(id, Some(target))),
+        );
         records.push(group.assignment_record(epoch));
         let mut alarms = Vec::with_capacity(members.len());
         for (id, metadata, assigned) in members {
@@ -176,6 +187,23 @@ impl ConsumerGroup {
             request.member_id.is_empty() && self.supports(&request.protocol_type, &request.protocols);
         (is_last && may_join).then_some(id)
     }
+}
+
+/// What the members should keep: partitions that exist, of their own topics, each of them once. The assignors rely on that, but
+/// the leader of a classic group may have had older metadata, or other rules.
+fn targets(members: &[(&Arc<str>, MemberMetadata, Partitions)], view: &View<'_>) -> Vec<Partitions> {
+    let mut taken: HashSet<(Uuid, i32)> = HashSet::new();
+    let mut targets: Vec<Partitions> = Vec::with_capacity(members.len());
+    for (_, metadata, assigned) in members {
+        let kept = assigned.iter().filter(|&(id, partition)| {
+            let is_wanted = view.metadata.topics.by_id(id).is_some_and(|topic| {
+                topic.partition(partition).is_some() && metadata.topics.contains(topic.name.as_str())
+            });
+            is_wanted && taken.insert((id, partition))
+        });
+        targets.push(kept.collect());
+    }
+    targets
 }
 
 /// What a member told when it joined: the partitions that it read then.

@@ -68,6 +68,12 @@ impl<'a> Subscriptions<'a> {
         if alike { Subscribed::Alike } else { Subscribed::Differently }
     }
 
+    /// The number of partitions of all subscribed topics.
+    pub(super) fn partitions(&self, image: &MetadataImage) -> usize {
+        let topics = self.topics.keys().filter_map(|name| image.topics.by_name(name));
+        topics.map(|topic| topic.partitions.len()).sum()
+    }
+
     /// A hash of all that an assignment depends on.
     pub(super) fn hash(&self, image: &MetadataImage) -> i64 {
         hash_of_topics(self.topics.keys().copied(), image)

@@ -346,3 +346,16 @@ fn a_replaced_classic_member_stays_fenced() {
     assert_eq!(world.join_as("m", Some("i"), &[0, 1]).error, ErrorCode::FENCED_INSTANCE_ID);
     assert_eq!(world.told(&heartbeat("c", 1)), (1, None));
 }
+
+#[test]
+fn no_partition_stays_unread_when_a_static_member_changes_the_protocol() {
+    // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
+    for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
+        let mut world = world();
+        world.join_as("", Some("i"), &[]);
+        if let Some(assigned) = &assigned {
+            world.sync(1, &assignment(0, assigned));
+        }
+        assert_eq!(world.told(&static_join()), (2, Some(vec![0, 1])), "{assigned:?}");
+    }
+}
