@@ -154,6 +154,16 @@ impl ConsumerGroup {
         Ok((has_changed, if is_due { patterns } else { BTreeSet::new() }))
     }
 
+    /// Whether a member with this pattern, which has no topics, should still have partitions of the pattern that it had before.
+    fn has_older_targets(&self, pattern: &Arc<str>, view: &View<'_>) -> bool {
+        let mut users = self.members.iter().filter(|(_, member)| member.metadata.pattern() == Some(pattern));
+        users.any(|(id, member)| {
+            let targets = self.targets.get(id).into_iter().flat_map(Partitions::topics);
+            let mut topics = targets.filter_map(|(topic, _)| view.metadata.topics.by_id(topic));
+            topics.any(|topic| !member.metadata.topics.contains(topic.name.as_str()))
+        })
+    }
+
     /// The topics for the patterns are known. They may be the same as before.
     pub(crate) fn looked_up(&self, found: BTreeMap<Arc<str>, Matches>, view: &View<'_>) -> Change<()> {
         let mut change = self.unchanged(());
@@ -163,7 +173,10 @@ impl ConsumerGroup {
         for (pattern, found) in found.into_iter().filter(|(pattern, _)| self.patterns.contains_key(pattern)) {
             let found = Matches { at_ms: view.now.wall_ms, ..found };
             let topics = self.matches.get(&pattern).map(|matches| &matches.topics);
-            has_changed |= topics.map_or(!found.topics.is_empty(), |topics| *topics != found.topics);
+            has_changed |= match topics {
+                Some(topics) => *topics != found.topics,
+                None => !found.topics.is_empty() || self.has_older_targets(&pattern, view),
+            };
             change.records.push(self.pattern_record(&pattern, Some(&found)));
             matches.insert(pattern, found);
         }

@@ -182,6 +182,18 @@ fn topics_by_pattern() {
     assert_eq!(kinds(&world), [5, 16, 3, 7, 6, 8]);
 }
 
+#[test]
+fn a_pattern_without_topics_takes_the_partitions_of_the_one_before() {
+    let mut world = World::new(&[("a", 2)]);
+    world.heartbeat(&join("m1", &[]).with_subscribed_topic_regex(Some("a".into()))).unwrap();
+    assert!(world.look_up());
+    world.heartbeat(&join("m2", &[]).with_subscribed_topic_regex(Some("a".into()))).unwrap();
+    world.wait(10_001);
+    world.heartbeat(&heartbeat("m2", 3).with_subscribed_topic_regex(Some("none".into()))).unwrap();
+    assert!(world.look_up());
+    assert_eq!(told(&world.heartbeat(&heartbeat("m2", 3)).unwrap()), Some(vec![]));
+}
+
 /// The hashes of `g-848` and `g-848-regex` in the golden data of Apache Kafka 4.1.2.
 #[test]
 fn hashes_topics_as_kafka() {
