@@ -283,15 +283,18 @@ impl Broker {
     }
 
     /// Moves the leaderships to other brokers, while this one still serves clients. False if there are no others: a single broker
-    /// first closes its connections, because for clients this is better than partitions without a leader.
+    /// first closes its connections, because for clients this is better than partitions without a leader. Also false
+    /// without `controlled.shutdown.enable`. In ZooKeeper mode, the way to the controller looks at that key.
     pub async fn hand_over(&self) -> bool {
         self.probe.enter(Stage::Stopping);
         let image = self.ctx.metadata.image();
         let is_alone = MetadataCache::alive(&image).all(|broker| broker.id == self.ctx.config.node_id);
-        if !is_alone && !self.lifecycle.is_leaving() {
+        let is_wanted = self.ctx.told.is_some() || self.ctx.settings().controlled_shutdown_enable;
+        let hands_over = is_wanted && !is_alone;
+        if hands_over && !self.lifecycle.is_leaving() {
             self.lifecycle.shut_down(STOP_GRACE).await;
         }
-        !is_alone
+        hands_over
     }
 
     /// Stops the broker cleanly. After this, the directories can be opened without recovery.

@@ -10,8 +10,10 @@ use minikafka_tests::clients::CLIENTS;
 use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic, text};
 use minikafka_tests::node::{PATIENCE, Target};
 use minikafka_tests::program::{Event, Program};
+use minikafka_tests::wire::name;
 use protocol::ErrorCode;
-use protocol::messages::FindCoordinatorRequest;
+use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use protocol::messages::{BrokerId, FetchRequest, FindCoordinatorRequest};
 use serde_json::json;
 
 const PARTITIONS: i32 = 6;
@@ -158,4 +160,28 @@ fn a_group_changes_its_protocol_while_it_runs() {
     readers.leave(1, "new");
     readers.write(&cluster);
     readers.settle("the classic protocol again");
+}
+
+/// A Java consumer that hears of a new leader after its last poll commits nothing for that partition when it closes. Tests of
+/// Apache Kafka rely on a broker that stops without telling.
+#[test]
+fn without_a_controlled_shutdown_no_fetch_hears_of_the_next_leader() {
+    let settings = [("controlled.shutdown.enable", "false")];
+    let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined; 3], Mode::KRAFT, &settings);
+    cluster.create_assigned(1, "t", &[&[2, 3]]);
+    cluster.produce("t", 0, "value");
+    let partition = FetchPartition::default().with_fetch_offset(1).with_partition_max_bytes(1_000);
+    let topic = FetchTopic::default().with_topic(name("t")).with_partitions(vec![partition]);
+    let request = FetchRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_max_wait_ms(60_000)
+        .with_min_bytes(1)
+        .with_session_epoch(-1)
+        .with_topics(vec![topic]);
+    let mut wire = cluster.wire(2);
+    let sent = wire.send(12, &request).expect("the fetch is sent");
+    cluster.node_mut(2).stop();
+    if let Ok(answer) = wire.receive::<FetchRequest>(12, sent) {
+        assert_eq!(ErrorCode(answer.responses[0].partitions[0].error_code), ErrorCode::NONE);
+    }
 }

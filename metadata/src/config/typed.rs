@@ -259,6 +259,8 @@ typed! {
     BrokerConfig {
         /// Whether a Metadata request for an unknown topic creates it:
         auto_create_topics_enable: bool = "auto.create.topics.enable",
+        /// Whether a broker moves its leaderships before it closes its connections:
+        controlled_shutdown_enable: bool = "controlled.shutdown.enable",
         /// The rack of the broker:
         broker_rack: Option<String> = "broker.rack",
         /// Time between two heartbeats to the controller:

@@ -25,7 +25,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
         .or("600000")
         .does("A connection without a request for this time is closed. A negative value means never."),
     boolean("controlled.shutdown.enable").or("true").does(
-        "Whether a broker in ZooKeeper mode moves its leaderships before it stops. In KRaft mode it always does.",
+        "Whether a broker moves its leaderships before it closes its connections. If not, a broker in KRaft mode does so right after.",
     ),
     string("controller.listener.names")
         .does("The names of the controller's listeners. Brokers connect to the first one."),
