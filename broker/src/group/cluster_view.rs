@@ -100,9 +100,9 @@ impl Seen {
         }
     }
 
-    /// The value that a group has for one of its keys.
+    /// The value that a group has for one of its keys. It is stored as it was given, perhaps with spaces.
     fn own_value(&self, group_id: &str, key: &str) -> Option<i32> {
         let resource = ConfigResource { kind: resource_type::GROUP, name: group_id.to_owned() };
-        self.metadata.configs.resources.get(&resource)?.get(key)?.parse().ok()
+        self.metadata.configs.resources.get(&resource)?.get(key)?.trim().parse().ok()
     }
 }

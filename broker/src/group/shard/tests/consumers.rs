@@ -3,9 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use metadata::delta::MetadataDelta;
+use metadata::image::resource_type;
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, TopicName};
-use protocol::records::{PartitionRecord, Record, TopicRecord};
+use protocol::records::{ConfigRecord, PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
@@ -358,4 +359,19 @@ fn no_partition_stays_unread_when_a_static_member_changes_the_protocol() {
         }
         assert_eq!(world.told(&static_join()), (2, Some(vec![0, 1])), "{assigned:?}");
     }
+}
+
+#[test]
+fn a_setting_of_a_group_may_have_spaces() {
+    let setting = ConfigRecord {
+        resource_type: resource_type::GROUP,
+        resource_name: "g".into(),
+        name: "consumer.heartbeat.interval.ms".into(),
+        value: Some("7000 ".into()),
+    };
+    let mut delta = MetadataDelta::new(MetadataImage::empty());
+    delta.replay(&Record::Config(setting)).unwrap();
+    let mut world = World::new();
+    world.shard.cluster = Arc::new(ClusterView::new(Arc::new(Topics(Arc::new(delta.after().clone())))));
+    assert_eq!(world.beat(&heartbeat("c", 0)).unwrap().0.heartbeat_interval_ms, 7_000);
 }
