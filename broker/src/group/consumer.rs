@@ -26,6 +26,7 @@ mod leave;
 mod member;
 mod partitions;
 mod pattern;
+mod re2;
 mod reconcile;
 mod records;
 mod subscriptions;
@@ -215,6 +216,10 @@ impl NewerGroup for ConsumerGroup {
             OffsetsRecord::ConsumerGroupMember(key, None) => Some(&key.member_id),
             _ => None,
         }
+    }
+
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
     }
 
     fn apply(&mut self, record: OffsetsRecord) -> Applied {

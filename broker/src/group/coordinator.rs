@@ -8,6 +8,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use metadata::authorizer::{Access, Resource};
 use metadata::delta::MetadataDelta;
@@ -23,12 +24,15 @@ use crate::transaction_marker::TransactionMarker;
 use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest};
 use super::cluster_view::ClusterView;
 use super::consumer::{Refused, look_up};
-use super::member_memory::{Charge, MemberMemory};
+use super::member_memory::{Charge, MemberMemory, memory_of_names};
 use super::shard::{
     CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, ListedGroup, Shard,
     ShardResponse, Wait,
 };
 use super::{ClientContext, GroupConfig, Groups, TopicLookup};
+
+/// The pause before a shard whose lock was not free is asked again.
+const BUSY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The coordinator of every group whose partition of `__consumer_offsets` this broker leads.
 pub type GroupCoordinator = Coordinator<Shard>;
@@ -143,8 +147,13 @@ impl GroupCoordinator {
         tokio::spawn(async move {
             let sees = move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
             let found = blocking(move || look_up(&patterns, &metadata, sees)).await;
-            // If this broker is no longer the coordinator, another one looks them up.
-            let _ = this.with_id(&id, |shard, cx| (shard.looked_up(&id, found, cx), None));
+            // The group starts no other look-up until it has this result, so a busy shard is asked again. If this broker is
+            // no longer the coordinator, another one looks them up.
+            let tell =
+                || this.with_id(&id, |shard, cx| (shard.looked_up(&id, found.clone(), cx), None)).err();
+            while tell() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
+                tokio::time::sleep(BUSY_PAUSE).await;
+            }
         });
     }
 
@@ -330,13 +339,6 @@ impl ShardResponse {
 fn told_bytes(request: &ConsumerGroupHeartbeatRequest) -> usize {
     let names = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
     memory_of_names(names.chain(request.subscribed_topic_regex.as_deref()))
-}
-
-/// The memory that a group needs to keep these names.
-fn memory_of_names<'a>(names: impl Iterator<Item = &'a str>) -> usize {
-    /// What a name takes beside its text.
-    const NAME: usize = 48;
-    names.map(|name| name.len() + NAME).sum()
 }
 
 /// Splits a shard's result into the value and the token of the parked request.

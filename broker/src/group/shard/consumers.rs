@@ -16,7 +16,7 @@ use crate::coordinator::{Now, Token, write_error};
 use super::super::classic::{JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
 use super::super::cluster_view::Surroundings;
 use super::super::consumer::{Change, ConsumerGroup, Matches, MemberTimer, Refused, Settings, Upgrade, View};
-use super::super::member_memory::Charge;
+use super::super::member_memory::{Charge, memory_of_names};
 use super::super::newer::NewerGroup;
 use super::super::{ClientContext, records};
 use super::served::CONSUMER;
@@ -52,7 +52,12 @@ impl Shard {
         };
         let look_up = change.look_up.clone();
         let response = self.carry_out(&id, first, change, cx)?;
-        self.consumers.keep(&id, response.member_id.as_deref().unwrap_or_default(), memory);
+        let member_id = response.member_id.as_deref().unwrap_or_default();
+        // A member that tells only its pattern keeps its topics, and the other way round.
+        let memory = memory.zip(self.consumers.get(&id)).map(|(memory, served)| {
+            memory.at_least(memory_of_names(served.group.subscription_of(member_id).into_iter()))
+        });
+        self.consumers.keep(&id, member_id, memory);
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
         Ok((Beat { response, look_up }, wait))
     }
@@ -197,15 +202,11 @@ impl Shard {
         let around = self.surroundings(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
         let (id, group) = (id.clone(), &served.group);
-        let last = request
-            .instance_id
-            .as_deref()
-            .filter(|instance| around.settings.may_downgrade && group.is_last_of_its_kind(instance));
-        if let Some(old) = last.and_then(|instance| group.static_member(instance)) {
+        if let Some(old) = group.last_replaced_by(&request).filter(|_| around.settings.may_downgrade) {
             // Without its old self, the group is a classic one, or empty.
             let change = group.without(&[old], &around.view(), ());
             match self.carry_out(&id, Vec::new(), change, cx) {
-                Ok(()) => self.join(group_id, JoinRequest { member_id: "".into(), ..request }, token, cx),
+                Ok(()) => self.join(group_id, request, token, cx),
                 Err(error) => cx.answers.push((token, ShardResponse::Done(Err(error)))),
             }
             return;

@@ -3,13 +3,16 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use metadata::delta::MetadataDelta;
+use metadata::image::resource_type;
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, GroupId, TopicName};
-use protocol::records::{PartitionRecord, Record, TopicRecord};
+use protocol::records::{ConfigRecord, PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
 use crate::group::classic::{JoinReply, SyncReply};
+use crate::group::consumer::look_up;
+use crate::group::member_memory::MemberMemory;
 use crate::group::{ClientContext, Refused};
 
 /// The id of the topic `t`.
@@ -84,6 +87,17 @@ impl World {
         (response.member_epoch, response.assignment.map(|assignment| partitions(assignment.topic_partitions)))
     }
 
+    /// Whether the heartbeat starts a look-up. If so, its result comes at once.
+    fn looks_up(&mut self, request: &ConsumerGroupHeartbeatRequest) -> bool {
+        let token = self.token();
+        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+        let (beat, _) =
+            self.run(|shard, cx| shard.consumer_heartbeat(request, client, None, token, cx)).unwrap();
+        let found = look_up(&beat.look_up, &self.shard.cluster.look().metadata, |_| true);
+        self.run(|shard, cx| shard.looked_up("g", found, cx));
+        !beat.look_up.is_empty()
+    }
+
     fn kind(&self) -> (&'static str, &'static str) {
         let listed = self.shard.list();
         let listed = listed.iter().find(|group| &*group.group_id == "g").unwrap();
@@ -92,11 +106,16 @@ impl World {
 
     /// A classic consumer joins. `owned` is what it reads.
     fn join(&mut self, member_id: &str, owned: &[i32]) -> JoinReply {
+        self.join_as(member_id, None, owned)
+    }
+
+    fn join_as(&mut self, member_id: &str, instance_id: Option<&str>, owned: &[i32]) -> JoinReply {
         let mut metadata = vec![0, 1, 0, 0, 0, 1, 0, 1, b't', 255, 255, 255, 255, 0, 0, 0, 1, 0, 1, b't'];
         metadata.extend(i32::try_from(owned.len()).unwrap().to_be_bytes());
         metadata.extend(owned.iter().flat_map(|partition| partition.to_be_bytes()));
         let protocols = vec![("range".into(), Bytes::from(metadata))];
-        let request = JoinRequest { protocols, ..join_of(member_id, "m") };
+        let request =
+            JoinRequest { protocols, instance_id: instance_id.map(Arc::from), ..join_of(member_id, "m") };
         let token = self.token();
         self.run(|shard, cx| shard.join("g", request, token, cx));
         if !self.answers.contains_key(&token) {
@@ -277,4 +296,82 @@ fn an_empty_group_goes_with_its_last_offset() {
     world.told(&heartbeat("c", -1));
     world.pass(600_000);
     assert!(world.shard.list().is_empty() && world.replayed().list().is_empty());
+}
+
+#[test]
+fn a_classic_member_does_not_end_the_look_ups() {
+    let mut world = world();
+    assert!(world.looks_up(&heartbeat("c", 0).with_subscribed_topic_regex(Some("a".into()))));
+    // The next look-up must wait, and is due when the classic member joins.
+    let other = heartbeat("d", 0).with_subscribed_topic_regex(Some("b".into()));
+    assert!(!world.looks_up(&other));
+    world.pass(10_001);
+    assert_eq!(world.join("", &[]).error, ErrorCode::NONE);
+    assert!(world.looks_up(&heartbeat("d", 2)));
+}
+
+#[test]
+fn a_member_that_leaves_keeps_no_memory() {
+    let (mut world, memory) = (world(), MemberMemory::new(100));
+    let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+    for epoch in [0, -1] {
+        let (request, told, token) = (heartbeat("c", epoch), memory.charge(49), world.token());
+        assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
+    }
+    assert!(memory.charge(100).is_some());
+}
+
+#[test]
+fn topics_still_count_when_a_member_tells_only_its_pattern() {
+    let (mut world, memory) = (world(), MemberMemory::new(100));
+    let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+    for request in [heartbeat("c", 0), heartbeat("c", 1).with_subscribed_topic_regex(Some("a".into()))] {
+        let (told, token) = (memory.charge(49), world.token());
+        assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
+    }
+    assert!(memory.charge(3).is_none() && memory.charge(2).is_some());
+}
+
+/// The first heartbeat of the static member `i`.
+fn static_join() -> ConsumerGroupHeartbeatRequest {
+    heartbeat("c", 0).with_instance_id(Some("i".into()))
+}
+
+#[test]
+fn a_replaced_classic_member_stays_fenced() {
+    let mut world = world();
+    world.join_as("", Some("i"), &[]);
+    world.sync(1, &assignment(0, &[0, 1]));
+    assert_eq!(world.told(&static_join()), (1, Some(vec![0, 1])));
+    assert_eq!(world.join_as("m", Some("i"), &[]).error, ErrorCode::FENCED_INSTANCE_ID);
+    assert_eq!(world.join_as("m", Some("i"), &[0, 1]).error, ErrorCode::FENCED_INSTANCE_ID);
+    assert_eq!(world.told(&heartbeat("c", 1)), (1, None));
+}
+
+#[test]
+fn no_partition_stays_unread_when_a_static_member_changes_the_protocol() {
+    // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
+    for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
+        let mut world = world();
+        world.join_as("", Some("i"), &[]);
+        if let Some(assigned) = &assigned {
+            world.sync(1, &assignment(0, assigned));
+        }
+        assert_eq!(world.told(&static_join()), (2, Some(vec![0, 1])), "{assigned:?}");
+    }
+}
+
+#[test]
+fn a_setting_of_a_group_may_have_spaces() {
+    let setting = ConfigRecord {
+        resource_type: resource_type::GROUP,
+        resource_name: "g".into(),
+        name: "consumer.heartbeat.interval.ms".into(),
+        value: Some("7000 ".into()),
+    };
+    let mut delta = MetadataDelta::new(MetadataImage::empty());
+    delta.replay(&Record::Config(setting)).unwrap();
+    let mut world = World::new();
+    world.shard.cluster = Arc::new(ClusterView::new(Arc::new(Topics(Arc::new(delta.after().clone())))));
+    assert_eq!(world.beat(&heartbeat("c", 0)).unwrap().0.heartbeat_interval_ms, 7_000);
 }
