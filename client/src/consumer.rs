@@ -374,7 +374,7 @@ impl Consumer {
         let _waiting = pulse.as_deref().map(group::Waiting::new);
         loop {
             self.ask();
-            self.step().await;
+            self.step_until(self.positions.rested_at()).await;
             if let Some(record) = self.next_record()? {
                 return Ok(record);
             }
@@ -591,8 +591,13 @@ impl Consumer {
 
     /// Waits until something happens, and handles it.
     async fn step(&mut self) {
+        self.step_until(None).await;
+    }
+
+    /// Like [`Consumer::step`], but not longer than until this time.
+    async fn step_until(&mut self, until: Option<Instant>) {
         let later = Instant::now() + Duration::from_secs(1);
-        let until = self.positions.rested_at().map_or(later, |at| at.min(later));
+        let until = until.map_or(later, |at| at.min(later));
         let news = async {
             match &mut self.group {
                 Some(group) if !self.is_changing => group.events.recv().await,

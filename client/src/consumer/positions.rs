@@ -175,8 +175,10 @@ impl Positions {
         let full = self.partitions.values().filter(|tracked| tracked.ahead >= AHEAD && !tracked.is_paused);
         let full: HashSet<i32> = full.filter_map(|tracked| Some(leader(tracked)?.node.id)).collect();
         for tracked in self.partitions.values_mut() {
-            let waits = tracked.not_before.is_some_and(|at| now < at);
-            if tracked.is_asked || tracked.is_paused || waits || tracked.ahead >= AHEAD {
+            // A time in the past would wake the consumer again and again.
+            tracked.not_before.take_if(|at| *at <= now);
+            if tracked.is_asked || tracked.is_paused || tracked.not_before.is_some() || tracked.ahead >= AHEAD
+            {
                 continue;
             }
             let asked = Asked { partition: tracked.name.clone(), round: tracked.round };
@@ -357,5 +359,18 @@ mod tests {
         positions.answered(2);
         positions.failed(&wanted.asked, now, Duration::ZERO);
         assert_eq!(ask(&mut positions, now).records.into_keys().collect::<Vec<_>>(), [1]);
+    }
+
+    #[test]
+    fn a_pause_that_is_over_wakes_nobody() {
+        let (mut positions, now, pause) = (Positions::default(), Instant::now(), Duration::from_secs(1));
+        positions.assign([name()]);
+        positions.seek(&name(), Ok(0));
+        let wanted = fetching(&mut positions, now);
+        positions.failed(&wanted.asked, now, pause);
+        assert_eq!(positions.rested_at(), Some(now + pause));
+        positions.pause(&name(), true);
+        ask(&mut positions, now + pause);
+        assert_eq!(positions.rested_at(), None);
     }
 }
