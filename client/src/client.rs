@@ -375,6 +375,20 @@ impl Client {
         if missing.is_empty() { Ok(()) } else { self.learn(&missing).await }
     }
 
+    /// For who has found no leader for a partition of these topics, and looks again afterwards. If there is nothing better
+    /// to know, this takes `retry.backoff.ms`, and the next call asks the cluster.
+    pub(crate) async fn find_leaders(&self, topics: &[impl AsRef<str> + Sync]) -> Result<()> {
+        let names: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
+        // What is known was not enough: the topic may have more partitions by now, or be another one.
+        let was_known = names.iter().all(|topic| self.metadata().topic(topic, Instant::now()).is_some());
+        let learnt = self.learn_topics(names.iter().copied()).await;
+        if was_known || learnt.is_err() || !names.iter().all(|topic| self.metadata().has_leaders(topic)) {
+            tokio::time::sleep(self.config().retry_backoff).await;
+            names.iter().for_each(|topic| self.metadata().doubt(topic));
+        }
+        learnt
+    }
+
     /// Asks any node about the cluster and these topics.
     async fn learn(&self, topics: &[&str]) -> Result<()> {
         let node = self.any();

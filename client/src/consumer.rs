@@ -564,12 +564,10 @@ impl Consumer {
             self.fetch(node, wanted);
         }
         if !lost.is_empty() && !std::mem::replace(&mut self.is_learning, true) {
-            let (client, pause) = (self.client.clone(), self.client.config().retry_backoff);
+            let (client, lost) = (self.client.clone(), Vec::from_iter(lost));
             self.tasks.spawn(async move {
-                let learnt = client.learn_topics(lost.iter().map(String::as_str)).await;
-                if learnt.is_err() || !lost.iter().all(|topic| client.metadata().has_leaders(topic)) {
-                    tokio::time::sleep(pause).await;
-                    lost.iter().for_each(|topic| client.metadata().doubt(topic));
+                if let Err(error) = client.find_leaders(&lost).await {
+                    tracing::debug!("leaders are looked up again: {error}");
                 }
                 Event::Learnt
             });

@@ -298,10 +298,8 @@ impl ShareConsumer {
         if is_lost && !std::mem::replace(&mut self.is_learning, true) {
             let (client, topics) = (self.client.clone(), self.topics.clone());
             self.tasks.spawn(async move {
-                let learnt = client.learn_topics(topics.iter().map(String::as_str)).await;
-                if learnt.is_err() || !topics.iter().all(|topic| client.metadata().has_leaders(topic)) {
-                    tokio::time::sleep(client.config().retry_backoff).await;
-                    topics.iter().for_each(|topic| client.metadata().doubt(topic));
+                if let Err(error) = client.find_leaders(&topics).await {
+                    tracing::debug!("leaders are looked up again: {error}");
                 }
                 Event::Learnt
             });

@@ -244,19 +244,8 @@ impl Sender {
         if std::mem::replace(&mut self.is_learning, true) {
             return;
         }
-        let (client, pause) = (self.shared.client.clone(), self.config().retry_backoff);
-        self.events.push(Box::pin(async move {
-            let learnt = client.learn_topics(topics.iter().map(|topic| &**topic)).await;
-            let has_leaders = {
-                let metadata = client.metadata();
-                topics.iter().all(|topic| metadata.has_leaders(topic))
-            };
-            if learnt.is_err() || !has_leaders {
-                tokio::time::sleep(pause).await;
-                topics.iter().for_each(|topic| client.metadata().doubt(topic));
-            }
-            Event::Learnt(learnt)
-        }));
+        let client = self.shared.client.clone();
+        self.events.push(Box::pin(async move { Event::Learnt(client.find_leaders(&topics).await) }));
     }
 
     fn identify(&mut self) {

@@ -261,3 +261,18 @@ async fn without_a_valid_offset_the_configuration_decides() {
     send(&client, "orders", 10..11).await;
     assert_eq!(read(&mut latest, 1).await, [10]);
 }
+
+#[tokio::test]
+async fn a_partition_that_is_newer_than_the_metadata_is_found() {
+    let (node, client) = node();
+    create(&client, "orders", 1).await;
+    let reader = builder(&node, "").build().unwrap();
+    reader.topic("orders").await.unwrap();
+    client.admin().create_partitions("orders", 2, None).await.unwrap();
+    let record = Record::to("orders").partition(1).value("7");
+    client.producer().unwrap().send(record).await.unwrap().await.unwrap();
+    let mut consumer = reader.consumer().unwrap();
+    consumer.assign([("orders", 1)]);
+    consumer.seek(("orders", 1), 0).unwrap();
+    assert_eq!(read(&mut consumer, 1).await, [7]);
+}
