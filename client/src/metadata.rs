@@ -59,6 +59,8 @@ pub(crate) struct Metadata {
     /// When the nodes were read. `None` if they must be read again.
     read_at: Option<Instant>,
     topics: HashMap<String, Known>,
+    /// How many answers about topics were taken over.
+    readings: u64,
 }
 
 #[derive(Debug)]
@@ -69,7 +71,19 @@ struct Known {
 
 impl Metadata {
     pub(crate) fn new(max_age: Duration) -> Self {
-        Self { max_age, nodes: BTreeMap::new(), controller: None, read_at: None, topics: HashMap::new() }
+        Self {
+            max_age,
+            nodes: BTreeMap::new(),
+            controller: None,
+            read_at: None,
+            topics: HashMap::new(),
+            readings: 0,
+        }
+    }
+
+    /// Changes whenever a topic may have changed, whoever has asked.
+    pub(crate) fn readings(&self) -> u64 {
+        self.readings
     }
 
     /// Takes over an answer to Metadata.
@@ -77,6 +91,7 @@ impl Metadata {
         let nodes = answer.brokers.iter();
         let nodes = nodes.map(|b| node(b.node_id, &b.host, b.port, b.rack.as_deref()));
         self.learn_nodes(nodes.collect(), answer.controller_id, now);
+        self.readings += 1;
         for found in &answer.topics {
             let Some(name) = &found.name else { continue };
             if found.error_code != ErrorCode::NONE.code() {

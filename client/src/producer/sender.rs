@@ -76,6 +76,8 @@ pub(super) struct Sender {
     links: HashMap<i32, (Link, Backoff)>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     is_learning: bool,
+    /// The readings of the metadata at which the partitions were counted.
+    counted: u64,
     is_identifying: bool,
     is_adding: bool,
     /// Cancelled when the last producer is gone.
@@ -92,6 +94,7 @@ impl Sender {
             links: HashMap::new(),
             events: FuturesUnordered::new(),
             is_learning: false,
+            counted: 0,
             is_identifying: false,
             is_adding: false,
             closed,
@@ -132,6 +135,11 @@ impl Sender {
 
     /// Sends everything that can be sent now.
     async fn send(&mut self) {
+        // Others share the client. If they keep its metadata fresh, the sender itself never asks.
+        let readings = self.shared.client.metadata().readings();
+        if std::mem::replace(&mut self.counted, readings) != readings {
+            self.shared.count_partitions();
+        }
         loop {
             let now = Instant::now();
             self.abandon();
@@ -337,7 +345,6 @@ impl Sender {
             Event::Learnt(learnt) => {
                 self.is_learning = false;
                 self.trouble = learnt.err();
-                self.shared.count_partitions();
             }
             Event::Added(added) => {
                 self.is_adding = false;

@@ -177,3 +177,20 @@ async fn each_level_of_acknowledgement_writes() {
     }
     assert_eq!(all_records(&client, "orders", 3).await.len(), 3);
 }
+
+#[tokio::test]
+async fn new_partitions_are_used_whoever_has_found_them() {
+    let (node, client) = node();
+    create(&client, "orders", 1).await;
+    let builder = Client::builder().bootstrap_servers(node.bootstrap()).partitioner(Partitioner::RoundRobin);
+    let shared = builder.build().unwrap();
+    let producer = shared.producer().unwrap();
+    producer.send(Record::to("orders")).await.unwrap().await.unwrap();
+    client.admin().create_partitions("orders", 2, None).await.unwrap();
+    shared.producer().unwrap().send(Record::to("orders").partition(1)).await.unwrap().await.unwrap();
+    let mut partitions = Vec::new();
+    for _ in 0..4 {
+        partitions.push(producer.send(Record::to("orders")).await.unwrap().await.unwrap().partition);
+    }
+    assert!(partitions.contains(&1), "{partitions:?}");
+}
