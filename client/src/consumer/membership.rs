@@ -27,6 +27,14 @@ pub(super) struct Settings {
     pub(super) recount_interval: Duration,
 }
 
+impl Settings {
+    /// When the leader counts again. Programs often start before their topic is made, and must not wait minutes for it.
+    fn recount_after(&self, counts: &BTreeMap<String, i32>) -> Duration {
+        let is_awaited = counts.values().any(|count| *count == 0);
+        if is_awaited { self.heartbeat_interval.min(self.recount_interval) } else { self.recount_interval }
+    }
+}
+
 /// The member's name and its generation. A commit carries both.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Credentials {
@@ -109,7 +117,8 @@ pub(super) struct Membership {
     last: Option<(BTreeSet<TopicPartition>, i32)>,
     polled_at: Instant,
     heartbeat_at: Instant,
-    /// What the leader counted for the last assignment, and when it counts again.
+    /// What the leader counted for the last assignment, for the topics of all members, and when it counts again. A topic
+    /// that does not exist has 0.
     counts: Option<(BTreeMap<String, i32>, Instant)>,
 }
 
@@ -226,9 +235,9 @@ impl Membership {
             }
             State::Releasing => Step::Wait(Some(self.heartbeat_at.min(poll_limit))),
             State::Stable => match &mut self.counts {
-                Some((_, at)) if now >= *at => {
-                    *at = now + self.settings.recount_interval;
-                    Step::Count(self.topics.clone())
+                Some((known, at)) if now >= *at => {
+                    *at = now + self.settings.recount_after(known);
+                    Step::Count(known.keys().cloned().collect())
                 }
                 counts => {
                     let recount = counts.as_ref().map_or(poll_limit, |(_, at)| *at);
@@ -268,13 +277,16 @@ impl Membership {
     }
 
     /// Notes how many partitions the topics have.
-    pub(super) fn counted(&mut self, counts: BTreeMap<String, i32>, now: Instant) {
-        let recount_at = now + self.settings.recount_interval;
+    pub(super) fn counted(&mut self, mut counts: BTreeMap<String, i32>, now: Instant) {
         if let State::Counting(assignor, members) = &self.state {
+            for topic in members.iter().flat_map(|member| &member.topics) {
+                counts.entry(topic.clone()).or_insert(0);
+            }
             self.state = State::Syncing(assign(*assignor, members, &counts));
+            let recount_at = now + self.settings.recount_after(&counts);
             self.counts = Some((counts, recount_at));
         } else if let Some((known, _)) = &self.counts
-            && self.topics.iter().any(|topic| known.get(topic) != counts.get(topic))
+            && known.iter().any(|(topic, count)| count != counts.get(topic).unwrap_or(&0))
         {
             self.rebalance();
         }

@@ -159,3 +159,24 @@ fn a_member_that_nobody_polls_does_not_look_for_topics() {
     member.released();
     assert_eq!(member.next(late), Step::Wait(None));
 }
+
+#[test]
+fn the_leader_soon_finds_a_topic_that_any_member_waits_for() {
+    let now = Instant::now();
+    let mut member = stable(Assignor::CooperativeSticky, now);
+    let me = Member { id: "a".to_owned(), topics: member.topics().clone(), ..Member::default() };
+    let other = Member { id: "b".to_owned(), topics: ["later".to_owned()].into(), ..Member::default() };
+    member.joined(ErrorCode::NONE, named("a", 2), "cooperative-sticky", vec![me, other]).unwrap();
+    let mut counts = BTreeMap::from([("orders".to_owned(), 2)]);
+    member.counted(counts.clone(), now);
+    member.synced(ErrorCode::NONE, partitions(0..2), now).unwrap();
+    assert_eq!(member.next(now), Step::Assign(partitions(0..2)));
+    for beat in 1..=2 {
+        let later = now + Duration::from_secs(3 * beat);
+        assert_eq!(member.next(later), Step::Heartbeat);
+        assert_eq!(member.next(later), Step::Count(["later".to_owned(), "orders".to_owned()].into()));
+        member.counted(counts.clone(), later);
+        counts.insert("later".to_owned(), 1);
+    }
+    assert_eq!(member.next(now + Duration::from_secs(6)), Step::Join);
+}
