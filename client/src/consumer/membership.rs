@@ -186,11 +186,7 @@ impl Membership {
 
     /// Notes when the consumer has asked for records.
     pub(super) fn polled(&mut self, at: Instant) {
-        let has_returned = at > self.polled_at && self.state == State::Away && !self.topics.is_empty();
         self.polled_at = self.polled_at.max(at);
-        if has_returned {
-            self.state = State::Joining;
-        }
     }
 
     /// What to do now.
@@ -200,6 +196,9 @@ impl Membership {
         if is_member && now >= poll_limit {
             tracing::warn!("the consumer leaves its group: it has not polled for max.poll.interval.ms");
             self.state = State::Leaving;
+        }
+        if self.state == State::Away && !self.topics.is_empty() && now < poll_limit {
+            self.state = State::Joining;
         }
         // Who has left because nobody polls does not look for topics either.
         let may_list = matches!(self.state, State::Away | State::Stable) && now < poll_limit;

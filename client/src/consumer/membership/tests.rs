@@ -180,3 +180,17 @@ fn the_leader_soon_finds_a_topic_that_any_member_waits_for() {
     }
     assert_eq!(member.next(now + Duration::from_secs(6)), Step::Join);
 }
+
+#[test]
+fn one_poll_is_enough_to_come_back() {
+    let now = Instant::now();
+    let mut member = stable(Assignor::Range, now);
+    let late = now + Duration::from_secs(300);
+    assert_eq!(member.next(late), Step::Leave);
+    member.left();
+    assert_eq!(member.next(late), Step::Release(partitions(0..2), Release::Lost));
+    // The consumer lets go during this poll. Later ones do not wake the task.
+    member.polled(late);
+    member.released();
+    assert_eq!(member.next(late), Step::Join);
+}
