@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use net::client::{ClientError, ClientSecurity, Connection};
 use parking_lot::Mutex;
-use protocol::ErrorCode;
 use protocol::messages::metadata_request::MetadataRequestTopic;
 use protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
 use protocol::versions::{self, Listener};
+use protocol::{ErrorCode, guard};
 
 use crate::answers::Ask;
 use crate::config::{self, ClientBuilder, Config, ConfigError};
@@ -203,7 +203,17 @@ impl Client {
         target: Target<'_>,
         request: impl Fn(i16) -> Q,
     ) -> Result<Answer<Q::Response>> {
-        self.call_in(target, i16::MAX, request).await
+        self.call_in(target, i16::MAX, None, request).await
+    }
+
+    /// Like [`Client::call_as`], with another limit for each answer than `request.timeout.ms`.
+    pub(crate) async fn call_within<Q: Ask>(
+        &self,
+        target: Target<'_>,
+        limit: Duration,
+        request: impl Fn(i16) -> Q,
+    ) -> Result<Answer<Q::Response>> {
+        self.call_in(target, i16::MAX, Some(limit), request).await
     }
 
     /// Like [`Client::call`], but with this version or an earlier one.
@@ -213,20 +223,23 @@ impl Client {
         version: i16,
         request: &Q,
     ) -> Result<Answer<Q::Response>> {
-        self.call_in(target, version, |_| request.clone()).await
+        self.call_in(target, version, None, |_| request.clone()).await
     }
 
     async fn call_in<Q: Ask>(
         &self,
         target: Target<'_>,
         max: i16,
+        limit: Option<Duration>,
         request: impl Fn(i16) -> Q,
     ) -> Result<Answer<Q::Response>> {
-        let mut attempts = self.attempts();
+        let whole = self.config().default_api_timeout + limit.unwrap_or_default();
+        let mut attempts = Attempts::new(self.config(), whole, Instant::now());
         loop {
             let attempt = async {
                 let node = self.find(target).await?;
                 let connection = self.shared.connections.to(&node).await?;
+                let connection = limit.map(|limit| connection.with_timeout(limit)).unwrap_or(connection);
                 let answer = self.ask_on(&connection, &node, max, &request).await?;
                 missed::<Q>(target, &answer)?;
                 Ok(answer)
@@ -287,7 +300,19 @@ impl Client {
         let own = versions::range(listener, Q::KEY);
         let own = own.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
         let own = *own.start()..=max.min(*own.end());
-        let (version, body) = connection.request(own, request).await.map_err(failed)?;
+        let version = connection.versions().best(Q::KEY, own);
+        let version = version.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
+        let malformed = |reason| failed(ClientError::Malformed { key: Q::KEY, reason });
+        let mut outgoing = connection.outgoing(Q::KEY, version);
+        request(version).encode(outgoing.out(), version).map_err(|error| malformed(error.to_string()))?;
+        let answer = connection.begin(outgoing).await.map_err(failed)?;
+        // The time for the answer runs even if the caller gives up. Otherwise the connection to a silent node would stay
+        // open, and every later call would choose it.
+        let answer = tokio::spawn(answer).await.map_err(|_| Error::Closed)?.map_err(failed)?;
+        let body = guard::decode_response::<Q>(version, answer).map_err(|error| {
+            connection.close();
+            malformed(error.to_string())
+        })?;
         Ok(Answer { node: node.clone(), version, body })
     }
 

@@ -157,6 +157,17 @@ impl Drop for Group {
     }
 }
 
+/// Waits a moment if another attempt may help, and returns the error if not. A member outlasts a cluster that is away,
+/// however long that takes.
+async fn outlast(error: Error, config: &Config) -> Result<()> {
+    if !error.is_retriable() {
+        return Err(error);
+    }
+    tracing::warn!("the consumer goes on trying to reach its group: {error}");
+    tokio::time::sleep(config.retry_backoff_max).await;
+    Ok(())
+}
+
 /// The side of the task.
 struct Line {
     inbox: mpsc::UnboundedReceiver<Command>,

@@ -327,6 +327,13 @@ impl Membership {
         }
     }
 
+    /// The last step has no answer. It comes again.
+    pub(super) fn failed(&mut self) {
+        if let Some((_, list_at)) = &mut self.pattern {
+            *list_at = None;
+        }
+    }
+
     /// The consumer has let go of what it was told to.
     pub(super) fn released(&mut self) {
         self.state = match self.state {

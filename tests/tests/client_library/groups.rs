@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use client::messages::{GroupId, HeartbeatRequest};
 use client::{Client, ClientBuilder, Consumer, GroupProtocol, Rebalance, RebalanceListener, TopicPartition};
+use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::node::{Node, Target};
 use tokio::sync::{Mutex, Notify};
 
@@ -240,4 +242,47 @@ async fn a_listener_chooses_the_start_and_hears_of_lost_partitions() {
         consumer.close().await.unwrap();
         assert_eq!(diary.lines.lock().await.last().unwrap(), "revoked 1", "{group}");
     }
+}
+
+#[tokio::test]
+async fn a_member_outlasts_a_cluster_that_is_away() {
+    let (mut node, client) = node();
+    create(&client, "orders", 1).await;
+    send(&client, "orders", 0..1).await;
+    node.stop();
+    let short = Duration::from_millis(100);
+    let builder = builder(&node, GroupProtocol::Classic, "billing").max_poll_interval(10 * short);
+    let mut consumer = member(builder.default_api_timeout(10 * short).request_timeout(10 * short), "orders");
+    // Longer than all attempts of one JoinGroup.
+    assert!(consumer.poll(120 * short).await.unwrap().is_empty());
+    node.start();
+    assert_eq!(read(&mut consumer, 1).await, [0]);
+}
+
+#[tokio::test]
+async fn a_member_leaves_a_silent_coordinator_for_the_next_one() {
+    let extra = [
+        ("broker.session.timeout.ms", "2000"),
+        ("broker.heartbeat.interval.ms", "200"),
+        ("offsets.topic.replication.factor", "3"),
+        ("group.initial.rebalance.delay.ms", "0"),
+        ("group.min.session.timeout.ms", "1000"),
+    ];
+    let roles = [Role::Controller, Role::Broker, Role::Broker, Role::Broker];
+    let cluster = Cluster::start(Target::from_env(), &roles, Mode::KRAFT, &extra);
+    let client = client_of(cluster.node(cluster.brokers()[0]));
+    create(&client, "orders", 2).await;
+    let request = |_| HeartbeatRequest::default().with_group_id(GroupId(text("billing")));
+    let silent = client.call_as(client::Target::Group("billing"), request).await.unwrap().node.id as usize;
+    let other = cluster.brokers().into_iter().find(|id| *id != silent).unwrap();
+    let member_at = |id| {
+        let builder = builder(cluster.node(id), GroupProtocol::Classic, "billing");
+        let builder = builder.session_timeout(Duration::from_secs(2)).request_timeout(Duration::from_secs(3));
+        member(builder.socket_connection_setup_timeout(Duration::from_secs(1)), "orders")
+    };
+    let mut first = member_at(silent);
+    settle(&mut [&mut first], 2).await;
+    cluster.node(silent).freeze();
+    // Only the new coordinator can tell the first member of the second.
+    assert_eq!(settle(&mut [&mut first, &mut member_at(other)], 2).await, [1, 1]);
 }

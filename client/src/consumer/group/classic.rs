@@ -1,7 +1,7 @@
 //! The classic protocol: one of the members shares the partitions out. Does what [`Membership`] says.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::guard::{self, Embedded};
@@ -19,7 +19,7 @@ use protocol::{Encodable, ErrorCode, StrBytes};
 use tokio_util::sync::CancellationToken;
 
 use super::sticky::{decode, encode};
-use super::{Command, GroupEvent, Line, MARGIN};
+use super::{Command, GroupEvent, Line, MARGIN, outlast};
 use crate::admin::assignment;
 use crate::assignor::{Assignment, Assignor, Member};
 use crate::client::{Client, timeout_ms};
@@ -43,20 +43,17 @@ pub(super) struct Task {
 
 impl Task {
     pub(super) fn new(config: &Config, line: Line) -> Result<Self> {
-        // The coordinator answers JoinGroup when all members have joined, or at the end of this time.
-        let patience = config.max_poll_interval + MARGIN;
-        let config = Config {
-            request_timeout: config.request_timeout.max(patience),
-            default_api_timeout: config.default_api_timeout.max(patience + MARGIN),
-            ..config.clone()
-        };
         let settings = Settings {
             assignors: config.partition_assignment_strategy.0.clone(),
             heartbeat_interval: config.heartbeat_interval,
             max_poll_interval: config.max_poll_interval,
             recount_interval: config.metadata_max_age,
         };
-        Ok(Self { client: Client::new(config)?, membership: Membership::new(settings, Instant::now()), line })
+        Ok(Self {
+            client: Client::new(config.clone())?,
+            membership: Membership::new(settings, Instant::now()),
+            line,
+        })
     }
 
     pub(super) async fn run(mut self, closed: CancellationToken) {
@@ -78,35 +75,43 @@ impl Task {
     /// Does one step after the other. Ends with the first error that another attempt cannot cure.
     async fn work(&mut self) -> Result<()> {
         loop {
-            let now = Instant::now();
-            let polled = self.line.exchange(now, self.membership.credentials.clone());
-            self.membership.polled(polled);
-            match self.membership.next(now) {
-                Step::List => {
-                    let names = self.list().await?;
-                    self.membership.listed(names);
-                }
-                Step::Join => self.join().await?,
-                Step::Count(topics) => {
-                    let counts = self.count(&topics).await?;
-                    self.membership.counted(counts, Instant::now());
-                }
-                Step::Sync(assignment) => self.sync(assignment).await?,
-                Step::Heartbeat => self.heartbeat().await?,
-                Step::Leave => {
-                    self.leave().await;
-                    self.membership.left();
-                }
-                Step::Release(partitions, release) => {
-                    let credentials = self.membership.credentials.clone();
-                    self.line.tell(GroupEvent::Release(partitions, release, credentials));
-                }
-                Step::Assign(partitions) => {
-                    self.line.tell(GroupEvent::Assign(partitions, self.membership.credentials.clone()));
-                }
-                Step::Wait(until) => self.wait(until).await,
+            if let Err(error) = self.step().await {
+                outlast(error, self.client.config()).await?;
+                self.membership.failed();
             }
         }
+    }
+
+    async fn step(&mut self) -> Result<()> {
+        let now = Instant::now();
+        let polled = self.line.exchange(now, self.membership.credentials.clone());
+        self.membership.polled(polled);
+        match self.membership.next(now) {
+            Step::List => {
+                let names = self.list().await?;
+                self.membership.listed(names);
+            }
+            Step::Join => self.join().await?,
+            Step::Count(topics) => {
+                let counts = self.count(&topics).await?;
+                self.membership.counted(counts, Instant::now());
+            }
+            Step::Sync(assignment) => self.sync(assignment).await?,
+            Step::Heartbeat => self.heartbeat().await?,
+            Step::Leave => {
+                self.leave().await;
+                self.membership.left();
+            }
+            Step::Release(partitions, release) => {
+                let credentials = self.membership.credentials.clone();
+                self.line.tell(GroupEvent::Release(partitions, release, credentials));
+            }
+            Step::Assign(partitions) => {
+                self.line.tell(GroupEvent::Assign(partitions, self.membership.credentials.clone()));
+            }
+            Step::Wait(until) => self.wait(until).await,
+        }
+        Ok(())
     }
 
     async fn wait(&mut self, until: Option<Instant>) {
@@ -121,6 +126,12 @@ impl Task {
     async fn list(&self) -> Result<Vec<String>> {
         let topics = self.client.admin().list_topics().await?;
         Ok(topics.into_iter().filter(|topic| !topic.is_internal).map(|topic| topic.name).collect())
+    }
+
+    /// The coordinator answers JoinGroup and SyncGroup when all members have done their part, or at the end of this time.
+    fn patience(&self) -> Duration {
+        let config = self.client.config();
+        config.request_timeout.max(config.max_poll_interval + MARGIN)
     }
 
     fn group(&self) -> GroupId {
@@ -154,7 +165,8 @@ impl Task {
                 .with_protocol_type(StrBytes::from_static_str(PROTOCOL_TYPE))
                 .with_protocols(protocols.clone())
         };
-        let answer = self.client.call_as(Target::Group(&config.group_id), request).await?;
+        let answer =
+            self.client.call_within(Target::Group(&config.group_id), self.patience(), request).await?;
         let (node, body) = (answer.node, answer.body);
         let credentials =
             Credentials { member_id: body.member_id.to_string(), generation: body.generation_id };
@@ -216,7 +228,8 @@ impl Task {
                 .with_protocol_name(Some(text(&self.membership.protocol)).filter(|_| version >= 5))
                 .with_assignments(assignments.clone())
         };
-        let answer = self.client.call_as(Target::Group(&self.client.config().group_id), request).await?;
+        let target = Target::Group(&self.client.config().group_id);
+        let answer = self.client.call_within(target, self.patience(), request).await?;
         let (node, body) = (answer.node, answer.body);
         let assigned = self::assignment(body.assignment).unwrap_or_default().into_iter().collect();
         let synced = self.membership.synced(ErrorCode(body.error_code), assigned, Instant::now());
@@ -233,20 +246,12 @@ impl Task {
                 .with_member_id(text(member_id))
                 .with_group_instance_id(self.instance().filter(|_| version >= 3))
         };
-        let beat = self.client.call_as(target, request);
-        match tokio::time::timeout(self.client.config().session_timeout, beat).await {
-            Ok(answer) => {
-                let answer = answer?;
-                let (node, code) = (answer.node, ErrorCode(answer.body.error_code));
-                let beaten = self.membership.beaten(code);
-                beaten.map_err(|code| Error::Refused { api: "Heartbeat", node, code, message: None })
-            }
-            Err(_) => {
-                // The session is over. The next heartbeat finds the coordinator again.
-                self.client.doubt(target);
-                Ok(())
-            }
-        }
+        // After a whole session of silence, the coordinator is looked for again.
+        let limit = self.client.config().session_timeout.min(self.client.config().request_timeout);
+        let answer = self.client.call_within(target, limit, request).await?;
+        let (node, code) = (answer.node, ErrorCode(answer.body.error_code));
+        let beaten = self.membership.beaten(code);
+        beaten.map_err(|code| Error::Refused { api: "Heartbeat", node, code, message: None })
     }
 
     /// Leaves the group, unless the member has a fixed name: then it is expected back.

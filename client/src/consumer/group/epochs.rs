@@ -15,7 +15,7 @@ use protocol::{ErrorCode, StrBytes, base64_id};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{Command, GroupEvent, Line, MARGIN};
+use super::{Command, GroupEvent, Line, MARGIN, outlast};
 use crate::client::{Answer, Client, timeout_ms};
 use crate::config::{Config, ConfigError};
 use crate::consumer::epoch_membership::{Beat, Beaten, EpochMembership, EpochStep, Partitions};
@@ -70,7 +70,10 @@ impl Task {
                     self.membership.left();
                 }
                 EpochStep::Name(topics) => {
-                    let names = self.names(&topics).await?;
+                    let names = match self.names(&topics).await {
+                        Ok(names) => names,
+                        Err(error) => outlast(error, self.client.config()).await.map(|()| Vec::new())?,
+                    };
                     let again_at = Instant::now() + self.client.config().retry_backoff;
                     self.membership.named(names, again_at);
                 }
