@@ -84,11 +84,9 @@ pub struct Consumer {
     /// What was committed last, to leave out what has not changed.
     committed: Offsets,
     automatic_commit: Option<AbortHandle>,
-    /// What the consumer read when it ended its subscription, until the group has heard of it.
-    left: Option<Rebalance>,
     listener: Option<Listener>,
-    /// Partitions come or go. What the group says next must wait.
-    is_changing: bool,
+    /// Changes in which partitions come or go. What the group says next must wait for them.
+    changes: usize,
     /// Errors that the caller must get.
     failures: VecDeque<Error>,
 }
@@ -143,9 +141,8 @@ impl Client {
             commit_at: Instant::now() + self.config().auto_commit_interval,
             committed: Offsets::new(),
             automatic_commit: None,
-            left: None,
             listener: None,
-            is_changing: false,
+            changes: 0,
             failures: VecDeque::new(),
             client: self.clone(),
         })
@@ -221,19 +218,17 @@ impl Consumer {
     /// # }
     /// ```
     pub fn assign<P: Into<TopicPartition>>(&mut self, partitions: impl IntoIterator<Item = P>) {
-        if self.is_subscribed && self.positions.assignment().next().is_some() {
-            let all = self.positions.assignment().cloned().collect();
-            self.left = Some(self.share_of(all));
-        }
         if let Some(group) = self.group.as_ref().filter(|_| self.is_subscribed) {
             // If the group has refused this consumer, there is nothing to end.
             let _ = group.commands.send(Command::Subscribe(Subscription::none()));
+            // The group waits for this, and nobody may ask for records again.
+            self.let_go_of_all();
         }
         (self.is_subscribed, self.credentials) = (false, Credentials::none());
         self.positions.assign(partitions.into_iter().map(Into::into));
     }
 
-    /// Reads nothing more, and leaves the group.
+    /// Reads nothing more, and leaves the group. The records that were returned count as done.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
@@ -441,19 +436,12 @@ impl Consumer {
     pub async fn close(mut self) -> Result<()> {
         let is_automatic = self.group.is_some() && self.client.config().enable_auto_commit;
         let committed = if is_automatic { self.commit().await } else { Ok(()) };
-        while self.is_changing {
+        while self.changes > 0 {
             self.step().await;
         }
-        let last = match self.left.take() {
-            None if self.is_subscribed => {
-                let all = self.positions.assignment().cloned().collect();
-                Some(self.share_of(all))
-            }
-            left => left,
-        };
-        if let Some(last) = last {
-            self.let_go(last, Release::InOrder);
-            while self.is_changing {
+        if self.is_subscribed {
+            self.let_go_of_all();
+            while self.changes > 0 {
                 self.step().await;
             }
         }
@@ -462,6 +450,12 @@ impl Consumer {
             group.leave().await;
         }
         committed
+    }
+
+    fn let_go_of_all(&mut self) {
+        let all = self.positions.assignment().cloned().collect();
+        let share = self.share_of(all);
+        self.let_go(share, Release::InOrder);
     }
 
     /// The next record that is here, after what is due.
@@ -487,7 +481,7 @@ impl Consumer {
         loop {
             let Some(group) = &mut self.group else { return false };
             group.pulse.beat(now);
-            if self.is_changing {
+            if self.changes > 0 {
                 break;
             }
             match group.events.try_recv() {
@@ -598,7 +592,7 @@ impl Consumer {
         let until = until.map_or(later, |at| at.min(later));
         let news = async {
             match &mut self.group {
-                Some(group) if !self.is_changing => group.events.recv().await,
+                Some(group) if self.changes == 0 => group.events.recv().await,
                 _ => std::future::pending().await,
             }
         };
@@ -608,7 +602,7 @@ impl Consumer {
                 // A newer commit replaces an older one.
                 Err(error) if error.is_cancelled() => {}
                 // The listener has panicked, and nobody would end the change.
-                Err(error) if self.is_changing => std::panic::resume_unwind(error.into_panic()),
+                Err(error) if self.changes > 0 => std::panic::resume_unwind(error.into_panic()),
                 Err(error) => tracing::error!("a task of the consumer ended: {error}"),
             },
             Some(event) = news => self.follow(event),
@@ -625,19 +619,14 @@ impl Consumer {
                 self.credentials = credentials;
                 self.read(partitions);
             }
-            GroupEvent::Release(partitions, release, credentials) => {
-                let share = match self.left.take() {
-                    // The group has heard of the end of a subscription.
-                    Some(left) => left,
-                    None if self.is_subscribed => {
-                        self.credentials = credentials;
-                        self.share_of(partitions)
-                    }
-                    None => self.rebalance(partitions, Offsets::new()),
-                };
+            GroupEvent::Release(mut partitions, release, credentials) => {
+                // At the end of a subscription, the consumer has let go already.
+                partitions.retain(|partition| self.is_subscribed && self.positions.is_assigned(partition));
                 if self.is_subscribed {
-                    self.positions.release(share.partitions());
+                    self.credentials = credentials;
                 }
+                let share = self.share_of(partitions);
+                self.positions.release(share.partitions());
                 self.let_go(share, release);
             }
             GroupEvent::Failed(error) => self.failures.push_back(error),
@@ -650,7 +639,7 @@ impl Consumer {
             partitions.iter().filter(|p| !self.positions.is_assigned(p)).cloned().collect();
         if let Some(listener) = self.listener.clone().filter(|_| !new.is_empty()) {
             partitions.retain(|partition| !new.contains(partition));
-            self.is_changing = true;
+            self.changes += 1;
             let rebalance = self.rebalance(new, Offsets::new());
             self.tasks.spawn(async move {
                 listener.hear(News::Assigned, &rebalance).await;
@@ -668,9 +657,9 @@ impl Consumer {
             Event::Learnt => self.is_learning = false,
             Event::Stored(offsets, Ok(())) => self.committed.extend(offsets),
             Event::Stored(_, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
-            Event::Released => self.is_changing = false,
+            Event::Released => self.changes -= 1,
             Event::Prepared(rebalance) => {
-                self.is_changing = false;
+                self.changes -= 1;
                 if self.is_subscribed {
                     let (new, starts) = rebalance.into_starts();
                     let all: Vec<_> = self.positions.assignment().cloned().chain(new).collect();

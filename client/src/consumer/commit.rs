@@ -170,7 +170,7 @@ impl Consumer {
     /// Commits what is new, tells the listener, and then the group, which may give the partitions to others.
     pub(super) fn let_go(&mut self, rebalance: Rebalance, release: Release) {
         self.stop_automatic_commit();
-        self.is_changing = true;
+        self.changes += 1;
         let is_automatic = self.client.config().enable_auto_commit && release == Release::InOrder;
         let offsets =
             if is_automatic { self.without_committed(rebalance.positions()) } else { Offsets::new() };

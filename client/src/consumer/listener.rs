@@ -18,7 +18,7 @@ use crate::partition::TopicPartition;
 /// Hears which partitions a consumer gets and loses in its group: see [`Consumer::listen`](crate::Consumer::listen).
 ///
 /// The calls come one after the other, in a task of their own. They begin only while somebody asks the consumer for
-/// records. So the records that it has returned before are done.
+/// records, or when its subscription ends. So the records that it has returned before are done.
 ///
 /// ```no_run
 /// use minikafka_client::{Consumer, Rebalance, RebalanceListener};

@@ -286,3 +286,18 @@ async fn a_member_leaves_a_silent_coordinator_for_the_next_one() {
     // Only the new coordinator can tell the first member of the second.
     assert_eq!(settle(&mut [&mut first, &mut member_at(other)], 2).await, [1, 1]);
 }
+
+#[tokio::test]
+async fn who_unsubscribes_need_not_poll_to_free_the_partitions() {
+    let (node, client) = node();
+    for protocol in PROTOCOLS {
+        let group = format!("{protocol:?}");
+        create(&client, &group, 1).await;
+        send(&client, &group, 0..2).await;
+        let mut first = member(builder(&node, protocol, &group), &group);
+        assert_eq!(read(&mut first, 1).await, [0]);
+        first.unsubscribe();
+        let mut second = member(builder(&node, protocol, &group), &group);
+        assert_eq!(read(&mut second, 1).await, [1], "{group}");
+    }
+}
