@@ -171,7 +171,8 @@ fn rules(config: &Config) -> Result<Rules> {
         },
         delivery_timeout: config.delivery_timeout,
         max_request_size: config.max_request_size,
-        max_in_flight,
+        // With more, the sender would wait for one connection, and stand still for all others.
+        max_in_flight: max_in_flight.min(net::client::QUEUE),
         is_idempotent,
         partitioner: config.partitioner.clone(),
     })

@@ -43,7 +43,7 @@ use crate::names;
 use crate::transport::{TlsStream, Transport};
 
 /// Requests that may wait for the socket. Further calls wait for a place.
-const QUEUE: usize = 64;
+pub const QUEUE: usize = 64;
 /// The buffer grows by at least this many bytes. This is enough to read several batches of
 /// a follower's fetch at once.
 const READ_BYTES: usize = 64 * 1024;
@@ -174,11 +174,19 @@ impl Closed {
     }
 }
 
-/// A request that waits for the socket. `waiting` is `None` if the peer does not answer it.
+/// A request that waits for the socket.
 #[derive(Debug)]
 struct Queued {
     frame: Frame,
-    waiting: Option<Waiting>,
+    awaited: Awaited,
+}
+
+/// What the caller of a request waits for.
+#[derive(Debug)]
+enum Awaited {
+    Answer(Waiting),
+    /// The peer does not answer. The caller hears when the system has taken all bytes.
+    Sent(oneshot::Sender<Result<Bytes, ClientError>>),
 }
 
 /// A caller that waits for an answer, and the API and version of that answer.
@@ -327,33 +335,45 @@ impl Connection {
     ) -> Result<impl Future<Output = Result<Bytes, ClientError>> + Send + use<>, ClientError> {
         let (reply, answer) = oneshot::channel();
         let waiting = Waiting { key: request.key, version: request.version, reply };
-        self.enqueue(request, Some(waiting)).await?;
-        let (connection, limit) = (self.clone(), self.limits.request_timeout);
-        Ok(async move {
-            match tokio::time::timeout(limit, answer).await {
-                Ok(answer) => answer.unwrap_or_else(|_| Err(connection.closed.error())),
-                Err(_) => {
-                    connection.close();
-                    Err(ClientError::TimedOut)
-                }
-            }
-        })
+        self.enqueue(request, Awaited::Answer(waiting)).await?;
+        Ok(self.clone().in_time(answer))
     }
 
-    /// Puts a request into the queue that the peer does not answer, such as a Produce without acknowledgement.
+    /// Like [`Connection::begin`], for a request that the peer does not answer, such as a Produce without
+    /// acknowledgement. What it returns waits until the request is written to the socket.
     ///
     /// # Errors
     ///
     /// The connection is closed, or the request is too large.
-    pub async fn tell(&self, request: Outgoing) -> Result<(), ClientError> {
-        self.enqueue(request, None).await
+    pub async fn tell(
+        &self,
+        request: Outgoing,
+    ) -> Result<impl Future<Output = Result<(), ClientError>> + Send + use<>, ClientError> {
+        let (reply, sent) = oneshot::channel();
+        self.enqueue(request, Awaited::Sent(reply)).await?;
+        let sent = self.clone().in_time(sent);
+        Ok(async move { sent.await.map(drop) })
     }
 
-    async fn enqueue(&self, request: Outgoing, waiting: Option<Waiting>) -> Result<(), ClientError> {
+    /// Waits for what the task of the connection tells. Closes the connection if that takes too long.
+    async fn in_time(
+        self,
+        told: oneshot::Receiver<Result<Bytes, ClientError>>,
+    ) -> Result<Bytes, ClientError> {
+        match tokio::time::timeout(self.limits.request_timeout, told).await {
+            Ok(told) => told.unwrap_or_else(|_| Err(self.closed.error())),
+            Err(_) => {
+                self.close();
+                Err(ClientError::TimedOut)
+            }
+        }
+    }
+
+    async fn enqueue(&self, request: Outgoing, awaited: Awaited) -> Result<(), ClientError> {
         let too_large =
             ClientError::Malformed { key: request.key, reason: "the request is too large".to_owned() };
         let frame = request.finish().ok_or(too_large)?;
-        self.queue.send(Queued { frame, waiting }).await.map_err(|_| self.closed.error())
+        self.queue.send(Queued { frame, awaited }).await.map_err(|_| self.closed.error())
     }
 
     /// Asks for the peer's versions, first with the highest known version. If the peer does not support it, asks
@@ -489,13 +509,24 @@ struct RequestWriter<'a, W> {
 }
 
 impl<W: AsyncWrite + Unpin> RequestWriter<'_, W> {
-    async fn send(&mut self, Queued { frame, waiting }: Queued) -> io::Result<()> {
-        if let (Some(queue), Some(waiting)) = (&mut *self.in_flight.lock(), waiting) {
-            queue.push_back((self.next_id, waiting));
-        }
+    async fn send(&mut self, Queued { frame, awaited }: Queued) -> io::Result<()> {
+        let sent = match awaited {
+            Awaited::Sent(reply) => Some(reply),
+            Awaited::Answer(waiting) => {
+                if let Some(queue) = &mut *self.in_flight.lock() {
+                    queue.push_back((self.next_id, waiting));
+                }
+                None
+            }
+        };
         self.writer.write_all_buf(&mut frame.numbered(self.next_id)).await?;
         self.next_id = self.next_id.checked_add(1).unwrap_or(0);
-        self.writer.flush().await
+        self.writer.flush().await?;
+        if let Some(reply) = sent {
+            // The caller may have stopped waiting.
+            let _ = reply.send(Ok(Bytes::new()));
+        }
+        Ok(())
     }
 }
 

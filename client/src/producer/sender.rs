@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use net::client::{Backoff, ClientError, Connection};
 use parking_lot::Mutex;
 use protocol::compress::Codec;
@@ -291,20 +291,20 @@ impl Sender {
         let terms = Terms { transactional_id, acks, timeout };
         put_produce(&mut request, version, &terms, &by_topic(&batches, bytes));
         let node_named = self.node(node);
-        if acks == Acks::None {
-            let told = connection.tell(request).await.map(|()| ProduceResponse::default());
-            let told = told.map_err(|error| Error::connection(&node_named, error));
-            return self.handle(Event::Answered(node, batches, told));
-        }
-        match connection.begin(request).await {
+        let answer = match acks {
+            Acks::None => {
+                let told = connection.tell(request).await;
+                told.map(|sent| sent.map_ok(|()| ProduceResponse::default()).boxed())
+            }
+            _ => {
+                let begun = connection.begin(request).await;
+                begun.map(|answer| answer.map(move |answer| decode(&connection, version, answer?)).boxed())
+            }
+        };
+        match answer {
             Err(error) => self.fail(node, batches, error),
             Ok(answer) => self.events.push(Box::pin(async move {
-                let answer = answer.await.and_then(|answer| {
-                    guard::decode_response::<ProduceRequest>(version, answer).map_err(|error| {
-                        connection.close();
-                        ClientError::Malformed { key: ApiKey::PRODUCE, reason: error.to_string() }
-                    })
-                });
+                let answer = answer.await;
                 Event::Answered(node, batches, answer.map_err(|error| Error::connection(&node_named, error)))
             })),
         }
@@ -409,6 +409,17 @@ impl Shared {
         let mut metadata = self.client.metadata();
         topics.iter().for_each(|topic| metadata.doubt(topic));
     }
+}
+
+fn decode(
+    connection: &Connection,
+    version: i16,
+    answer: bytes::Bytes,
+) -> std::result::Result<ProduceResponse, ClientError> {
+    guard::decode_response::<ProduceRequest>(version, answer).map_err(|error| {
+        connection.close();
+        ClientError::Malformed { key: ApiKey::PRODUCE, reason: error.to_string() }
+    })
 }
 
 /// Groups the bytes of batches by topic. Batches of one topic are neighbours.

@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 use super::issued::TokenIssuer;
 use super::outgoing::Frame;
-use super::{ClientError, ClientLimits, Outgoing, Queued, RequestWriter, Waiting};
+use super::{Awaited, ClientError, ClientLimits, Outgoing, Queued, RequestWriter, Waiting};
 use crate::login::{nonce, now_ms};
 use crate::tls::{Lookup, TlsClient, TlsSettings};
 use crate::transport::Transport;
@@ -202,7 +202,7 @@ impl<W: AsyncWrite + Unpin + Send> Caller for RequestWriter<'_, W> {
         let (key, version) = (request.key, request.version);
         let (reply, answer) = oneshot::channel();
         let frame = request.finish().ok_or(ClientError::Disconnected)?;
-        let queued = Queued { frame, waiting: Some(Waiting { key, version, reply }) };
+        let queued = Queued { frame, awaited: Awaited::Answer(Waiting { key, version, reply }) };
         self.send(queued).await.map_err(|_| ClientError::Disconnected)?;
         answer.await.unwrap_or(Err(ClientError::Disconnected))
     }

@@ -194,3 +194,38 @@ async fn new_partitions_are_used_whoever_has_found_them() {
     }
     assert!(partitions.contains(&1), "{partitions:?}");
 }
+
+#[tokio::test]
+async fn many_batches_without_acknowledgement_all_arrive() {
+    let (node, client) = node();
+    create(&client, "orders", 1).await;
+    let (producer, value) = (producer(&node, "acks", "0"), vec![7u8; 10_000]);
+    for _ in 0..300 {
+        drop(producer.send(Record::to("orders").value(&value)).await.unwrap());
+    }
+    tokio::time::timeout(Duration::from_secs(30), producer.flush()).await.unwrap();
+    assert_eq!(all_records(&client, "orders", 300).await.len(), 300);
+}
+
+/// Sends this many large records to a node that has stopped, and counts those that fail. Each must have a result soon.
+async fn failures_with_a_frozen_node(settings: &[(&str, &str)], count: usize) -> usize {
+    let (node, client) = node();
+    create(&client, "orders", 1).await;
+    let builder = Client::builder().bootstrap_servers(node.bootstrap());
+    let builder = settings.iter().fold(builder, |builder, (key, value)| builder.set(key, value).unwrap());
+    let producer = builder.delivery_timeout(Duration::from_secs(2)).build().unwrap().producer().unwrap();
+    producer.send(Record::to("orders")).await.unwrap().await.unwrap();
+    node.freeze();
+    let (value, mut sent) = (vec![7u8; 100_000], Vec::new());
+    for _ in 0..count {
+        sent.push(producer.send(Record::to("orders").value(&value)).await.unwrap());
+    }
+    let results = tokio::time::timeout(Duration::from_secs(20), futures_util::future::join_all(sent)).await;
+    node.thaw();
+    results.unwrap().iter().filter(|result| matches!(result, Err(Error::TimedOut { .. }))).count()
+}
+
+#[tokio::test]
+async fn records_without_acknowledgement_do_not_wait_for_ever() {
+    assert!(failures_with_a_frozen_node(&[("acks", "0"), ("request.timeout.ms", "1000")], 300).await > 0);
+}
