@@ -230,12 +230,19 @@ impl Producer {
 
     /// Sends all records so far without waiting for more, and waits until each has a result.
     pub async fn flush(&self) {
+        self.wait_for_batches(false).await;
+    }
+
+    /// With `until_gone`, this also waits for requests whose records have had their time.
+    async fn wait_for_batches(&self, until_gone: bool) {
         let _hurry = Hurry::new(&self.shared);
         let mut unfinished = self.shared.accumulator.lock().unfinished();
         while let Some(outcome) = unfinished.pop() {
             // Who sent the record gets its result.
-            if let Ok(Outcome::Split { halves, .. }) = outcome.await {
-                unfinished.extend(halves.iter().cloned());
+            match outcome.await {
+                Ok(Outcome::Split { halves, .. }) => unfinished.extend(halves.iter().cloned()),
+                Ok(Outcome::Late { end, .. }) if until_gone => unfinished.push((*end).clone()),
+                _ => {}
             }
         }
     }

@@ -23,6 +23,11 @@ pub(super) struct Written {
 #[derive(Debug, Clone)]
 pub(super) enum Outcome {
     Done(Result<Written>),
+    /// The time of the batch is over while it is on its way. `end` comes when it is not any more.
+    Late {
+        error: Error,
+        end: Arc<Receiver>,
+    },
     /// The batch was too large for the broker. Each half has a result of its own.
     Split {
         /// The index of the first record of the second half.
@@ -89,6 +94,7 @@ impl Future for Delivery {
             let outcome = ready!(self.outcome.poll_unpin(context));
             match outcome.unwrap_or(Outcome::Done(Err(Error::Closed))) {
                 Outcome::Done(result) => break result?,
+                Outcome::Late { error, .. } => return Poll::Ready(Err(error)),
                 Outcome::Split { at, halves } => {
                     let is_second = self.index >= at;
                     self.outcome = halves[usize::from(is_second)].clone();

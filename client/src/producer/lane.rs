@@ -159,6 +159,13 @@ impl Batch {
         Some(parts)
     }
 
+    /// Tells everybody who waits that the time is over. The batch keeps its place until its request has ended.
+    pub(super) fn give_up(&mut self, error: Error) {
+        let (reply, end) = outcome();
+        // Nobody may be waiting.
+        let _ = std::mem::replace(&mut self.reply, reply).send(Outcome::Late { error, end: Arc::new(end) });
+    }
+
     /// Tells everybody who waits for these records.
     pub(super) fn finish(self, outcome: Outcome) {
         // Nobody may be waiting.

@@ -303,10 +303,17 @@ impl Sender {
         };
         match answer {
             Err(error) => self.fail(node, batches, error),
-            Ok(answer) => self.events.push(Box::pin(async move {
-                let answer = answer.await;
-                Event::Answered(node, batches, answer.map_err(|error| Error::connection(&node_named, error)))
-            })),
+            Ok(answer) => {
+                let shared = self.shared.clone();
+                self.events.push(Box::pin(async move {
+                    let answer = shared.watch(&node_named, &mut batches, answer).await;
+                    Event::Answered(
+                        node,
+                        batches,
+                        answer.map_err(|error| Error::connection(&node_named, error)),
+                    )
+                }));
+            }
         }
     }
 
@@ -392,6 +399,29 @@ impl Sender {
 }
 
 impl Shared {
+    /// Waits for an answer. Batches whose time ends before it comes get their result without it.
+    async fn watch<T>(&self, node: &Arc<Node>, batches: &mut [Taken], mut answer: BoxFuture<'_, T>) -> T {
+        let (config, now) = (self.client.config(), Instant::now());
+        let after = config.delivery_timeout;
+        // Most batches have more time than the request, and need no timer.
+        let is_short = |taken: &&mut Taken| taken.batch.created + after < now + config.request_timeout;
+        let mut short: Vec<&mut Taken> = batches.iter_mut().filter(is_short).collect();
+        short.sort_unstable_by_key(|taken| taken.batch.created);
+        for taken in short {
+            let end = taken.batch.created + after;
+            if let Ok(answer) = tokio::time::timeout_at(end.into(), &mut answer).await {
+                return answer;
+            }
+            let error =
+                Error::TimedOut { after, last: Arc::new(Error::connection(node, ClientError::TimedOut)) };
+            if let Some(transactions) = &self.transactions {
+                transactions.lock().fail(&error);
+            }
+            taken.batch.give_up(error);
+        }
+        answer.await
+    }
+
     /// Topics may have got new partitions.
     fn count_partitions(&self) {
         let topics: Vec<Arc<str>> = self.accumulator.lock().topics().cloned().collect();

@@ -377,7 +377,8 @@ impl Producer {
                 Ok(())
             })?;
         }
-        self.flush().await;
+        // An answer that came later would count for the next transaction.
+        self.wait_for_batches(true).await;
         let (id, identity, protocol, is_empty) = self.transactions(|transactions| {
             if let Some(error) = transactions.failure.clone().filter(|_| is_commit) {
                 transactions.state = State::Open;

@@ -229,3 +229,8 @@ async fn failures_with_a_frozen_node(settings: &[(&str, &str)], count: usize) ->
 async fn records_without_acknowledgement_do_not_wait_for_ever() {
     assert!(failures_with_a_frozen_node(&[("acks", "0"), ("request.timeout.ms", "1000")], 300).await > 0);
 }
+
+#[tokio::test]
+async fn the_time_of_a_record_also_ends_while_it_is_on_its_way() {
+    assert_eq!(failures_with_a_frozen_node(&[("request.timeout.ms", "60000")], 8).await, 8);
+}
