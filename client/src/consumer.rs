@@ -512,7 +512,7 @@ impl Consumer {
                 return Some(record);
             }
             let (asked, chunk) = self.chunks.pop_front()?;
-            self.positions.passed(&asked, chunk.position(), true);
+            self.positions.passed(&asked, chunk.reached(), true);
             if let Err(source) = next {
                 let (partition, offset) = ((*asked.partition).clone(), chunk.position());
                 // The next call reads the same place again.
@@ -528,7 +528,7 @@ impl Consumer {
     /// Notes how far the caller has read the chunk that is open.
     fn note(&mut self) {
         if let Some((asked, chunk)) = self.chunks.front() {
-            self.positions.passed(asked, chunk.position(), false);
+            self.positions.passed(asked, chunk.reached(), false);
         }
     }
 
@@ -537,12 +537,18 @@ impl Consumer {
         let now = Instant::now();
         let metadata = self.client.metadata();
         let questions = self.positions.ask(now, |partition, nearer| {
-            let (leader, epoch) = metadata.leader(&partition.topic, partition.partition, now)?;
+            let topic = metadata.topic(&partition.topic, now)?;
+            let known = topic.partition(partition.partition)?;
+            let leader = metadata.node(known.leader?)?;
             let node = nearer.and_then(|id| metadata.node(id)).unwrap_or(leader);
-            Some(Leader { node, epoch })
+            Some(Leader { node, epoch: known.leader_epoch, topic: topic.id })
         });
         drop(metadata);
-        let Questions { committed, places, records, lost } = questions;
+        let Questions { committed, places, records, lost, replaced } = questions;
+        for asked in replaced {
+            self.committed.remove(&*asked.partition);
+            self.reset(&asked, "the topic was deleted and made again");
+        }
         if !committed.is_empty() {
             self.ask_committed(committed);
         }

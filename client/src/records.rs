@@ -123,6 +123,8 @@ pub(crate) struct Chunk {
     batches: Bytes,
     /// The offset of the next record that the reader wants. Batches may begin before it.
     next: i64,
+    /// The leader epoch of the last batch that was opened.
+    epoch: Option<i32>,
     open: Option<OpenBatch>,
     /// Aborted transactions that begin later: first offset and producer.
     aborted: BTreeSet<(i64, i64)>,
@@ -147,7 +149,7 @@ impl Chunk {
         reading: Reading,
     ) -> Self {
         let aborting = BTreeSet::new();
-        Self { partition, topic, reading, batches, next: from, open: None, aborted, aborting }
+        Self { partition, topic, reading, batches, next: from, epoch: None, open: None, aborted, aborting }
     }
 
     /// The offset of the next record. After the last one, it is where the next fetch begins.
@@ -155,10 +157,16 @@ impl Chunk {
         self.next
     }
 
-    /// Where the next fetch begins, before the records were read.
-    pub(crate) fn end(&self) -> i64 {
+    /// [`Chunk::position`], and the leader epoch of the record before it if that is in this chunk.
+    pub(crate) fn reached(&self) -> (i64, Option<i32>) {
+        (self.next, self.epoch)
+    }
+
+    /// What [`Chunk::reached`] returns at the end, before the records were read.
+    pub(crate) fn end(&self) -> (i64, Option<i32>) {
         let headers = batch::batches(&self.batches).filter_map(|batch| batch.ok()?.header().ok());
-        headers.last().map_or(self.next, |last| last.next_offset().max(self.next))
+        let last = headers.last().filter(|last| last.next_offset() > self.next);
+        last.map_or(self.reached(), |last| (last.next_offset(), Some(last.partition_leader_epoch)))
     }
 
     /// The next record; `None` at the end. After an error there are no more.
@@ -231,6 +239,7 @@ impl Chunk {
             Codec::None => body,
             codec => decompress(codec, &body, max_decompressed(body.len(), LOG_RATIO))?.into(),
         };
+        self.epoch = Some(header.partition_leader_epoch);
         if self.is_hidden(&header, &records) {
             self.next = header.next_offset();
             return Ok(true);

@@ -11,9 +11,10 @@ use protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTop
 use protocol::messages::fetch_response::PartitionData;
 use protocol::messages::{BrokerId, FetchRequest, FetchResponse};
 
-use super::positions::Wanted;
+use super::positions::{NO_EPOCH, Wanted};
 use super::{Consumer, Event};
 use crate::client::timeout_ms;
+use crate::config::OffsetReset;
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::{TopicPartition, by_topic};
@@ -23,6 +24,8 @@ use crate::text::{text, topic_name};
 
 /// The versions of Fetch that are used. From 13 on, topics have ids instead of names.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=12;
+/// The first version with the epoch of the last record.
+const WITH_LAST_EPOCH: i16 = 12;
 /// The number of the request that ends a session.
 const ENDS: i32 = -1;
 
@@ -38,6 +41,7 @@ impl Consumer {
                     .with_partition(index)
                     .with_current_leader_epoch(wanted.leader_epoch)
                     .with_fetch_offset(wanted.offset)
+                    .with_last_fetched_epoch(wanted.last_epoch)
                     .with_partition_max_bytes(config.max_partition_fetch_bytes)
             });
             FetchTopic::default().with_topic(topic_name(topic)).with_partitions(partitions.collect())
@@ -63,7 +67,7 @@ impl Consumer {
         self.tasks.spawn(async move {
             let answer = async {
                 let connection = connections.to(&node).await?;
-                let answer = connection.request(VERSIONS, |_| request).await;
+                let answer = connection.request(VERSIONS, |version| in_version(request, version)).await;
                 answer.map(|(_, answer)| answer).map_err(|error| Error::connection(&node, error))
             };
             let answer = answer.await;
@@ -148,6 +152,9 @@ impl Consumer {
                 let until = Instant::now() + self.client.config().metadata_max_age;
                 self.positions.prefer(asked, part.preferred_read_replica.0, until);
             }
+            ErrorCode::NONE if part.diverging_epoch.end_offset >= 0 => {
+                self.diverged(&wanted, part.diverging_epoch.end_offset, part.diverging_epoch.epoch);
+            }
             ErrorCode::NONE => {
                 let records = part.records.unwrap_or_default();
                 if records.is_empty() {
@@ -183,6 +190,33 @@ impl Consumer {
             }
         }
     }
+
+    /// The log of the node is another one from this offset on, as after an unclean election.
+    fn diverged(&mut self, wanted: &Wanted, offset: i64, epoch: i32) {
+        let asked = &wanted.asked;
+        // A replica that lags behind may not have what the leader has.
+        if self.positions.return_to_leader(asked) {
+            return;
+        }
+        let why = format!("the log was cut off at offset {offset}, before offset {}", wanted.offset);
+        // Without an election, records are only lost together with their topic.
+        let is_elected = wanted.leader_epoch > wanted.last_epoch;
+        if !is_elected || self.client.config().auto_offset_reset == OffsetReset::None {
+            return self.reset(asked, &why);
+        }
+        tracing::warn!("{}: {why}", asked.partition);
+        self.note();
+        self.positions.truncate(asked, offset, epoch);
+    }
+}
+
+/// Leaves out what an old node does not know.
+fn in_version(mut request: FetchRequest, version: i16) -> FetchRequest {
+    if version < WITH_LAST_EPOCH {
+        let partitions = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        partitions.for_each(|partition| partition.last_fetched_epoch = NO_EPOCH);
+    }
+    request
 }
 
 fn is_about_session(code: ErrorCode) -> bool {

@@ -4,10 +4,14 @@
 //! - The position is the offset after the last record that the caller got. Only it is committed.
 //! - An answer counts only if the partition is still in the same round. A seek, a pause and a new assignment begin
 //!   a new round.
+//! - An offset belongs to one history of one topic. A fetch names the leader epoch of the record before it, so the leader
+//!   can tell if its log is another one from some offset on (KIP-320).
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use uuid::Uuid;
 
 use crate::admin::OffsetAt;
 use crate::node::Node;
@@ -15,6 +19,8 @@ use crate::partition::TopicPartition;
 
 /// Answers of a partition that wait for the caller. While he reads one, the next is on its way.
 const AHEAD: usize = 2;
+/// The epoch before an offset that the consumer has not reached by reading.
+pub(super) const NO_EPOCH: i32 = -1;
 
 /// A question about one partition.
 #[derive(Debug, Clone)]
@@ -29,6 +35,8 @@ pub(super) struct Wanted {
     pub(super) asked: Asked,
     pub(super) offset: i64,
     pub(super) leader_epoch: i32,
+    /// The leader epoch of the record before the offset.
+    pub(super) last_epoch: i32,
 }
 
 /// What must be asked now.
@@ -42,6 +50,8 @@ pub(super) struct Questions {
     pub(super) records: BTreeMap<i32, (Arc<Node>, Vec<Wanted>)>,
     /// Topics without a known leader.
     pub(super) lost: BTreeSet<String>,
+    /// Partitions whose topic was deleted and made again. Their offsets mean nothing there.
+    pub(super) replaced: Vec<Asked>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,9 +61,34 @@ enum Place {
     /// The offset of this place must be found.
     Find(OffsetAt),
     At {
-        position: i64,
-        fetch_from: i64,
+        position: Mark,
+        fetch_from: Mark,
+        /// The id of the topic; zero until the first fetch.
+        topic: Uuid,
     },
+}
+
+impl Place {
+    fn of(at: Result<i64, OffsetAt>) -> Self {
+        at.map_or_else(Place::Find, |offset| {
+            let mark = Mark { offset, epoch: NO_EPOCH };
+            Place::At { position: mark, fetch_from: mark, topic: Uuid::nil() }
+        })
+    }
+}
+
+/// An offset, and the leader epoch of the record before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Mark {
+    offset: i64,
+    epoch: i32,
+}
+
+impl Mark {
+    /// Without an epoch, no batch was read since the last mark.
+    fn advance(&mut self, (offset, epoch): (i64, Option<i32>)) {
+        *self = Mark { offset, epoch: epoch.unwrap_or(self.epoch) };
+    }
 }
 
 #[derive(Debug)]
@@ -84,6 +119,8 @@ pub(super) struct Positions {
 pub(super) struct Leader {
     pub(super) node: Arc<Node>,
     pub(super) epoch: i32,
+    /// The id of the topic.
+    pub(super) topic: Uuid,
 }
 
 impl Positions {
@@ -132,15 +169,27 @@ impl Positions {
     /// The offset of the next record that the caller gets, if it is known.
     pub(super) fn position(&self, partition: &TopicPartition) -> Option<i64> {
         match self.partitions.get(partition)?.place {
-            Place::At { position, .. } => Some(position),
+            Place::At { position, .. } => Some(position.offset),
             _ => None,
         }
     }
 
     /// Goes on from another place. False if the partition is not read.
     pub(super) fn seek(&mut self, partition: &TopicPartition, to: Result<i64, OffsetAt>) -> bool {
-        let place = to.map_or_else(Place::Find, |offset| Place::At { position: offset, fetch_from: offset });
-        self.restart(partition, |tracked| tracked.place = place)
+        self.restart(partition, |tracked| tracked.place = Place::of(to))
+    }
+
+    /// The leader's log has this epoch only before this offset. The partition goes on there, or where the caller is if that
+    /// comes first.
+    pub(super) fn truncate(&mut self, asked: &Asked, offset: i64, epoch: i32) {
+        if self.is_current(asked) {
+            self.restart(&asked.partition, |tracked| {
+                if let Place::At { position, .. } = &mut tracked.place {
+                    *position =
+                        Mark { offset: position.offset.min(offset), epoch: position.epoch.min(epoch) };
+                }
+            });
+        }
     }
 
     /// Pauses a partition, or goes on with it. False if the partition is not read.
@@ -154,7 +203,7 @@ impl Positions {
         self.next_round += 1;
         (tracked.round, tracked.is_asked, tracked.ahead) = (self.next_round, false, 0);
         change(tracked);
-        if let Place::At { position, fetch_from } = &mut tracked.place {
+        if let Place::At { position, fetch_from, .. } = &mut tracked.place {
             *fetch_from = *position;
         }
         true
@@ -185,15 +234,22 @@ impl Positions {
             match tracked.place {
                 Place::Unknown => questions.committed.push(asked),
                 Place::Find(at) => questions.places.push((asked, at)),
-                Place::At { fetch_from, .. } => {
-                    let Some(Leader { node, epoch }) = leader(tracked) else {
+                Place::At { position, fetch_from, topic: known } => {
+                    let Some(Leader { node, epoch, topic }) = leader(tracked) else {
                         questions.lost.insert(tracked.name.topic.clone());
                         continue;
                     };
+                    if !known.is_nil() && !topic.is_nil() && known != topic {
+                        // The caller first gets what is here of the old topic.
+                        questions.replaced.extend(Some(asked).filter(|_| tracked.ahead == 0));
+                        continue;
+                    }
                     if self.busy.contains(&node.id) || full.contains(&node.id) {
                         continue;
                     }
-                    let wanted = Wanted { asked, offset: fetch_from, leader_epoch: epoch };
+                    tracked.place = Place::At { position, fetch_from, topic };
+                    let Mark { offset, epoch: last_epoch } = fetch_from;
+                    let wanted = Wanted { asked, offset, leader_epoch: epoch, last_epoch };
                     questions.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(wanted);
                 }
             }
@@ -230,17 +286,16 @@ impl Positions {
     pub(super) fn found(&mut self, asked: &Asked, at: Result<i64, OffsetAt>) {
         if let Some(tracked) = self.current(asked) {
             tracked.is_asked = false;
-            tracked.place =
-                at.map_or_else(Place::Find, |offset| Place::At { position: offset, fetch_from: offset });
+            tracked.place = Place::of(at);
         }
     }
 
     /// A fetch ended; records up to `end` wait for the caller. False if nobody wants them any more.
-    pub(super) fn fetched(&mut self, asked: &Asked, end: Option<i64>) -> bool {
+    pub(super) fn fetched(&mut self, asked: &Asked, end: Option<(i64, Option<i32>)>) -> bool {
         let Some(tracked) = self.current(asked) else { return false };
         tracked.is_asked = false;
         if let (Some(end), Place::At { fetch_from, .. }) = (end, &mut tracked.place) {
-            *fetch_from = end;
+            fetch_from.advance(end);
             tracked.ahead += 1;
         }
         true
@@ -271,10 +326,10 @@ impl Positions {
     }
 
     /// The caller has got the records before this offset. `is_end` if an answer is used up.
-    pub(super) fn passed(&mut self, asked: &Asked, next: i64, is_end: bool) {
+    pub(super) fn passed(&mut self, asked: &Asked, next: (i64, Option<i32>), is_end: bool) {
         if let Some(tracked) = self.current(asked) {
             if let Place::At { position, .. } = &mut tracked.place {
-                *position = next;
+                position.advance(next);
             }
             tracked.ahead -= usize::from(is_end);
         }
@@ -292,7 +347,7 @@ mod tests {
     fn ask(positions: &mut Positions, now: Instant) -> Questions {
         positions.ask(now, |_, nearer| {
             let node = Node { id: nearer.unwrap_or(1), host: String::new(), port: 1, rack: None };
-            Some(Leader { node: Arc::new(node), epoch: 3 })
+            Some(Leader { node: Arc::new(node), epoch: 3, topic: Uuid::from_u128(1) })
         })
     }
 
@@ -322,13 +377,13 @@ mod tests {
         positions.seek(&name(), Ok(0));
         let first = fetching(&mut positions, now);
         positions.answered(1);
-        assert!(positions.fetched(&first.asked, Some(10)));
+        assert!(positions.fetched(&first.asked, Some((10, None))));
         let second = fetching(&mut positions, now);
         positions.answered(1);
         assert_eq!((second.offset, positions.position(&name())), (10, Some(0)));
-        assert!(positions.fetched(&second.asked, Some(20)));
+        assert!(positions.fetched(&second.asked, Some((20, None))));
         assert!(ask(&mut positions, now).records.is_empty(), "two answers wait");
-        positions.passed(&first.asked, 10, true);
+        positions.passed(&first.asked, (10, None), true);
         assert_eq!((fetching(&mut positions, now).offset, positions.position(&name())), (20, Some(10)));
     }
 
@@ -340,7 +395,7 @@ mod tests {
         let old = fetching(&mut positions, now);
         positions.seek(&name(), Ok(100));
         positions.answered(1);
-        assert!(!positions.fetched(&old.asked, Some(10)));
+        assert!(!positions.fetched(&old.asked, Some((10, None))));
         assert_eq!(fetching(&mut positions, now).offset, 100);
         positions.assign([]);
         positions.assign([name()]);
@@ -372,5 +427,45 @@ mod tests {
         positions.pause(&name(), true);
         ask(&mut positions, now + pause);
         assert_eq!(positions.rested_at(), None);
+    }
+
+    /// The caller has read up to offset 10, in epoch 2.
+    fn at_ten(now: Instant) -> Positions {
+        let mut positions = Positions::default();
+        positions.assign([name()]);
+        positions.seek(&name(), Ok(0));
+        let first = fetching(&mut positions, now);
+        assert_eq!(first.last_epoch, NO_EPOCH);
+        positions.answered(1);
+        positions.fetched(&first.asked, Some((10, Some(2))));
+        positions.passed(&first.asked, (10, Some(2)), true);
+        positions
+    }
+
+    #[test]
+    fn reading_goes_on_where_the_logs_part() {
+        let now = Instant::now();
+        for (end, next) in [(6, 6), (15, 10)] {
+            let mut positions = at_ten(now);
+            let wanted = fetching(&mut positions, now);
+            assert_eq!((wanted.offset, wanted.last_epoch), (10, 2));
+            positions.answered(1);
+            positions.truncate(&wanted.asked, end, 1);
+            let wanted = fetching(&mut positions, now);
+            assert_eq!(
+                (wanted.offset, wanted.last_epoch, positions.position(&name())),
+                (next, 1, Some(next))
+            );
+        }
+    }
+
+    #[test]
+    fn an_offset_is_not_for_a_new_topic_with_the_old_name() {
+        let now = Instant::now();
+        let node = Arc::new(Node { id: 1, host: String::new(), port: 1, rack: None });
+        let new =
+            |_: &TopicPartition, _| Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(2) });
+        let questions = at_ten(now).ask(now, new);
+        assert_eq!((questions.replaced.len(), questions.records.len()), (1, 0));
     }
 }

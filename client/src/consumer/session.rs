@@ -8,11 +8,11 @@ use std::sync::Arc;
 use super::positions::Wanted;
 use crate::partition::TopicPartition;
 
-/// What the node knows of a partition: the offset and the leader epoch of the last request.
+/// What the node knows of a partition: the offset and the epochs of the last request.
 #[derive(Debug)]
 struct Told {
     partition: Arc<TopicPartition>,
-    place: (i64, i32),
+    place: (i64, i32, i32),
 }
 
 /// See the module.
@@ -45,7 +45,7 @@ impl Session {
 
     /// What the next request must tell if the node shall answer for all of `wanted`, which is sorted by partition.
     pub(super) fn next(&mut self, wanted: &[Wanted]) -> Changes {
-        let place = |wanted: &Wanted| (wanted.offset, wanted.leader_epoch);
+        let place = |wanted: &Wanted| (wanted.offset, wanted.leader_epoch, wanted.last_epoch);
         let told = wanted.iter();
         let told = told.map(|w| Told { partition: w.asked.partition.clone(), place: place(w) }).collect();
         let before = std::mem::replace(&mut self.told, told);
@@ -95,7 +95,7 @@ mod tests {
     fn wanted(places: &[(i32, i64)]) -> Vec<Wanted> {
         let wanted = |(index, offset): &(i32, i64)| {
             let partition = Arc::new(TopicPartition::new("orders", *index));
-            Wanted { asked: Asked { partition, round: 1 }, offset: *offset, leader_epoch: 3 }
+            Wanted { asked: Asked { partition, round: 1 }, offset: *offset, leader_epoch: 3, last_epoch: 3 }
         };
         places.iter().map(wanted).collect()
     }
