@@ -8,6 +8,7 @@
 //! New records are only asked for when the caller has those that are here. So each has its whole time for its work.
 
 mod acknowledgements;
+mod acquired;
 mod membership;
 mod session;
 
@@ -34,7 +35,7 @@ use crate::connections::Connections;
 use crate::error::{Error, Result};
 use crate::node::Node;
 use crate::partition::TopicPartition;
-use crate::records::{Chunk, Reading, Received};
+use crate::records::{Reading, Received};
 use crate::retry::random;
 use crate::target::{Target, is_elsewhere};
 
@@ -161,7 +162,8 @@ impl ShareConsumer {
     ///
     /// # Errors
     ///
-    /// Something happened that another attempt does not cure.
+    /// Something happened that another attempt does not cure. After [`Error::Unreadable`], the group goes on without the
+    /// damaged batch.
     pub async fn recv(&mut self) -> Result<SharedRecord> {
         loop {
             if let Some(record) = self.ready.pop_front() {
@@ -410,32 +412,17 @@ impl ShareConsumer {
                 return;
             }
         }
-        let (Some(records), Some(first)) = (part.records, part.acquired_records.first()) else { return };
-        let topic: Arc<str> = name.as_str().into();
         let place = Arc::new(TopicPartition::new(name, partition.1));
         let reading = Reading { check_crcs: self.client.config().check_crcs };
-        let mut chunk = Chunk::new(place, topic, first.first_offset, records, BTreeSet::new(), reading);
-        let mut next = chunk.next();
-        for acquired in &part.acquired_records {
-            for offset in acquired.first_offset..=acquired.last_offset {
-                while matches!(&next, Ok(Some(record)) if record.offset < offset) {
-                    next = chunk.next();
-                }
-                match &next {
-                    Ok(Some(record)) if record.offset == offset => self.ready.push_back(SharedRecord {
-                        record: record.clone(),
-                        delivery_count: acquired.delivery_count,
-                        partition,
-                    }),
-                    // Compaction has removed the record, or it is the marker of a transaction.
-                    Ok(_) => self.done.entry(partition).or_default().add_gap(offset),
-                    Err(error) => {
-                        tracing::warn!("{}-{offset} cannot be read: {error}", partition.1);
-                        self.done.entry(partition).or_default().add(offset, Acknowledge::Reject);
-                    }
-                }
-            }
+        let done = self.done.entry(partition).or_default();
+        let records = part.records.unwrap_or_default();
+        let (found, failures) = acquired::read(&place, &records, &part.acquired_records, reading, done);
+        if done.is_empty() {
+            self.done.remove(&partition);
         }
+        let shared = |(record, delivery_count)| SharedRecord { record, delivery_count, partition };
+        self.ready.extend(found.into_iter().map(shared));
+        self.failures.extend(failures);
     }
 }
 

@@ -20,34 +20,42 @@ pub enum Acknowledge {
 /// There is no record at this offset.
 const GAP: i8 = 0;
 
-/// The acknowledgements for one partition, by their offsets.
+/// The acknowledgements for one partition, by their first offsets: the last offset, and the type.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Acknowledgements(BTreeMap<i64, i8>);
+pub(super) struct Acknowledgements(BTreeMap<i64, (i64, i8)>);
 
 impl Acknowledgements {
     pub(super) fn add(&mut self, offset: i64, how: Acknowledge) {
-        self.0.insert(offset, how as i8);
+        self.add_all(offset, offset, Some(how));
     }
 
-    pub(super) fn add_gap(&mut self, offset: i64) {
-        self.0.insert(offset, GAP);
+    /// The same for several offsets. `None` if they have no records.
+    pub(super) fn add_all(&mut self, first: i64, last: i64, how: Option<Acknowledge>) {
+        self.0.insert(first, (last, how.map_or(GAP, |how| how as i8)));
     }
 
-    /// Offsets without a gap go together. One type can stand for all of them.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Single offsets without a gap go together. One type can stand for all of them.
     pub(super) fn batches(&self) -> Vec<AcknowledgementBatch> {
-        let mut batches: Vec<AcknowledgementBatch> = Vec::new();
-        for (offset, how) in &self.0 {
+        let (mut batches, mut takes_more) = (Vec::<AcknowledgementBatch>::new(), false);
+        for (&first, &(last, how)) in &self.0 {
             match batches.last_mut() {
-                Some(batch) if batch.last_offset + 1 == *offset => {
-                    batch.last_offset = *offset;
-                    batch.acknowledge_types.push(*how);
+                // The offsets were given twice, and a leader refuses batches that overlap.
+                Some(batch) if first <= batch.last_offset => continue,
+                Some(batch) if takes_more && first == last && batch.last_offset + 1 == first => {
+                    batch.last_offset = last;
+                    batch.acknowledge_types.push(how);
                 }
                 _ => batches.push(AcknowledgementBatch {
-                    first_offset: *offset,
-                    last_offset: *offset,
-                    acknowledge_types: vec![*how],
+                    first_offset: first,
+                    last_offset: last,
+                    acknowledge_types: vec![how],
                 }),
             }
+            takes_more = first == last;
         }
         for AcknowledgementBatch { acknowledge_types: types, .. } in &mut batches {
             if types.iter().all(|how| *how == types[0]) {
@@ -69,7 +77,7 @@ mod tests {
             done.add(offset, Acknowledge::Accept);
         }
         done.add(9, Acknowledge::Reject);
-        done.add_gap(10);
+        done.add_all(10, 10, None);
         let batch = |first_offset, last_offset, types: &[i8]| AcknowledgementBatch {
             first_offset,
             last_offset,

@@ -1,0 +1,139 @@
+//! Which records of an answer are this member's, and what the leader must hear of the other offsets that it was given. No IO.
+//!
+//! Invariant: the work depends on the bytes of the answer, and not on how many offsets it names.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol::batch::batches;
+use protocol::messages::share_groups::share_fetch::AcquiredRecords;
+
+use super::acknowledgements::{Acknowledge, Acknowledgements};
+use crate::error::Error;
+use crate::partition::TopicPartition;
+use crate::records::{Chunk, Reading, Received, RecordError};
+
+/// What an answer has at some offsets.
+enum Found {
+    Record(Received),
+    /// The first and the last offset of what cannot be read, and what the group shall do with it.
+    Damage(i64, i64, Acknowledge),
+}
+
+impl Found {
+    fn offsets(&self) -> (i64, i64) {
+        match self {
+            Found::Record(record) => (record.offset, record.offset),
+            Found::Damage(first, last, _) => (*first, *last),
+        }
+    }
+}
+
+/// Returns the records with their delivery counts, and an error for each damage.
+pub(super) fn read(
+    partition: &Arc<TopicPartition>,
+    records: &Bytes,
+    acquired: &[AcquiredRecords],
+    reading: Reading,
+    done: &mut Acknowledgements,
+) -> (Vec<(Received, i16)>, Vec<Error>) {
+    let Some(first) = acquired.first() else { return (Vec::new(), Vec::new()) };
+    let (found, failures) = open(partition, records, first.first_offset, reading);
+    let (mut found, mut given) = (found.into_iter().peekable(), Vec::new());
+    for range in acquired {
+        let mut next = range.first_offset;
+        while next <= range.last_offset {
+            while found.next_if(|found| found.offsets().1 < next).is_some() {}
+            let (first, last) = found.peek().map_or((i64::MAX, i64::MAX), Found::offsets);
+            let mut end = last.min(range.last_offset);
+            match found.peek() {
+                Some(Found::Record(record)) if first == next => {
+                    given.push((record.clone(), range.delivery_count))
+                }
+                Some(Found::Damage(.., how)) if first <= next => done.add_all(next, end, Some(*how)),
+                // Compaction has removed the records, or they are markers of transactions.
+                _ => {
+                    end = first.saturating_sub(1).clamp(next, range.last_offset);
+                    done.add_all(next, end, None);
+                }
+            }
+            let Some(after) = end.checked_add(1) else { break };
+            next = after;
+        }
+    }
+    (given, failures)
+}
+
+/// Reads each batch by itself, so that damage costs only the records of one.
+fn open(
+    partition: &Arc<TopicPartition>,
+    records: &Bytes,
+    from: i64,
+    reading: Reading,
+) -> (Vec<Found>, Vec<Error>) {
+    let topic: Arc<str> = partition.topic.as_str().into();
+    let unreadable =
+        |offset, source: RecordError| Error::Unreadable { partition: (**partition).clone(), offset, source };
+    let (mut found, mut failures, mut next) = (Vec::new(), Vec::new(), from);
+    for batch in batches(records) {
+        let (bytes, header) = match batch.and_then(|batch| Ok((batch.bytes, batch.header()?))) {
+            Ok(batch) => batch,
+            // The answer ends within a batch, or nobody knows where the next one begins.
+            Err(_) => {
+                found.push(Found::Damage(next, i64::MAX, Acknowledge::Release));
+                break;
+            }
+        };
+        let (bytes, aborted) = (records.slice_ref(bytes), BTreeSet::new());
+        let mut chunk = Chunk::new(partition.clone(), topic.clone(), next, bytes, aborted, reading);
+        while let Some(read) = chunk.next().transpose() {
+            found.push(read.map(Found::Record).unwrap_or_else(|source| {
+                let first = chunk.position().max(header.base_offset);
+                failures.push(unreadable(first, source));
+                Found::Damage(first, header.last_offset(), Acknowledge::Reject)
+            }));
+        }
+        next = next.max(header.next_offset());
+    }
+    (found, failures)
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::batch::BatchBuilder;
+
+    use super::*;
+
+    /// Reads batches of one record each. Returns the offsets that the caller gets, the errors, and the acknowledgements.
+    fn outcome(
+        offsets: &[i64],
+        damaged: i64,
+        last_offset: i64,
+    ) -> (Vec<i64>, usize, Vec<(i64, i64, Vec<i8>)>) {
+        let bytes = offsets.iter().flat_map(|offset| {
+            let mut batch = BatchBuilder::new(*offset);
+            batch.push_pair(7, None, Some(b"v"));
+            let mut bytes = batch.build().to_vec();
+            *bytes.last_mut().unwrap() ^= u8::from(*offset == damaged);
+            bytes
+        });
+        let (partition, mut done) = (Arc::new(TopicPartition::new("jobs", 0)), Acknowledgements::default());
+        let acquired = [AcquiredRecords { first_offset: 0, last_offset, delivery_count: 1 }];
+        let (records, failures) =
+            read(&partition, &bytes.collect(), &acquired, Reading { check_crcs: true }, &mut done);
+        let told = done.batches().into_iter().map(|b| (b.first_offset, b.last_offset, b.acknowledge_types));
+        (records.iter().map(|(record, _)| record.offset).collect(), failures.len(), told.collect())
+    }
+
+    #[test]
+    fn damage_costs_one_batch_and_is_told() {
+        assert_eq!(outcome(&[0, 1, 2, 3], 1, 3), (vec![0, 2, 3], 1, vec![(1, 1, vec![3])]));
+    }
+
+    #[test]
+    fn a_gap_of_any_size_is_one_acknowledgement() {
+        let gaps = vec![(1, 4, vec![0]), (6, i64::MAX - 1, vec![0]), (i64::MAX, i64::MAX, vec![0])];
+        assert_eq!(outcome(&[0, 5], -1, i64::MAX), (vec![0, 5], 0, gaps));
+    }
+}
