@@ -342,7 +342,7 @@ impl ShareConsumer {
             forgotten_topics_data: forgotten.collect(),
             ..ShareFetchRequest::default()
         };
-        let connections = self.connections.clone();
+        let (connections, pause) = (self.connections.clone(), config.retry_backoff);
         self.tasks.spawn(async move {
             let answer = async {
                 let connection = connections.to(&node).await?;
@@ -350,6 +350,10 @@ impl ShareConsumer {
                 answer.map(|(_, answer)| answer).map_err(|error| Error::connection(&node, error))
             };
             let answer = answer.await;
+            // The cluster names a dead leader for seconds, and would be asked without end.
+            if !answer.as_ref().is_ok_and(|answer| answer.error_code == 0) {
+                tokio::time::sleep(pause).await;
+            }
             Event::Fetched(node, wanted, answer)
         });
     }
