@@ -3,30 +3,38 @@
 //! A call about many things returns a result for each of them ([`Each`]). What has no method here can be sent with
 //! [`Client::call`].
 
+mod acls;
 mod cluster;
 mod configs;
 mod each;
 mod groups;
 mod offsets;
+mod quorum;
 mod replica_records;
 mod replicas;
 mod shares;
 mod streams;
 mod tokens;
 mod topics;
+mod transactions;
+mod users;
 
+pub use acls::{Acl, AclFilter};
 pub use cluster::{ClusterDescription, NodeVersions};
 pub use configs::{Alteration, ConfigEntry, Resource};
 pub use each::Each;
 pub(crate) use groups::assignment;
 pub use groups::{GroupDescription, GroupListing, GroupMember};
 pub use offsets::{Committed, FoundOffset, OffsetAt};
+pub use quorum::{Feature, FeatureChange, Quorum, QuorumReplica};
 pub use replica_records::ReplicaRecords;
-pub use replicas::{Election, LogDir, Reassignment, ReplicaInDir};
+pub use replicas::{Election, EligibleLeaders, LogDir, Reassignment, ReplicaInDir};
 pub use shares::ShareStart;
 pub use streams::{StreamsGroupDescription, StreamsGroupMember, StreamsSubtopology, StreamsTasks};
 pub use tokens::DelegationToken;
 pub use topics::NewTopic;
+pub use transactions::{ActiveProducer, TransactionDescription, TransactionListing};
+pub use users::{QuotaEntity, ScramCredential};
 
 use crate::answers::Ask;
 use crate::client::Client;

@@ -257,10 +257,26 @@ impl Client {
     /// Like [`Client::call`], but the first error in the answer is an error of the call.
     pub(crate) async fn call_checked<Q: Ask>(&self, target: Target<'_>, request: &Q) -> Result<Q::Response> {
         let answer = self.call_as(target, |_| request.clone()).await?;
-        let mut first = 0;
-        Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });
-        accepted(api_name::<Q>(), &answer.node, first, None)?;
+        checked::<Q>(&answer)?;
         Ok(answer.body)
+    }
+
+    /// Sends a request until it is accepted or refused for good, with this version or an earlier one. A coordinator refuses
+    /// changes for a moment while it ends the previous transaction.
+    pub(crate) async fn call_patiently<Q: Ask>(
+        &self,
+        target: Target<'_>,
+        max: i16,
+        request: &Q,
+    ) -> Result<Answer<Q::Response>> {
+        let mut attempts = self.attempts();
+        loop {
+            let answer = self.call_up_to(target, max, request).await?;
+            match checked::<Q>(&answer) {
+                Ok(()) => return Ok(answer),
+                Err(error) => self.pause(&mut attempts, error).await?,
+            }
+        }
     }
 
     /// The attempts of a call that begins now.
@@ -544,6 +560,13 @@ fn missed<Q: Ask>(target: Target<'_>, answer: &Answer<Q::Response>) -> Result<()
         missed = missed.or(Some(ErrorCode(code)).filter(|code| target.is_missed(*code)));
     });
     missed.map_or(Ok(()), |code| accepted(api_name::<Q>(), &answer.node, code.code(), None))
+}
+
+/// The first error in an answer.
+fn checked<Q: Ask>(answer: &Answer<Q::Response>) -> Result<()> {
+    let mut first = 0;
+    Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });
+    accepted(api_name::<Q>(), &answer.node, first, None)
 }
 
 /// Kafka's name of a request.

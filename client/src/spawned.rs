@@ -64,6 +64,22 @@ fn calls_of_administrators() {
         admin => admin.delete_topics(&["t"]);
         admin => admin.create_partitions("t", 2, None);
         admin => admin.client().topic("t");
+        admin => admin.create_acls(&[]);
+        admin => admin.describe_acls(&Default::default());
+        admin => admin.delete_acls(&Default::default());
+        admin => admin.alter_quotas(&BTreeMap::new(), &[("k", None)]);
+        admin => admin.describe_quotas(&BTreeMap::new());
+        admin => admin.describe_scram_credentials(Some(&["u"]));
+        admin => admin.describe_quorum();
+        admin => admin.add_voter(1, uuid::Uuid::nil(), &[("n", "h", 1)]);
+        admin => admin.describe_features();
+        admin => admin.update_features(&[("f", 1)], crate::FeatureChange::Upgrade);
+        admin => admin.list_transactions();
+        admin => admin.describe_transaction("t");
+        admin => admin.describe_producers(&[partition()]);
+        admin => admin.eligible_leaders("t");
+        admin => admin.remove_members("g", &[]);
+        admin => admin.alter_share_starts("g", &BTreeMap::new());
     }
 }
 

@@ -92,14 +92,18 @@ impl Admin {
     pub async fn api_versions(&self) -> Result<Vec<(Node, Result<NodeVersions>)>> {
         let nodes = self.describe_cluster().await?.nodes;
         let asked = nodes.into_iter().map(|node| async {
-            let request = ApiVersionsRequest::default()
-                .with_client_software_name(StrBytes::from_static_str("minikafka-client"))
-                .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
             let shared = Arc::new(node.clone());
-            let answer = self.client.ask(&shared, &|_| request.clone()).await;
+            let answer = self.client.ask(&shared, &|_| versions_request()).await;
             let versions = answer.map(|answer| NodeVersions { node: shared, versions: answer.body });
             (node, versions)
         });
         Ok(join_all(asked).await)
     }
+}
+
+/// Asks a node what it supports.
+pub(super) fn versions_request() -> ApiVersionsRequest {
+    ApiVersionsRequest::default()
+        .with_client_software_name(StrBytes::from_static_str("minikafka-client"))
+        .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
 }

@@ -3,7 +3,9 @@
 use protocol::messages::describe_configs_request::DescribeConfigsResource;
 use protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use protocol::messages::{
+    DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest,
+};
 
 use super::{Admin, Each};
 use crate::client::accepted;
@@ -29,6 +31,18 @@ pub enum Resource {
 }
 
 impl Resource {
+    /// `None` for a kind that this library does not know.
+    fn from_message(kind: i8, name: &str) -> Option<Self> {
+        match kind {
+            2 => Some(Resource::Topic(name.to_owned())),
+            4 => Some(Resource::Broker(name.parse().ok())),
+            8 => name.parse().ok().map(Resource::BrokerLogger),
+            16 => Some(Resource::ClientMetrics(name.to_owned())),
+            32 => Some(Resource::Group(name.to_owned())),
+            _ => None,
+        }
+    }
+
     /// Type and name in messages.
     fn in_message(&self) -> (i8, String) {
         match self {
@@ -96,6 +110,27 @@ impl Alteration {
 }
 
 impl Admin {
+    /// Everything that has a configuration. Brokers before Kafka 4.1 only tell of subscriptions to client metrics.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// let resources = admin.list_config_resources().await?;
+    /// println!("{:?}", admin.describe_configs(&resources).await?.all()?);
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The broker refuses, or does not answer in time.
+    pub async fn list_config_resources(&self) -> Result<Vec<Resource>> {
+        let answer = self.client.call_checked(Target::Any, &ListConfigResourcesRequest::default()).await?;
+        let all = answer.config_resources.iter();
+        Ok(all
+            .filter_map(|found| Resource::from_message(found.resource_type, &found.resource_name))
+            .collect())
+    }
+
     /// Reads configurations, with all keys.
     ///
     /// ```no_run

@@ -9,9 +9,10 @@ use protocol::ErrorCode;
 use protocol::guard::{self, Embedded};
 use protocol::messages::consumer_group_describe_response::{Assignment, Member};
 use protocol::messages::describe_groups_response::DescribedGroupMember;
+use protocol::messages::leave_group_request::MemberIdentity;
 use protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DeleteGroupsRequest, DescribeGroupsRequest,
-    GroupId, ListGroupsRequest,
+    GroupId, LeaveGroupRequest, ListGroupsRequest,
 };
 
 use super::{Admin, Each};
@@ -119,6 +120,35 @@ impl Admin {
         all.sort_unstable();
         all.dedup_by(|a, b| a.id == b.id);
         Ok(all)
+    }
+
+    /// Removes members from a group, so that others get their partitions before the end of their sessions.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// let (_, group) = admin.describe_groups(&["billing"]).await.all()?.remove(0);
+    /// admin.remove_members("billing", &group.members).await?.all()?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The coordinator refuses, or does not answer in time.
+    pub async fn remove_members(&self, group: &str, members: &[GroupMember]) -> Result<Each<String, ()>> {
+        let members = members.iter().map(|member| {
+            MemberIdentity::default()
+                .with_member_id(text(&member.id))
+                .with_group_instance_id(member.instance_id.as_deref().map(text))
+        });
+        let request =
+            LeaveGroupRequest::default().with_group_id(GroupId(text(group))).with_members(members.collect());
+        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        accepted("LeaveGroup", &answer.node, answer.body.error_code, None)?;
+        let each = answer.body.members.iter();
+        Ok(each
+            .map(|m| (m.member_id.to_string(), accepted("LeaveGroup", &answer.node, m.error_code, None)))
+            .collect())
     }
 
     /// Describes groups of consumers, of the classic and of the new protocol (KIP-848).

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use protocol::messages::elect_leaders_request::TopicPartitions;
 use protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
 use protocol::messages::{
-    AlterPartitionReassignmentsRequest, DescribeLogDirsRequest, ElectLeadersRequest,
-    ListPartitionReassignmentsRequest,
+    AlterPartitionReassignmentsRequest, AlterReplicaLogDirsRequest, DescribeLogDirsRequest,
+    DescribeTopicPartitionsRequest, ElectLeadersRequest, ListPartitionReassignmentsRequest,
 };
 
 use super::topics::ids;
@@ -17,7 +19,7 @@ use crate::error::Result;
 use crate::metadata;
 use crate::partition::{TopicPartition, by_topic};
 use crate::target::Target;
-use crate::text::topic_name;
+use crate::text::{text, topic_name};
 
 /// A log directory of a broker.
 ///
@@ -73,6 +75,17 @@ pub struct Reassignment {
     pub removing: Vec<i32>,
 }
 
+/// Replicas outside the ISR that can become the leader (KIP-966).
+///
+/// [`Admin::eligible_leaders`] returns it, and has an example.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct EligibleLeaders {
+    /// The nodes that have all committed records.
+    pub eligible: Vec<i32>,
+    /// The nodes that had them before a crash.
+    pub last_known: Vec<i32>,
+}
+
 impl Admin {
     /// Describes the log directories of a broker. A directory that failed has an error.
     ///
@@ -111,6 +124,59 @@ impl Admin {
             (dir.log_dir.to_string(), result.map(|()| described))
         });
         Ok(each.collect())
+    }
+
+    /// Begins to move the replica of a partition to another log directory of its broker.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// admin.alter_log_dir(1, &("orders", 0).into(), "/mnt/second/kafka").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The broker has no such directory or replica, or does not answer in time.
+    pub async fn alter_log_dir(&self, broker: i32, partition: &TopicPartition, path: &str) -> Result<()> {
+        let topic = AlterReplicaLogDirTopic::default()
+            .with_name(topic_name(&partition.topic))
+            .with_partitions(vec![partition.partition]);
+        let dir = AlterReplicaLogDir::default().with_path(text(path)).with_topics(vec![topic]);
+        let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]);
+        self.client.call_checked(Target::Node(broker), &request).await.map(drop)
+    }
+
+    /// The eligible leaders of each partition of a topic, by its index.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// for (partition, leaders) in admin.eligible_leaders("orders").await? {
+    ///     println!("{partition}: {:?}", leaders.eligible);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The topic does not exist, or no broker answers in time.
+    pub async fn eligible_leaders(&self, topic: &str) -> Result<BTreeMap<i32, EligibleLeaders>> {
+        let topics = vec![TopicRequest::default().with_name(topic_name(topic))];
+        let mut request = DescribeTopicPartitionsRequest::default().with_topics(topics);
+        let mut found = BTreeMap::new();
+        loop {
+            let answer = self.client.call_checked(Target::Any, &request).await?;
+            let before = found.len();
+            found.extend(answer.topics.iter().flat_map(|topic| &topic.partitions).map(|p| {
+                let eligible = metadata::ids(p.eligible_leader_replicas.as_deref().unwrap_or_default());
+                let last_known = metadata::ids(p.last_known_elr.as_deref().unwrap_or_default());
+                (p.partition_index, EligibleLeaders { eligible, last_known })
+            }));
+            let Some(next) = answer.next_cursor.filter(|_| found.len() > before) else { return Ok(found) };
+            let cursor = Cursor::default().with_topic_name(next.topic_name);
+            request.cursor = Some(cursor.with_partition_index(next.partition_index));
+        }
     }
 
     /// Elects leaders: for these partitions, or for all that need one.

@@ -3,18 +3,22 @@
 use std::collections::BTreeMap;
 
 use futures_util::stream::{self, StreamExt};
+use protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use protocol::messages::share_group_describe_response::Member;
 use protocol::messages::share_groups::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
 use protocol::messages::{
-    DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, GroupId, ShareGroupDescribeRequest,
+    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, GroupId,
+    ShareGroupDescribeRequest,
 };
 
 use super::groups::{AT_ONCE, GroupDescription, GroupMember, owned, partitions};
 use super::{Admin, Each};
 use crate::client::accepted;
 use crate::error::Result;
-use crate::partition::TopicPartition;
+use crate::partition::{TopicPartition, by_topic};
 use crate::target::Target;
 use crate::text::{text, topic_name};
 
@@ -100,6 +104,47 @@ impl Admin {
             }
         }
         Ok(starts)
+    }
+
+    /// Lets a share group without members go on at these offsets.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// admin.alter_share_starts("mailers", &[(("letters", 0).into(), 0)].into()).await?.all()?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The coordinator refuses, or does not answer in time.
+    pub async fn alter_share_starts(
+        &self,
+        group: &str,
+        starts: &BTreeMap<TopicPartition, i64>,
+    ) -> Result<Each<TopicPartition, ()>> {
+        let topics = by_topic(starts).into_iter().map(|(topic, partitions)| {
+            let partitions = partitions.into_iter().map(|(index, offset)| {
+                AlterShareGroupOffsetsRequestPartition::default()
+                    .with_partition_index(index)
+                    .with_start_offset(*offset)
+            });
+            AlterShareGroupOffsetsRequestTopic::default()
+                .with_topic_name(topic_name(topic))
+                .with_partitions(partitions.collect())
+        });
+        let request = AlterShareGroupOffsetsRequest::default()
+            .with_group_id(GroupId(text(group)))
+            .with_topics(topics.collect());
+        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let api = "AlterShareGroupOffsets";
+        accepted(api, &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
+        let each = answer.body.responses.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+        let each = each.map(|(topic, p)| {
+            let partition = TopicPartition::new(topic.topic_name.to_string(), p.partition_index);
+            (partition, accepted(api, &answer.node, p.error_code, p.error_message.as_deref()))
+        });
+        Ok(each.collect())
     }
 
     /// Lets a share group without members forget topics.

@@ -23,8 +23,7 @@ use protocol::{ErrorCode, StrBytes};
 
 use super::lane::{Identity, Verdict};
 use super::{Hurry, Producer};
-use crate::answers::Ask;
-use crate::client::{Answer, Client, accepted, api_name, timeout_ms};
+use crate::client::{Client, timeout_ms};
 use crate::consumer::GroupCredentials;
 use crate::error::{Error, Result};
 use crate::partition::{TopicPartition, by_topic};
@@ -298,7 +297,7 @@ impl Producer {
                 .with_producer_id(ProducerId(identity.id))
                 .with_producer_epoch(identity.epoch)
                 .with_group_id(GroupId(text(&group.group_id)));
-            ask(client, Target::Transaction(&id), i16::MAX, &request).await?;
+            client.call_patiently(Target::Transaction(&id), i16::MAX, &request).await?;
         }
         let topics = by_topic(offsets).into_iter().map(|(topic, partitions)| {
             let partitions = partitions.into_iter().map(|(index, offset)| {
@@ -320,7 +319,10 @@ impl Producer {
             .with_member_id(text(&group.member_id))
             .with_group_instance_id(group.instance_id.as_deref().map(text))
             .with_topics(topics.collect());
-        ask(client, Target::Group(&group.group_id), protocol.versions()[1], &request).await.map(drop)
+        client
+            .call_patiently(Target::Group(&group.group_id), protocol.versions()[1], &request)
+            .await
+            .map(drop)
     }
 
     /// Sends what is left, and makes all records and offsets of the transaction visible.
@@ -423,7 +425,7 @@ impl Producer {
             .with_producer_epoch(identity.epoch)
             .with_committed(is_commit);
         let max = protocol.versions()[2];
-        let answer = match ask(&self.shared.client, Target::Transaction(id), max, &request).await {
+        let answer = match self.shared.client.call_patiently(Target::Transaction(id), max, &request).await {
             // The coordinator has aborted the transaction already, or another producer has the id. The next request for an
             // identity finds out.
             Err(error) if !is_commit && is_fenced(&error) => return Ok(None),
@@ -451,7 +453,7 @@ impl Producer {
             .with_transaction_timeout_ms(timeout_ms(client.config().transaction_timeout))
             .with_producer_id(ProducerId(known.id))
             .with_producer_epoch(known.epoch);
-        let answer = ask(client, Target::Transaction(id), i16::MAX, &request).await;
+        let answer = client.call_patiently(Target::Transaction(id), i16::MAX, &request).await;
         let answer = answer.inspect_err(|error| self.fail(error))?;
         Ok(Identity { id: answer.body.producer_id.0, epoch: answer.body.producer_epoch })
     }
@@ -499,30 +501,9 @@ pub(super) async fn add_partitions(
         .with_v3_and_below_producer_epoch(identity.epoch)
         .with_v3_and_below_topics(topics.collect());
     // Later versions are for brokers.
-    ask(client, Target::Transaction(&id), 3, &request).await?;
+    client.call_patiently(Target::Transaction(&id), 3, &request).await?;
     transactions.lock().add(partitions);
     Ok(())
-}
-
-/// Sends a request until it is accepted or refused for good. A coordinator refuses changes for a moment while it ends the
-/// previous transaction.
-async fn ask<Q: Ask>(
-    client: &Client,
-    target: Target<'_>,
-    max: i16,
-    request: &Q,
-) -> Result<Answer<Q::Response>> {
-    let mut attempts = client.attempts();
-    loop {
-        let answer = client.call_up_to(target, max, request).await?;
-        let mut first = 0;
-        Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });
-        match accepted(api_name::<Q>(), &answer.node, first, None) {
-            Ok(()) => return Ok(answer),
-            Err(error) if error.is_retriable() => client.pause(&mut attempts, error).await?,
-            Err(error) => return Err(error),
-        }
-    }
 }
 
 #[cfg(test)]

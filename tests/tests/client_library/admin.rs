@@ -5,10 +5,13 @@ use std::time::{Duration, Instant};
 
 use client::messages::DescribeQuorumRequest;
 use client::{
-    Alteration, Client, Committed, Election, ErrorCode, NewTopic, OffsetAt, Resource, Target, TopicPartition,
+    Acl, AclFilter, Alteration, Client, Committed, Election, ErrorCode, FeatureChange, NewTopic, OffsetAt,
+    Operation, QuotaEntity, Record, Resource, ResourceType, ScramCredential, ScramMechanism, Target,
+    TopicPartition,
 };
+use minikafka_tests::node::{Node, Target as Server};
 
-use super::{create, node};
+use super::{client_of, create, node};
 
 #[tokio::test]
 async fn topics_are_created_described_grown_and_deleted() {
@@ -171,4 +174,77 @@ async fn a_call_ends_in_time_and_names_who_did_not_answer() {
         Client::builder().bootstrap_servers(&*address).default_api_timeout(Duration::from_millis(300));
     let error = client.build().unwrap().admin().list_topics().await.unwrap_err();
     assert!(error.is_retriable() && error.to_string().contains(&address), "{error}");
+}
+
+/// A broker hears of a change a moment after the controller.
+async fn until(is_so: impl AsyncFn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !is_so().await {
+        assert!(Instant::now() < deadline);
+    }
+}
+
+#[tokio::test]
+async fn rights_quotas_and_passwords_are_kept() {
+    let extra = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("super.users", "User:ANONYMOUS"),
+    ];
+    let node = Node::fresh(Server::from_env(), &extra);
+    let client = client_of(&node);
+    let admin = client.admin();
+    let acl = Acl::allow("User:ada", Operation::Read, ResourceType::Group, "mailers");
+    admin.create_acls(std::slice::from_ref(&acl)).await.unwrap().all().unwrap();
+    let filter = AclFilter { name: Some(acl.name.clone()), applies_to_name: true, ..AclFilter::default() };
+    until(async || admin.describe_acls(&filter).await.unwrap() == [acl.clone()]).await;
+    assert_eq!(admin.delete_acls(&filter).await.unwrap().all().unwrap(), [(acl, ())]);
+
+    let ada = QuotaEntity::from([("user".to_owned(), Some("ada".to_owned()))]);
+    admin.alter_quotas(&ada, &[("producer_byte_rate", Some(1e6))]).await.unwrap();
+    until(async || admin.describe_quotas(&ada).await.unwrap().contains_key(&ada)).await;
+    admin.alter_quotas(&ada, &[("producer_byte_rate", None)]).await.unwrap();
+    until(async || admin.describe_quotas(&QuotaEntity::new()).await.unwrap().is_empty()).await;
+
+    let credential = ScramCredential { mechanism: ScramMechanism::Sha256, iterations: 4096 };
+    admin.set_scram_credential("ada", credential, "secret").await.unwrap();
+    let users = async || admin.describe_scram_credentials(None).await.unwrap().all().unwrap();
+    until(async || users().await == [("ada".to_owned(), vec![credential])]).await;
+    admin.delete_scram_credential("ada", credential.mechanism).await.unwrap();
+}
+
+#[tokio::test]
+async fn the_quorum_features_and_transactions_are_described() {
+    let (_node, client) = node();
+    let admin = client.admin();
+    let quorum = admin.describe_quorum().await.unwrap();
+    assert_eq!(quorum.voters[0].id, quorum.leader);
+    assert!(admin.remove_voter(77, quorum.voters[0].directory).await.unwrap_err().code().is_some());
+    assert_eq!(
+        admin.unregister_broker(77).await.unwrap_err().code(),
+        Some(ErrorCode::BROKER_ID_NOT_REGISTERED)
+    );
+    admin.update_features(&[("share.version", 1)], FeatureChange::Upgrade).await.unwrap();
+    until(async || admin.describe_features().await.unwrap()["share.version"].level == 1).await;
+
+    create(&client, "orders", 2).await;
+    let orders = TopicPartition::new("orders", 0);
+    let builder = Client::builder().bootstrap_servers(&*client.config().bootstrap_servers);
+    let producer = builder.transactional_id("billing").build().unwrap().producer().unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(Record::to("orders").partition(0)).await.unwrap().await.unwrap();
+    let described = admin.describe_transaction("billing").await.unwrap();
+    assert_eq!(described.partitions, std::slice::from_ref(&orders));
+    assert_eq!(admin.list_transactions().await.unwrap(), [described.listing]);
+    let open = async || admin.describe_producers(std::slice::from_ref(&orders)).await.all().unwrap()[0].1[0];
+    assert_eq!(open().await.open_since, Some(0));
+    admin.abort_transaction(&orders, &open().await).await.unwrap();
+    assert_eq!(open().await.open_since, None);
+    admin.fence_producer("billing").await.unwrap();
+    assert!(producer.commit().await.is_err());
+
+    assert_eq!(admin.eligible_leaders("orders").await.unwrap().len(), 2);
+    assert!(admin.list_config_resources().await.unwrap().contains(&Resource::Topic("orders".to_owned())));
+    let nowhere = admin.alter_log_dir(quorum.leader, &orders, "/nowhere").await.unwrap_err();
+    assert_eq!(nowhere.code(), Some(ErrorCode::LOG_DIR_NOT_FOUND));
 }

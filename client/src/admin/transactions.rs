@@ -1,0 +1,220 @@
+//! Transactions and producers, as coordinators and leaders know them.
+
+use protocol::ErrorCode;
+use protocol::messages::describe_producers_request::TopicRequest;
+use protocol::messages::describe_producers_response::ProducerState;
+use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use protocol::messages::{
+    DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
+    ProducerId, TransactionalId, WriteTxnMarkersRequest,
+};
+
+use super::groups::partitions;
+use super::{Admin, Each};
+use crate::client::timeout_ms;
+use crate::error::Result;
+use crate::leaders::Questions;
+use crate::partition::{TopicPartition, by_topic};
+use crate::target::Target;
+use crate::text::{text, topic_name};
+
+/// A transactional id in the list of all of them.
+///
+/// [`Admin::list_transactions`] returns it, and has an example.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransactionListing {
+    /// The transactional id.
+    pub id: String,
+    /// The producer that has it.
+    pub producer_id: i64,
+    /// Kafka's word for its state, such as `Ongoing` or `CompleteCommit`.
+    pub state: String,
+    /// The node that coordinates it.
+    pub coordinator: i32,
+}
+
+/// The last transaction of a transactional id.
+///
+/// [`Admin::list_transactions`] has an example.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransactionDescription {
+    /// What the list says too.
+    pub listing: TransactionListing,
+    /// The epoch of the producer.
+    pub producer_epoch: i16,
+    /// `transaction.timeout.ms` of the producer.
+    pub timeout_ms: i32,
+    /// When the transaction began (ms since 1970).
+    pub started: Option<i64>,
+    /// The partitions in which it is open.
+    pub partitions: Vec<TopicPartition>,
+}
+
+/// A producer that the leader of a partition remembers.
+///
+/// [`Admin::describe_producers`] returns it, and has an example.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ActiveProducer {
+    /// Its id.
+    pub id: i64,
+    /// Its epoch.
+    pub epoch: i16,
+    /// The number of its last record.
+    pub last_sequence: i32,
+    /// The timestamp of its last batch (ms).
+    pub last_timestamp: i64,
+    /// The epoch of the coordinator that has ended its last transaction here; -1 if none has.
+    pub coordinator_epoch: i32,
+    /// The first offset of its open transaction.
+    pub open_since: Option<i64>,
+}
+
+impl Admin {
+    /// The transactional ids that the brokers know.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// for listed in admin.list_transactions().await? {
+    ///     println!("{}: {:?}", listed.id, admin.describe_transaction(&listed.id).await?.partitions);
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// One of the brokers refuses, or does not answer in time.
+    pub async fn list_transactions(&self) -> Result<Vec<TransactionListing>> {
+        let (request, mut all) = (ListTransactionsRequest::default(), Vec::new());
+        for node in self.describe_cluster().await?.nodes {
+            let answer = self.client.call_patiently(Target::Node(node.id), i16::MAX, &request).await?;
+            all.extend(answer.body.transaction_states.iter().map(|listed| TransactionListing {
+                id: listed.transactional_id.to_string(),
+                producer_id: listed.producer_id.0,
+                state: listed.transaction_state.to_string(),
+                coordinator: node.id,
+            }));
+        }
+        Ok(all)
+    }
+
+    /// Describes the last transaction of a transactional id.
+    ///
+    /// [`Admin::list_transactions`] has an example.
+    ///
+    /// # Errors
+    ///
+    /// The coordinator does not know the id, or does not answer in time.
+    pub async fn describe_transaction(&self, id: &str) -> Result<TransactionDescription> {
+        let request =
+            DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
+        let answer = self.client.call_patiently(Target::Transaction(id), i16::MAX, &request).await?;
+        let found = answer.body.transaction_states.into_iter().next().unwrap_or_default();
+        Ok(TransactionDescription {
+            listing: TransactionListing {
+                id: id.to_owned(),
+                producer_id: found.producer_id.0,
+                state: found.transaction_state.to_string(),
+                coordinator: answer.node.id,
+            },
+            producer_epoch: found.producer_epoch,
+            timeout_ms: found.transaction_timeout_ms,
+            started: Some(found.transaction_start_time_ms).filter(|ms| *ms >= 0),
+            partitions: partitions(found.topics.into_iter().map(|t| (t.topic.to_string(), t.partitions))),
+        })
+    }
+
+    /// Takes a transactional id from its producer, as a new producer would. Its open transaction is aborted.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// admin.fence_producer("billing-7").await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The coordinator refuses, or does not answer in time.
+    pub async fn fence_producer(&self, id: &str) -> Result<()> {
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(TransactionalId(text(id))))
+            .with_transaction_timeout_ms(timeout_ms(self.client.config().request_timeout))
+            .with_producer_id(ProducerId(-1))
+            .with_producer_epoch(-1);
+        self.client.call_patiently(Target::Transaction(id), i16::MAX, &request).await.map(drop)
+    }
+
+    /// The producers that the leaders of these partitions remember.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// for (partition, producers) in admin.describe_producers(&[("orders", 0).into()]).await.all()? {
+    ///     // No coordinator knows this transaction any more.
+    ///     for hanging in producers.iter().filter(|producer| producer.open_since == Some(4711)) {
+    ///         admin.abort_transaction(&partition, hanging).await?;
+    ///     }
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub async fn describe_producers(
+        &self,
+        partitions: &[TopicPartition],
+    ) -> Each<TopicPartition, Vec<ActiveProducer>> {
+        let request = |questions: &Questions| {
+            let topics = by_topic(questions).into_iter().map(|(topic, partitions)| {
+                let indexes = partitions.into_iter().map(|(index, _)| index).collect();
+                TopicRequest::default().with_name(topic_name(topic)).with_partition_indexes(indexes)
+            });
+            DescribeProducersRequest::default().with_topics(topics.collect())
+        };
+        let questions = partitions.iter().map(|partition| (partition.clone(), 0)).collect();
+        let found = self.client.ask_leaders(questions, request, |answer| {
+            let parts = answer.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
+            let parts = parts.map(|(topic, p)| {
+                let partition = TopicPartition::new(topic.name.to_string(), p.partition_index);
+                (partition, ErrorCode(p.error_code), p.active_producers.iter().map(producer).collect())
+            });
+            parts.collect()
+        });
+        found.await.into_iter().collect()
+    }
+
+    /// Aborts the open transaction of a producer in one partition, without its coordinator. This is only for a transaction
+    /// that hangs: otherwise it may count in some partitions and not in this one.
+    ///
+    /// [`Admin::describe_producers`] has an example.
+    ///
+    /// # Errors
+    ///
+    /// The leader refuses, or does not answer in time.
+    pub async fn abort_transaction(
+        &self,
+        partition: &TopicPartition,
+        producer: &ActiveProducer,
+    ) -> Result<()> {
+        let TopicPartition { topic, partition } = partition;
+        let marker = WritableTxnMarker {
+            producer_id: producer.id,
+            producer_epoch: producer.epoch,
+            transaction_result: false,
+            topics: vec![WritableTxnMarkerTopic { name: topic.clone(), partition_indexes: vec![*partition] }],
+            coordinator_epoch: producer.coordinator_epoch.max(0),
+            ..WritableTxnMarker::default()
+        };
+        let request = WriteTxnMarkersRequest { markers: vec![marker] };
+        self.client.call_checked(Target::Leader(topic, *partition), &request).await.map(drop)
+    }
+}
+
+fn producer(state: &ProducerState) -> ActiveProducer {
+    ActiveProducer {
+        id: state.producer_id.0,
+        epoch: i16::try_from(state.producer_epoch).unwrap_or(-1),
+        last_sequence: state.last_sequence,
+        last_timestamp: state.last_timestamp,
+        coordinator_epoch: state.coordinator_epoch,
+        open_since: Some(state.current_txn_start_offset).filter(|offset| *offset >= 0),
+    }
+}

@@ -1,0 +1,211 @@
+//! Users and clients: their quotas, and their passwords for SCRAM.
+
+use std::collections::BTreeMap;
+
+use protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use protocol::messages::describe_client_quotas_request::ComponentData;
+use protocol::messages::describe_user_scram_credentials_request::UserName;
+use protocol::messages::{
+    AlterClientQuotasRequest, AlterUserScramCredentialsRequest, DescribeClientQuotasRequest,
+    DescribeUserScramCredentialsRequest,
+};
+use protocol::scram::{ITERATIONS, ScramMechanism};
+
+use super::{Admin, Each};
+use crate::client::accepted;
+use crate::config::ConfigError;
+use crate::error::Result;
+use crate::target::Target;
+use crate::text::text;
+
+/// Whom quotas are for: names by their kind, which is `user`, `client-id` or `ip`. `None` stands for all who have no quota
+/// of their own.
+///
+/// [`Admin::alter_quotas`] has an example.
+pub type QuotaEntity = BTreeMap<String, Option<String>>;
+
+/// What a cluster tells of a password.
+///
+/// [`Admin::describe_scram_credentials`] returns it, and has an example.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScramCredential {
+    /// The mechanism that it is for.
+    pub mechanism: ScramMechanism,
+    /// How often it was hashed.
+    pub iterations: i32,
+}
+
+impl Admin {
+    /// Sets quotas by their keys. `None` removes one.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// use minikafka_client::QuotaEntity;
+    ///
+    /// let ada = QuotaEntity::from([("user".to_owned(), Some("ada".to_owned()))]);
+    /// admin.alter_quotas(&ada, &[("producer_byte_rate", Some(1e6))]).await?;
+    /// for (entity, quotas) in admin.describe_quotas(&ada).await? {
+    ///     println!("{entity:?}: {quotas:?}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The controller refuses, or does not answer in time.
+    pub async fn alter_quotas(&self, entity: &QuotaEntity, quotas: &[(&str, Option<f64>)]) -> Result<()> {
+        let entity = entity.iter().map(|(kind, name)| {
+            EntityData::default().with_entity_type(text(kind)).with_entity_name(name.as_deref().map(text))
+        });
+        let changes = quotas.iter().map(|(key, value)| {
+            OpData::default()
+                .with_key(text(key))
+                .with_value(value.unwrap_or(0.0))
+                .with_remove(value.is_none())
+        });
+        let entry = EntryData::default().with_entity(entity.collect()).with_ops(changes.collect());
+        let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
+        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        answer.body.entries.iter().try_for_each(|entry| {
+            accepted("AlterClientQuotas", &answer.node, entry.error_code, entry.error_message.as_deref())
+        })
+    }
+
+    /// The quotas of all entities that have these parts, and perhaps others. Without parts, that is all quotas.
+    ///
+    /// [`Admin::alter_quotas`] has an example.
+    ///
+    /// # Errors
+    ///
+    /// The broker refuses, or does not answer in time.
+    pub async fn describe_quotas(
+        &self,
+        parts: &QuotaEntity,
+    ) -> Result<BTreeMap<QuotaEntity, BTreeMap<String, f64>>> {
+        let components = parts.iter().map(|(kind, name)| {
+            // 0 asks for a name, and 1 for the default.
+            ComponentData::default()
+                .with_entity_type(text(kind))
+                .with_match_type(i8::from(name.is_none()))
+                .with_match(name.as_deref().map(text))
+        });
+        let request = DescribeClientQuotasRequest::default().with_components(components.collect());
+        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let body = answer.body;
+        accepted("DescribeClientQuotas", &answer.node, body.error_code, body.error_message.as_deref())?;
+        let entries = body.entries.into_iter().flatten().map(|entry| {
+            let entity = entry.entity.iter();
+            let entity =
+                entity.map(|e| (e.entity_type.to_string(), e.entity_name.as_deref().map(str::to_owned)));
+            (
+                entity.collect(),
+                entry.values.iter().map(|quota| (quota.key.to_string(), quota.value)).collect(),
+            )
+        });
+        Ok(entries.collect())
+    }
+
+    /// Gives a user a password, or a new one. Kafka takes 4,096 to 16,384 iterations. The password itself is not sent.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// use minikafka_client::{ScramCredential, ScramMechanism};
+    ///
+    /// let credential = ScramCredential { mechanism: ScramMechanism::Sha512, iterations: 4096 };
+    /// admin.set_scram_credential("ada", credential, "secret").await?;
+    /// admin.delete_scram_credential("bob", ScramMechanism::Sha512).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The iterations are out of range. The controller refuses, or does not answer in time.
+    pub async fn set_scram_credential(
+        &self,
+        user: &str,
+        credential: ScramCredential,
+        password: &str,
+    ) -> Result<()> {
+        let (ScramCredential { mechanism, iterations }, (min, max)) = (credential, ITERATIONS);
+        if !(min..=max).contains(&iterations) {
+            let reason = format!("{min} to {max} are possible");
+            return Err(
+                ConfigError::Value { key: "iterations", value: iterations.to_string(), reason }.into()
+            );
+        }
+        let mut salt = [0; 24];
+        getrandom::fill(&mut salt).map_err(|error| ConfigError::Security(format!("no salt: {error}")))?;
+        let upsertion = ScramCredentialUpsertion::default()
+            .with_name(text(user))
+            .with_mechanism(mechanism.code())
+            .with_iterations(iterations)
+            .with_salt(salt.to_vec().into())
+            .with_salted_password(mechanism.salted_password(password.as_bytes(), &salt, iterations).into());
+        self.alter_scram(AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])).await
+    }
+
+    /// Removes the password of a user.
+    ///
+    /// [`Admin::set_scram_credential`] has an example.
+    ///
+    /// # Errors
+    ///
+    /// There is no such password, or the controller does not answer in time.
+    pub async fn delete_scram_credential(&self, user: &str, mechanism: ScramMechanism) -> Result<()> {
+        let deletion =
+            ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(mechanism.code());
+        self.alter_scram(AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])).await
+    }
+
+    async fn alter_scram(&self, request: AlterUserScramCredentialsRequest) -> Result<()> {
+        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        answer.body.results.iter().try_for_each(|user| {
+            accepted(
+                "AlterUserScramCredentials",
+                &answer.node,
+                user.error_code,
+                user.error_message.as_deref(),
+            )
+        })
+    }
+
+    /// Which passwords these users have, or all users.
+    ///
+    /// ```no_run
+    /// # async fn example(admin: minikafka_client::Admin) -> minikafka_client::Result<()> {
+    /// for (user, credentials) in admin.describe_scram_credentials(None).await?.all()? {
+    ///     println!("{user}: {credentials:?}");
+    /// }
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// The broker refuses, or does not answer in time.
+    pub async fn describe_scram_credentials(
+        &self,
+        users: Option<&[&str]>,
+    ) -> Result<Each<String, Vec<ScramCredential>>> {
+        let users =
+            users.map(|all| all.iter().map(|user| UserName::default().with_name(text(user))).collect());
+        let request = DescribeUserScramCredentialsRequest::default().with_users(users);
+        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let (api, body) = ("DescribeUserScramCredentials", answer.body);
+        accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
+        let each = body.results.iter().map(|found| {
+            let credentials = found.credential_infos.iter().filter_map(|info| {
+                let mechanism = ScramMechanism::from_code(info.mechanism)?;
+                Some(ScramCredential { mechanism, iterations: info.iterations })
+            });
+            let result = accepted(api, &answer.node, found.error_code, found.error_message.as_deref());
+            (found.user.to_string(), result.map(|()| credentials.collect()))
+        });
+        Ok(each.collect())
+    }
+}
