@@ -502,6 +502,10 @@ impl Client {
         if let Some(node) = self.shared.coordinators.lock().get(&key) {
             return Ok(node.clone());
         }
+        // Who only talks to coordinators must know other nodes too, for the time when the first one is gone.
+        if !self.metadata().has_nodes(Instant::now()) {
+            self.learn(&[]).await?;
+        }
         let name = text(name);
         let request = |version| {
             let request = FindCoordinatorRequest::default().with_key_type(kind);

@@ -124,6 +124,11 @@ impl Metadata {
         self.nodes.values()
     }
 
+    /// False if the nodes must be read first.
+    pub(crate) fn has_nodes(&self, now: Instant) -> bool {
+        self.is_recent(self.read_at, now)
+    }
+
     /// The node with this id.
     pub(crate) fn node(&self, id: i32) -> Option<Arc<Node>> {
         self.nodes.get(&id).cloned()
