@@ -140,6 +140,7 @@ impl Client {
             accumulator: Mutex::new(Accumulator::new(rules(config)?)),
             memory: Semaphore::new(config.buffer_memory.min(Semaphore::MAX_PERMITS)),
             wake: Notify::new(),
+            adding: tokio::sync::Mutex::default(),
             client: self.clone(),
         });
         let open = CancellationToken::new();

@@ -48,6 +48,8 @@ pub(super) struct Shared {
     pub(super) wake: Notify,
     /// `None` without `transactional.id`. Locked after the accumulator.
     pub(super) transactions: Option<Mutex<Transactions>>,
+    /// Held while partitions are added to the transaction.
+    pub(super) adding: tokio::sync::Mutex<()>,
 }
 
 /// A connection to a node that leads partitions.
@@ -67,7 +69,7 @@ enum Event {
     Learnt(Result<()>),
     Identified(Result<Identity>),
     /// Partitions were added to the open transaction.
-    Added(Result<()>),
+    Added,
 }
 
 pub(super) struct Sender {
@@ -195,8 +197,14 @@ impl Sender {
         }
         let shared = self.shared.clone();
         self.events.push(Box::pin(async move {
-            let Some(transactions) = &shared.transactions else { return Event::Added(Ok(())) };
-            Event::Added(transaction::add_partitions(&shared.client, transactions, partitions).await)
+            let _adding = shared.adding.lock().await;
+            if let Some(transactions) = &shared.transactions
+                && let Err(error) =
+                    transaction::add_partitions(&shared.client, transactions, partitions).await
+            {
+                transactions.lock().fail(&error);
+            }
+            Event::Added
         }));
     }
 
@@ -353,12 +361,7 @@ impl Sender {
                 self.is_learning = false;
                 self.trouble = learnt.err();
             }
-            Event::Added(added) => {
-                self.is_adding = false;
-                if let (Err(error), Some(transactions)) = (added, &self.shared.transactions) {
-                    transactions.lock().fail(&error);
-                }
-            }
+            Event::Added => self.is_adding = false,
             Event::Identified(identity) => {
                 self.is_identifying = false;
                 match identity {

@@ -381,6 +381,7 @@ impl Producer {
         }
         // An answer that came later would count for the next transaction.
         self.wait_for_batches(true).await;
+        drop(self.shared.adding.lock().await);
         let (id, identity, protocol, is_empty) = self.transactions(|transactions| {
             if let Some(error) = transactions.failure.clone().filter(|_| is_commit) {
                 transactions.state = State::Open;
@@ -487,6 +488,10 @@ pub(super) async fn add_partitions(
 ) -> Result<()> {
     let (id, identity) = {
         let transactions = transactions.lock();
+        if transactions.state == State::Ready || transactions.failure.is_some() {
+            // The coordinator would begin a transaction that nobody ends.
+            return Ok(());
+        }
         (transactions.id(), transactions.identity)
     };
     let topics = by_topic(partitions.iter().map(|partition| (partition, ())));

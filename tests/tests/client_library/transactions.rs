@@ -178,3 +178,24 @@ async fn many_partitions_and_batches_are_one_transaction() {
     let values: BTreeSet<_> = records.into_iter().filter_map(|record| record.value).collect();
     assert_eq!(values.len(), 10_000);
 }
+
+#[tokio::test]
+async fn an_abort_waits_for_a_partition_that_is_being_added() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let admin = client(&node, "").admin();
+    admin.update_features(&[("transaction.version", 1)], client::FeatureChange::SafeDowngrade).await.unwrap();
+    soon(1, async || admin.describe_features().await.unwrap()["transaction.version"].level).await;
+    create(admin.client(), "orders", 1).await;
+    let producer = producer(&node, "billing").await;
+    producer.begin().unwrap();
+    send(&producer, "orders", "first").await.unwrap();
+    producer.commit().await.unwrap();
+    node.freeze();
+    producer.begin().unwrap();
+    let moment = Duration::from_millis(300);
+    assert!(tokio::time::timeout(moment, send(&producer, "orders", "second")).await.is_err());
+    assert!(tokio::time::timeout(moment, producer.abort()).await.is_err());
+    node.thaw();
+    producer.abort().await.unwrap();
+    assert_ne!(admin.describe_transaction("billing").await.unwrap().listing.state, "Ongoing");
+}
