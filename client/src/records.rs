@@ -186,7 +186,7 @@ impl Chunk {
                 }
                 continue;
             };
-            if open.left == 0 {
+            if open.left <= 0 {
                 self.next = self.next.max(open.header.next_offset());
                 self.open = None;
                 continue;
@@ -194,7 +194,7 @@ impl Chunk {
             open.left -= 1;
             let mut rest: &[u8] = &open.records;
             let record = take_record(&mut rest)?;
-            let offset = open.header.base_offset + i64::from(record.offset_delta);
+            let offset = open.header.base_offset.saturating_add(i64::from(record.offset_delta));
             let size = record.size;
             if offset < self.next {
                 open.records.advance(size);
@@ -215,7 +215,7 @@ impl Chunk {
                 },
             };
             open.records.advance(size);
-            self.next = offset + 1;
+            self.next = offset.saturating_add(1);
             return Ok(Some(received));
         }
     }
@@ -338,5 +338,13 @@ mod tests {
         chunk.batches = bytes.into();
         assert!(matches!(chunk.next(), Err(RecordError::Batch(_))));
         assert_eq!(chunk.next(), Ok(None));
+    }
+
+    #[test]
+    fn no_offset_overflows() {
+        let mut chunk = chunk(vec![batch(0, &["a"])], -1, &[]);
+        chunk.open_batch().unwrap();
+        chunk.open.as_mut().unwrap().header.base_offset = i64::MAX;
+        assert_eq!(offsets(&mut chunk), [i64::MAX]);
     }
 }

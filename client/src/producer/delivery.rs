@@ -103,7 +103,7 @@ impl Future for Delivery {
             }
         };
         let mut position = self.position.clone();
-        position.offset = written.base_offset.map(|offset| offset + i64::from(self.index));
+        position.offset = written.base_offset.and_then(|offset| offset.checked_add(i64::from(self.index)));
         position.timestamp = written.append_time.unwrap_or(position.timestamp);
         Poll::Ready(Ok(position))
     }
