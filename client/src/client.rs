@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use net::client::{ClientError, ClientSecurity, Connection};
 use parking_lot::Mutex;
-use protocol::ErrorCode;
 use protocol::messages::metadata_request::MetadataRequestTopic;
 use protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
 use protocol::versions::{self, Listener};
+use protocol::{ErrorCode, guard};
 
 use crate::answers::Ask;
 use crate::config::{self, ClientBuilder, Config, ConfigError};
@@ -203,7 +203,17 @@ impl Client {
         target: Target<'_>,
         request: impl Fn(i16) -> Q,
     ) -> Result<Answer<Q::Response>> {
-        self.call_in(target, i16::MAX, request).await
+        self.call_in(target, i16::MAX, None, request).await
+    }
+
+    /// Like [`Client::call_as`], with another limit for each answer than `request.timeout.ms`.
+    pub(crate) async fn call_within<Q: Ask>(
+        &self,
+        target: Target<'_>,
+        limit: Duration,
+        request: impl Fn(i16) -> Q,
+    ) -> Result<Answer<Q::Response>> {
+        self.call_in(target, i16::MAX, Some(limit), request).await
     }
 
     /// Like [`Client::call`], but with this version or an earlier one.
@@ -213,20 +223,23 @@ impl Client {
         version: i16,
         request: &Q,
     ) -> Result<Answer<Q::Response>> {
-        self.call_in(target, version, |_| request.clone()).await
+        self.call_in(target, version, None, |_| request.clone()).await
     }
 
     async fn call_in<Q: Ask>(
         &self,
         target: Target<'_>,
         max: i16,
+        limit: Option<Duration>,
         request: impl Fn(i16) -> Q,
     ) -> Result<Answer<Q::Response>> {
-        let mut attempts = self.attempts();
+        let whole = self.config().default_api_timeout + limit.unwrap_or_default();
+        let mut attempts = Attempts::new(self.config(), whole, Instant::now());
         loop {
             let attempt = async {
                 let node = self.find(target).await?;
                 let connection = self.shared.connections.to(&node).await?;
+                let connection = limit.map(|limit| connection.with_timeout(limit)).unwrap_or(connection);
                 let answer = self.ask_on(&connection, &node, max, &request).await?;
                 missed::<Q>(target, &answer)?;
                 Ok(answer)
@@ -244,10 +257,26 @@ impl Client {
     /// Like [`Client::call`], but the first error in the answer is an error of the call.
     pub(crate) async fn call_checked<Q: Ask>(&self, target: Target<'_>, request: &Q) -> Result<Q::Response> {
         let answer = self.call_as(target, |_| request.clone()).await?;
-        let mut first = 0;
-        Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });
-        accepted(api_name::<Q>(), &answer.node, first, None)?;
+        checked::<Q>(&answer)?;
         Ok(answer.body)
+    }
+
+    /// Sends a request until it is accepted or refused for good, with this version or an earlier one. A coordinator refuses
+    /// changes for a moment while it ends the previous transaction.
+    pub(crate) async fn call_patiently<Q: Ask>(
+        &self,
+        target: Target<'_>,
+        max: i16,
+        request: &Q,
+    ) -> Result<Answer<Q::Response>> {
+        let mut attempts = self.attempts();
+        loop {
+            let answer = self.call_up_to(target, max, request).await?;
+            match checked::<Q>(&answer) {
+                Ok(()) => return Ok(answer),
+                Err(error) => self.pause(&mut attempts, error).await?,
+            }
+        }
     }
 
     /// The attempts of a call that begins now.
@@ -287,7 +316,19 @@ impl Client {
         let own = versions::range(listener, Q::KEY);
         let own = own.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
         let own = *own.start()..=max.min(*own.end());
-        let (version, body) = connection.request(own, request).await.map_err(failed)?;
+        let version = connection.versions().best(Q::KEY, own);
+        let version = version.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
+        let malformed = |reason| failed(ClientError::Malformed { key: Q::KEY, reason });
+        let mut outgoing = connection.outgoing(Q::KEY, version);
+        request(version).encode(outgoing.out(), version).map_err(|error| malformed(error.to_string()))?;
+        let answer = connection.begin(outgoing).await.map_err(failed)?;
+        // The time for the answer runs even if the caller gives up. Otherwise the connection to a silent node would stay
+        // open, and every later call would choose it.
+        let answer = tokio::spawn(answer).await.map_err(|_| Error::Closed)?.map_err(failed)?;
+        let body = guard::decode_response::<Q>(version, answer).map_err(|error| {
+            connection.close();
+            malformed(error.to_string())
+        })?;
         Ok(Answer { node: node.clone(), version, body })
     }
 
@@ -375,6 +416,20 @@ impl Client {
         if missing.is_empty() { Ok(()) } else { self.learn(&missing).await }
     }
 
+    /// For who has found no leader for a partition of these topics, and looks again afterwards. If there is nothing better
+    /// to know, this takes `retry.backoff.ms`, and the next call asks the cluster.
+    pub(crate) async fn find_leaders(&self, topics: &[impl AsRef<str> + Sync]) -> Result<()> {
+        let names: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
+        // What is known was not enough: the topic may have more partitions by now, or be another one.
+        let was_known = names.iter().all(|topic| self.metadata().topic(topic, Instant::now()).is_some());
+        let learnt = self.learn_topics(names.iter().copied()).await;
+        if was_known || learnt.is_err() || !names.iter().all(|topic| self.metadata().has_leaders(topic)) {
+            tokio::time::sleep(self.config().retry_backoff).await;
+            names.iter().for_each(|topic| self.metadata().doubt(topic));
+        }
+        learnt
+    }
+
     /// Asks any node about the cluster and these topics.
     async fn learn(&self, topics: &[&str]) -> Result<()> {
         let node = self.any();
@@ -447,6 +502,10 @@ impl Client {
         if let Some(node) = self.shared.coordinators.lock().get(&key) {
             return Ok(node.clone());
         }
+        // Who only talks to coordinators must know other nodes too, for the time when the first one is gone.
+        if !self.metadata().has_nodes(Instant::now()) {
+            self.learn(&[]).await?;
+        }
         let name = text(name);
         let request = |version| {
             let request = FindCoordinatorRequest::default().with_key_type(kind);
@@ -505,6 +564,13 @@ fn missed<Q: Ask>(target: Target<'_>, answer: &Answer<Q::Response>) -> Result<()
         missed = missed.or(Some(ErrorCode(code)).filter(|code| target.is_missed(*code)));
     });
     missed.map_or(Ok(()), |code| accepted(api_name::<Q>(), &answer.node, code.code(), None))
+}
+
+/// The first error in an answer.
+fn checked<Q: Ask>(answer: &Answer<Q::Response>) -> Result<()> {
+    let mut first = 0;
+    Q::each_error(&answer.body, &mut |code| first = if first == 0 { code } else { first });
+    accepted(api_name::<Q>(), &answer.node, first, None)
 }
 
 /// Kafka's name of a request.

@@ -85,11 +85,9 @@ pub struct Consumer {
     /// What was committed last, to leave out what has not changed.
     committed: Offsets,
     automatic_commit: Option<AbortHandle>,
-    /// What the consumer read when it ended its subscription, until the group has heard of it.
-    left: Option<Rebalance>,
     listener: Option<Listener>,
-    /// Partitions come or go. What the group says next must wait.
-    is_changing: bool,
+    /// Changes in which partitions come or go. What the group says next must wait for them.
+    changes: usize,
     /// Errors that the caller must get.
     failures: VecDeque<Error>,
 }
@@ -145,9 +143,8 @@ impl Client {
             commit_at: Instant::now() + self.config().auto_commit_interval,
             committed: Offsets::new(),
             automatic_commit: None,
-            left: None,
             listener: None,
-            is_changing: false,
+            changes: 0,
             failures: VecDeque::new(),
             client: self.clone(),
         })
@@ -239,19 +236,17 @@ impl Consumer {
     /// # }
     /// ```
     pub fn assign<P: Into<TopicPartition>>(&mut self, partitions: impl IntoIterator<Item = P>) {
-        if self.is_subscribed && self.positions.assignment().next().is_some() {
-            let all = self.positions.assignment().cloned().collect();
-            self.left = Some(self.share_of(all));
-        }
         if let Some(group) = self.group.as_ref().filter(|_| self.is_subscribed) {
             // If the group has refused this consumer, there is nothing to end.
             let _ = group.commands.send(Command::Subscribe(Subscription::none()));
+            // The group waits for this, and nobody may ask for records again.
+            self.let_go_of_all();
         }
         (self.is_subscribed, self.credentials) = (false, Credentials::none());
         self.positions.assign(partitions.into_iter().map(Into::into));
     }
 
-    /// Reads nothing more, and leaves the group.
+    /// Reads nothing more, and leaves the group. The records that were returned count as done.
     ///
     /// ```no_run
     /// # async fn example(mut consumer: minikafka_client::Consumer) -> minikafka_client::Result<()> {
@@ -392,7 +387,7 @@ impl Consumer {
         let _waiting = pulse.as_deref().map(group::Waiting::new);
         loop {
             self.ask();
-            self.step().await;
+            self.step_until(self.positions.rested_at()).await;
             if let Some(record) = self.next_record()? {
                 return Ok(record);
             }
@@ -459,19 +454,12 @@ impl Consumer {
     pub async fn close(mut self) -> Result<()> {
         let is_automatic = self.group.is_some() && self.client.config().enable_auto_commit;
         let committed = if is_automatic { self.commit().await } else { Ok(()) };
-        while self.is_changing {
+        while self.changes > 0 {
             self.step().await;
         }
-        let last = match self.left.take() {
-            None if self.is_subscribed => {
-                let all = self.positions.assignment().cloned().collect();
-                Some(self.share_of(all))
-            }
-            left => left,
-        };
-        if let Some(last) = last {
-            self.let_go(last, Release::InOrder);
-            while self.is_changing {
+        if self.is_subscribed {
+            self.let_go_of_all();
+            while self.changes > 0 {
                 self.step().await;
             }
         }
@@ -480,6 +468,12 @@ impl Consumer {
             group.leave().await;
         }
         committed
+    }
+
+    fn let_go_of_all(&mut self) {
+        let all = self.positions.assignment().cloned().collect();
+        let share = self.share_of(all);
+        self.let_go(share, Release::InOrder);
     }
 
     /// The next record that is here, after what is due.
@@ -505,7 +499,7 @@ impl Consumer {
         loop {
             let Some(group) = &mut self.group else { return false };
             group.pulse.beat(now);
-            if self.is_changing {
+            if self.changes > 0 {
                 break;
             }
             match group.events.try_recv() {
@@ -536,7 +530,7 @@ impl Consumer {
                 return Some(record);
             }
             let (asked, chunk) = self.chunks.pop_front()?;
-            self.positions.passed(&asked, chunk.position(), true);
+            self.positions.passed(&asked, chunk.reached(), true);
             if let Err(source) = next {
                 let (partition, offset) = ((*asked.partition).clone(), chunk.position());
                 // The next call reads the same place again.
@@ -552,7 +546,7 @@ impl Consumer {
     /// Notes how far the caller has read the chunk that is open.
     fn note(&mut self) {
         if let Some((asked, chunk)) = self.chunks.front() {
-            self.positions.passed(asked, chunk.position(), false);
+            self.positions.passed(asked, chunk.reached(), false);
         }
     }
 
@@ -561,12 +555,18 @@ impl Consumer {
         let now = Instant::now();
         let metadata = self.client.metadata();
         let questions = self.positions.ask(now, |partition, nearer| {
-            let (leader, epoch) = metadata.leader(&partition.topic, partition.partition, now)?;
+            let topic = metadata.topic(&partition.topic, now)?;
+            let known = topic.partition(partition.partition)?;
+            let leader = metadata.node(known.leader?)?;
             let node = nearer.and_then(|id| metadata.node(id)).unwrap_or(leader);
-            Some(Leader { node, epoch })
+            Some(Leader { node, epoch: known.leader_epoch, topic: topic.id })
         });
         drop(metadata);
-        let Questions { committed, places, records, lost } = questions;
+        let Questions { committed, places, records, lost, replaced } = questions;
+        for asked in replaced {
+            self.committed.remove(&*asked.partition);
+            self.reset(&asked, "the topic was deleted and made again");
+        }
         if !committed.is_empty() {
             self.ask_committed(committed);
         }
@@ -582,12 +582,10 @@ impl Consumer {
             self.fetch(node, wanted);
         }
         if !lost.is_empty() && !std::mem::replace(&mut self.is_learning, true) {
-            let (client, pause) = (self.client.clone(), self.client.config().retry_backoff);
+            let (client, lost) = (self.client.clone(), Vec::from_iter(lost));
             self.tasks.spawn(async move {
-                let learnt = client.learn_topics(lost.iter().map(String::as_str)).await;
-                if learnt.is_err() || !lost.iter().all(|topic| client.metadata().has_leaders(topic)) {
-                    tokio::time::sleep(pause).await;
-                    lost.iter().for_each(|topic| client.metadata().doubt(topic));
+                if let Err(error) = client.find_leaders(&lost).await {
+                    tracing::debug!("leaders are looked up again: {error}");
                 }
                 Event::Learnt
             });
@@ -609,11 +607,16 @@ impl Consumer {
 
     /// Waits until something happens, and handles it.
     async fn step(&mut self) {
+        self.step_until(None).await;
+    }
+
+    /// Like [`Consumer::step`], but not longer than until this time.
+    async fn step_until(&mut self, until: Option<Instant>) {
         let later = Instant::now() + Duration::from_secs(1);
-        let until = self.positions.rested_at().map_or(later, |at| at.min(later));
+        let until = until.map_or(later, |at| at.min(later));
         let news = async {
             match &mut self.group {
-                Some(group) if !self.is_changing => group.events.recv().await,
+                Some(group) if self.changes == 0 => group.events.recv().await,
                 _ => std::future::pending().await,
             }
         };
@@ -623,7 +626,7 @@ impl Consumer {
                 // A newer commit replaces an older one.
                 Err(error) if error.is_cancelled() => {}
                 // The listener has panicked, and nobody would end the change.
-                Err(error) if self.is_changing => std::panic::resume_unwind(error.into_panic()),
+                Err(error) if self.changes > 0 => std::panic::resume_unwind(error.into_panic()),
                 Err(error) => tracing::error!("a task of the consumer ended: {error}"),
             },
             Some(event) = news => self.follow(event),
@@ -640,19 +643,14 @@ impl Consumer {
                 self.credentials = credentials;
                 self.read(partitions);
             }
-            GroupEvent::Release(partitions, release, credentials) => {
-                let share = match self.left.take() {
-                    // The group has heard of the end of a subscription.
-                    Some(left) => left,
-                    None if self.is_subscribed => {
-                        self.credentials = credentials;
-                        self.share_of(partitions)
-                    }
-                    None => self.rebalance(partitions, Offsets::new()),
-                };
+            GroupEvent::Release(mut partitions, release, credentials) => {
+                // At the end of a subscription, the consumer has let go already.
+                partitions.retain(|partition| self.is_subscribed && self.positions.is_assigned(partition));
                 if self.is_subscribed {
-                    self.positions.release(share.partitions());
+                    self.credentials = credentials;
                 }
+                let share = self.share_of(partitions);
+                self.positions.release(share.partitions());
                 self.let_go(share, release);
             }
             GroupEvent::Failed(error) => self.failures.push_back(error),
@@ -665,7 +663,7 @@ impl Consumer {
             partitions.iter().filter(|p| !self.positions.is_assigned(p)).cloned().collect();
         if let Some(listener) = self.listener.clone().filter(|_| !new.is_empty()) {
             partitions.retain(|partition| !new.contains(partition));
-            self.is_changing = true;
+            self.changes += 1;
             let rebalance = self.rebalance(new, Offsets::new());
             self.tasks.spawn(async move {
                 listener.hear(News::Assigned, &rebalance).await;
@@ -683,9 +681,9 @@ impl Consumer {
             Event::Learnt => self.is_learning = false,
             Event::Stored(offsets, Ok(())) => self.committed.extend(offsets),
             Event::Stored(_, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
-            Event::Released => self.is_changing = false,
+            Event::Released => self.changes -= 1,
             Event::Prepared(rebalance) => {
-                self.is_changing = false;
+                self.changes -= 1;
                 if self.is_subscribed {
                     let (new, starts) = rebalance.into_starts();
                     let all: Vec<_> = self.positions.assignment().cloned().chain(new).collect();

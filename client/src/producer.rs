@@ -140,6 +140,7 @@ impl Client {
             accumulator: Mutex::new(Accumulator::new(rules(config)?)),
             memory: Semaphore::new(config.buffer_memory.min(Semaphore::MAX_PERMITS)),
             wake: Notify::new(),
+            adding: tokio::sync::Mutex::default(),
             client: self.clone(),
         });
         let open = CancellationToken::new();
@@ -171,7 +172,8 @@ fn rules(config: &Config) -> Result<Rules> {
         },
         delivery_timeout: config.delivery_timeout,
         max_request_size: config.max_request_size,
-        max_in_flight,
+        // With more, the sender would wait for one connection, and stand still for all others.
+        max_in_flight: max_in_flight.min(net::client::QUEUE),
         is_idempotent,
         partitioner: config.partitioner.clone(),
     })
@@ -229,12 +231,19 @@ impl Producer {
 
     /// Sends all records so far without waiting for more, and waits until each has a result.
     pub async fn flush(&self) {
+        self.wait_for_batches(false).await;
+    }
+
+    /// With `until_gone`, this also waits for requests whose records have had their time.
+    async fn wait_for_batches(&self, until_gone: bool) {
         let _hurry = Hurry::new(&self.shared);
         let mut unfinished = self.shared.accumulator.lock().unfinished();
         while let Some(outcome) = unfinished.pop() {
             // Who sent the record gets its result.
-            if let Ok(Outcome::Split { halves, .. }) = outcome.await {
-                unfinished.extend(halves.iter().cloned());
+            match outcome.await {
+                Ok(Outcome::Split { halves, .. }) => unfinished.extend(halves.iter().cloned()),
+                Ok(Outcome::Late { end, .. }) if until_gone => unfinished.push((*end).clone()),
+                _ => {}
             }
         }
     }

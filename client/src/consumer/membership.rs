@@ -27,6 +27,14 @@ pub(super) struct Settings {
     pub(super) recount_interval: Duration,
 }
 
+impl Settings {
+    /// When the leader counts again. Programs often start before their topic is made, and must not wait minutes for it.
+    fn recount_after(&self, counts: &BTreeMap<String, i32>) -> Duration {
+        let is_awaited = counts.values().any(|count| *count == 0);
+        if is_awaited { self.heartbeat_interval.min(self.recount_interval) } else { self.recount_interval }
+    }
+}
+
 /// The member's name and its generation. A commit carries both.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Credentials {
@@ -109,7 +117,8 @@ pub(super) struct Membership {
     last: Option<(BTreeSet<TopicPartition>, i32)>,
     polled_at: Instant,
     heartbeat_at: Instant,
-    /// What the leader counted for the last assignment, and when it counts again.
+    /// What the leader counted for the last assignment, for the topics of all members, and when it counts again. A topic
+    /// that does not exist has 0.
     counts: Option<(BTreeMap<String, i32>, Instant)>,
 }
 
@@ -177,11 +186,7 @@ impl Membership {
 
     /// Notes when the consumer has asked for records.
     pub(super) fn polled(&mut self, at: Instant) {
-        let has_returned = at > self.polled_at && self.state == State::Away && !self.topics.is_empty();
         self.polled_at = self.polled_at.max(at);
-        if has_returned {
-            self.state = State::Joining;
-        }
     }
 
     /// What to do now.
@@ -191,6 +196,9 @@ impl Membership {
         if is_member && now >= poll_limit {
             tracing::warn!("the consumer leaves its group: it has not polled for max.poll.interval.ms");
             self.state = State::Leaving;
+        }
+        if self.state == State::Away && !self.topics.is_empty() && now < poll_limit {
+            self.state = State::Joining;
         }
         // Who has left because nobody polls does not look for topics either.
         let may_list = matches!(self.state, State::Away | State::Stable) && now < poll_limit;
@@ -226,9 +234,9 @@ impl Membership {
             }
             State::Releasing => Step::Wait(Some(self.heartbeat_at.min(poll_limit))),
             State::Stable => match &mut self.counts {
-                Some((_, at)) if now >= *at => {
-                    *at = now + self.settings.recount_interval;
-                    Step::Count(self.topics.clone())
+                Some((known, at)) if now >= *at => {
+                    *at = now + self.settings.recount_after(known);
+                    Step::Count(known.keys().cloned().collect())
                 }
                 counts => {
                     let recount = counts.as_ref().map_or(poll_limit, |(_, at)| *at);
@@ -268,13 +276,16 @@ impl Membership {
     }
 
     /// Notes how many partitions the topics have.
-    pub(super) fn counted(&mut self, counts: BTreeMap<String, i32>, now: Instant) {
-        let recount_at = now + self.settings.recount_interval;
+    pub(super) fn counted(&mut self, mut counts: BTreeMap<String, i32>, now: Instant) {
         if let State::Counting(assignor, members) = &self.state {
+            for topic in members.iter().flat_map(|member| &member.topics) {
+                counts.entry(topic.clone()).or_insert(0);
+            }
             self.state = State::Syncing(assign(*assignor, members, &counts));
+            let recount_at = now + self.settings.recount_after(&counts);
             self.counts = Some((counts, recount_at));
         } else if let Some((known, _)) = &self.counts
-            && self.topics.iter().any(|topic| known.get(topic) != counts.get(topic))
+            && known.iter().any(|(topic, count)| count != counts.get(topic).unwrap_or(&0))
         {
             self.rebalance();
         }
@@ -313,6 +324,13 @@ impl Membership {
                 Ok(())
             }
             code => self.refused(code),
+        }
+    }
+
+    /// The last step has no answer. It comes again.
+    pub(super) fn failed(&mut self) {
+        if let Some((_, list_at)) = &mut self.pattern {
+            *list_at = None;
         }
     }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::{FutureExt, StreamExt, TryFutureExt};
 use net::client::{Backoff, ClientError, Connection};
 use parking_lot::Mutex;
 use protocol::compress::Codec;
@@ -48,6 +48,8 @@ pub(super) struct Shared {
     pub(super) wake: Notify,
     /// `None` without `transactional.id`. Locked after the accumulator.
     pub(super) transactions: Option<Mutex<Transactions>>,
+    /// Held while partitions are added to the transaction.
+    pub(super) adding: tokio::sync::Mutex<()>,
 }
 
 /// A connection to a node that leads partitions.
@@ -67,7 +69,7 @@ enum Event {
     Learnt(Result<()>),
     Identified(Result<Identity>),
     /// Partitions were added to the open transaction.
-    Added(Result<()>),
+    Added,
 }
 
 pub(super) struct Sender {
@@ -76,6 +78,8 @@ pub(super) struct Sender {
     links: HashMap<i32, (Link, Backoff)>,
     events: FuturesUnordered<BoxFuture<'static, Event>>,
     is_learning: bool,
+    /// The readings of the metadata at which the partitions were counted.
+    counted: u64,
     is_identifying: bool,
     is_adding: bool,
     /// Cancelled when the last producer is gone.
@@ -92,6 +96,7 @@ impl Sender {
             links: HashMap::new(),
             events: FuturesUnordered::new(),
             is_learning: false,
+            counted: 0,
             is_identifying: false,
             is_adding: false,
             closed,
@@ -132,6 +137,11 @@ impl Sender {
 
     /// Sends everything that can be sent now.
     async fn send(&mut self) {
+        // Others share the client. If they keep its metadata fresh, the sender itself never asks.
+        let readings = self.shared.client.metadata().readings();
+        if std::mem::replace(&mut self.counted, readings) != readings {
+            self.shared.count_partitions();
+        }
         loop {
             let now = Instant::now();
             self.abandon();
@@ -187,8 +197,14 @@ impl Sender {
         }
         let shared = self.shared.clone();
         self.events.push(Box::pin(async move {
-            let Some(transactions) = &shared.transactions else { return Event::Added(Ok(())) };
-            Event::Added(transaction::add_partitions(&shared.client, transactions, partitions).await)
+            let _adding = shared.adding.lock().await;
+            if let Some(transactions) = &shared.transactions
+                && let Err(error) =
+                    transaction::add_partitions(&shared.client, transactions, partitions).await
+            {
+                transactions.lock().fail(&error);
+            }
+            Event::Added
         }));
     }
 
@@ -244,19 +260,8 @@ impl Sender {
         if std::mem::replace(&mut self.is_learning, true) {
             return;
         }
-        let (client, pause) = (self.shared.client.clone(), self.config().retry_backoff);
-        self.events.push(Box::pin(async move {
-            let learnt = client.learn_topics(topics.iter().map(|topic| &**topic)).await;
-            let has_leaders = {
-                let metadata = client.metadata();
-                topics.iter().all(|topic| metadata.has_leaders(topic))
-            };
-            if learnt.is_err() || !has_leaders {
-                tokio::time::sleep(pause).await;
-                topics.iter().for_each(|topic| client.metadata().doubt(topic));
-            }
-            Event::Learnt(learnt)
-        }));
+        let client = self.shared.client.clone();
+        self.events.push(Box::pin(async move { Event::Learnt(client.find_leaders(&topics).await) }));
     }
 
     fn identify(&mut self) {
@@ -294,22 +299,29 @@ impl Sender {
         let terms = Terms { transactional_id, acks, timeout };
         put_produce(&mut request, version, &terms, &by_topic(&batches, bytes));
         let node_named = self.node(node);
-        if acks == Acks::None {
-            let told = connection.tell(request).await.map(|()| ProduceResponse::default());
-            let told = told.map_err(|error| Error::connection(&node_named, error));
-            return self.handle(Event::Answered(node, batches, told));
-        }
-        match connection.begin(request).await {
+        let answer = match acks {
+            Acks::None => {
+                let told = connection.tell(request).await;
+                told.map(|sent| sent.map_ok(|()| ProduceResponse::default()).boxed())
+            }
+            _ => {
+                let begun = connection.begin(request).await;
+                begun.map(|answer| answer.map(move |answer| decode(&connection, version, answer?)).boxed())
+            }
+        };
+        match answer {
             Err(error) => self.fail(node, batches, error),
-            Ok(answer) => self.events.push(Box::pin(async move {
-                let answer = answer.await.and_then(|answer| {
-                    guard::decode_response::<ProduceRequest>(version, answer).map_err(|error| {
-                        connection.close();
-                        ClientError::Malformed { key: ApiKey::PRODUCE, reason: error.to_string() }
-                    })
-                });
-                Event::Answered(node, batches, answer.map_err(|error| Error::connection(&node_named, error)))
-            })),
+            Ok(answer) => {
+                let shared = self.shared.clone();
+                self.events.push(Box::pin(async move {
+                    let answer = shared.watch(&node_named, &mut batches, answer).await;
+                    Event::Answered(
+                        node,
+                        batches,
+                        answer.map_err(|error| Error::connection(&node_named, error)),
+                    )
+                }));
+            }
         }
     }
 
@@ -348,14 +360,8 @@ impl Sender {
             Event::Learnt(learnt) => {
                 self.is_learning = false;
                 self.trouble = learnt.err();
-                self.shared.count_partitions();
             }
-            Event::Added(added) => {
-                self.is_adding = false;
-                if let (Err(error), Some(transactions)) = (added, &self.shared.transactions) {
-                    transactions.lock().fail(&error);
-                }
-            }
+            Event::Added => self.is_adding = false,
             Event::Identified(identity) => {
                 self.is_identifying = false;
                 match identity {
@@ -396,6 +402,29 @@ impl Sender {
 }
 
 impl Shared {
+    /// Waits for an answer. Batches whose time ends before it comes get their result without it.
+    async fn watch<T>(&self, node: &Arc<Node>, batches: &mut [Taken], mut answer: BoxFuture<'_, T>) -> T {
+        let (config, now) = (self.client.config(), Instant::now());
+        let after = config.delivery_timeout;
+        // Most batches have more time than the request, and need no timer.
+        let is_short = |taken: &&mut Taken| taken.batch.created + after < now + config.request_timeout;
+        let mut short: Vec<&mut Taken> = batches.iter_mut().filter(is_short).collect();
+        short.sort_unstable_by_key(|taken| taken.batch.created);
+        for taken in short {
+            let end = taken.batch.created + after;
+            if let Ok(answer) = tokio::time::timeout_at(end.into(), &mut answer).await {
+                return answer;
+            }
+            let error =
+                Error::TimedOut { after, last: Arc::new(Error::connection(node, ClientError::TimedOut)) };
+            if let Some(transactions) = &self.transactions {
+                transactions.lock().fail(&error);
+            }
+            taken.batch.give_up(error);
+        }
+        answer.await
+    }
+
     /// Topics may have got new partitions.
     fn count_partitions(&self) {
         let topics: Vec<Arc<str>> = self.accumulator.lock().topics().cloned().collect();
@@ -413,6 +442,17 @@ impl Shared {
         let mut metadata = self.client.metadata();
         topics.iter().for_each(|topic| metadata.doubt(topic));
     }
+}
+
+fn decode(
+    connection: &Connection,
+    version: i16,
+    answer: bytes::Bytes,
+) -> std::result::Result<ProduceResponse, ClientError> {
+    guard::decode_response::<ProduceRequest>(version, answer).map_err(|error| {
+        connection.close();
+        ClientError::Malformed { key: ApiKey::PRODUCE, reason: error.to_string() }
+    })
 }
 
 /// Groups the bytes of batches by topic. Batches of one topic are neighbours.
