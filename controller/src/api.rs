@@ -24,6 +24,7 @@ mod rights;
 pub(crate) mod vote;
 
 use bytes::{Bytes, BytesMut};
+use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester, Resource};
 use net::steady_ms;
 use protocol::acl::Operation;
@@ -275,9 +276,14 @@ impl ControllerHandle {
         checked(self, Incoming { listener: &self.shared().listener_name, access, header, body }).await
     }
 
-    /// What the sender of a request with this key may do.
+    /// What the sender of a request with this key may do. While the log is read at the start, only super users may do
+    /// something: the ACLs of the past may allow what is forbidden now.
     pub(crate) fn access(&self, requester: Requester, api_key: i16) -> Access {
-        let authorizer = self.shared().authorizer.as_ref().map(|authorizer| authorizer.at(&self.image()));
+        let shared = self.shared();
+        let authorizer = shared.authorizer.as_ref().map(|authorizer| match shared.publisher.is_caught_up() {
+            true => authorizer.at(&self.image()),
+            false => authorizer.at(&MetadataImage::empty()),
+        });
         Access::new(authorizer, requester, api_key)
     }
 }

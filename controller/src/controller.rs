@@ -308,6 +308,10 @@ impl<S: MetadataStore> Controller<S> {
             StoreEvent::Stopped => {}
             StoreEvent::Failed(reason) => return Err(reason),
         }
+        let publisher = &self.setup.publisher;
+        if !publisher.is_caught_up() && self.store.kraft().is_some_and(KraftQuorum::has_reported_all) {
+            publisher.caught_up();
+        }
         Ok(())
     }
 
@@ -353,6 +357,7 @@ impl<S: MetadataStore> Controller<S> {
         tip.set_kraft_version(rules.kraft_version);
         let in_transaction = tip.in_transaction();
         tracing::info!(epoch, next_offset = tip.image().next_offset(), "Becoming the active controller");
+        self.setup.publisher.caught_up();
         self.setup.metrics.set_active(true);
         self.active = Some(Active {
             epoch,

@@ -24,6 +24,7 @@ struct State {
     image: Arc<MetadataImage>,
     subscribers: Vec<Weak<Queue>>,
     closed: bool,
+    is_caught_up: bool,
 }
 
 #[derive(Debug, Default)]
@@ -47,11 +48,23 @@ pub struct Subscription {
 impl Publisher {
     pub(crate) fn new() -> Self {
         let image = Arc::new(MetadataImage::empty());
-        Self { state: Mutex::new(State { image, subscribers: Vec::new(), closed: false }) }
+        Self {
+            state: Mutex::new(State { image, subscribers: Vec::new(), closed: false, is_caught_up: false }),
+        }
     }
 
     pub(crate) fn image(&self) -> Arc<MetadataImage> {
         Arc::clone(&self.state.lock().image)
+    }
+
+    /// Whether the image has all that was committed before this process began. Until then, it is a state of the past.
+    pub(crate) fn is_caught_up(&self) -> bool {
+        self.state.lock().is_caught_up
+    }
+
+    /// All that is known to be committed has been published.
+    pub(crate) fn caught_up(&self) {
+        self.state.lock().is_caught_up = true;
     }
 
     /// Gives one delta to all subscribers. It must start where the last one ended.

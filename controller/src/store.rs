@@ -169,6 +169,9 @@ pub trait KraftQuorum {
     /// Whether `node_id` has told that it knows everything below `offset` to be committed.
     fn is_known_to(&mut self, node_id: i32, offset: i64) -> bool;
 
+    /// Whether this node knows how far the log is committed, and the store has reported all of that.
+    fn has_reported_all(&self) -> bool;
+
     /// When a node last fetched from the log; `i64::MIN` if this is not known.
     fn heard_at(&self, node_id: i32) -> i64;
 

@@ -256,6 +256,29 @@ fn a_false_follower_has_the_quotas_of_its_client() {
     assert!(client.call(9, &request).expect("an answer").throttle_time_ms > 0);
 }
 
+/// The controller listener is open while the log is read. At its beginning there is no ACL, so everybody could do everything.
+#[test]
+fn the_acls_of_the_past_allow_nothing_after_a_restart() {
+    let mut node = Node::fresh(Target::from_env(), &[STANDARD, ("allow.everyone.if.no.acl.found", "true")]);
+    let mut admin = Wire::connect_from(&node.bootstrap(), ADMIN).expect("a connection");
+    // A log that is read in several steps.
+    for round in 0..30 {
+        let other =
+            |number| acl(&format!("Topic t{round}-{number} literal Read"), "10.0.0.1", Permission::Allow);
+        create(&mut admin, (0..1000).map(other).collect());
+    }
+    create(&mut admin, vec![acl("Cluster kafka-cluster literal All", &ADMIN.to_string(), Permission::Allow)]);
+    node.kill();
+    node.spawn();
+    let controller = format!("127.0.0.1:{}", node.controller_port());
+    let own = vec![acl("Cluster kafka-cluster literal All", CLIENT, Permission::Allow)];
+    let request = CreateAclsRequest::default().with_creations(own);
+    let (mut client, _) = Wire::connect_soon(&controller, Duration::from_secs(30)).expect("a connection");
+    for _ in 0..3000 {
+        assert_ne!(client.call(3, &request).expect("an answer").results[0].error_code, 0);
+    }
+}
+
 #[test]
 fn other_classes_are_refused_by_name() {
     if Target::from_env() != Target::Ours {

@@ -26,7 +26,10 @@ pub(super) async fn answer(
 ) -> Result<EncodedAnswer, InvalidRequest> {
     let request: EnvelopeRequest = decode(header, body)?;
     let refuse = |code: ErrorCode| encode(header, &EnvelopeResponse::default().with_error_code(code.code()));
-    if controller.shared().leader.borrow().leader_id != Some(controller.shared().node_id) {
+    let shared = controller.shared();
+    // Without the ACLs, the client would be refused. This way the broker asks again.
+    let lacks_acls = shared.authorizer.is_some() && !shared.publisher.is_caught_up();
+    if lacks_acls || shared.leader.borrow().leader_id != Some(shared.node_id) {
         return refuse(ErrorCode::NOT_CONTROLLER);
     }
     let principal = request.request_principal.as_deref().map(Principal::from_envelope);

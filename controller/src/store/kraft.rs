@@ -365,6 +365,10 @@ impl<A: Access> KraftQuorum for KraftStore<A> {
         self.quorum.write().is_known_to(node_id, offset)
     }
 
+    fn has_reported_all(&self) -> bool {
+        self.quorum.read().node().high_watermark().is_some_and(|end| self.observed >= end)
+    }
+
     fn heard_at(&self, node_id: i32) -> i64 {
         self.quorum.read().node().last_fetch_of(node_id).unwrap_or(i64::MIN)
     }
