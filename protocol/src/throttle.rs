@@ -6,11 +6,9 @@ use crate::versions::ApiKey;
 /// the middle: the client then only notices that it must wait.
 pub fn position(api_key: i16, version: i16, body: &[u8]) -> Option<usize> {
     let since = match api_key {
-        ApiKey::PRODUCE => {
-            // The last field. From version 9 on, tagged fields follow; usually there are none.
-            let behind = usize::from(version >= 9);
-            return body.len().checked_sub(4 + behind).filter(|_| behind == 0 || body.last() == Some(&0));
-        }
+        // The last field. From version 9 on, tagged fields follow, and nothing at their end says where they begin.
+        ApiKey::PRODUCE if version < 9 => return body.len().checked_sub(4),
+        ApiKey::PRODUCE => return behind_produced_topics(version, body),
         // The error code comes first.
         ApiKey::OFFSET_DELETE => return Some(2),
         ApiKey::METADATA | ApiKey::OFFSET_COMMIT | ApiKey::OFFSET_FETCH => 3,
@@ -71,6 +69,68 @@ pub fn position(api_key: i16, version: i16, body: &[u8]) -> Option<usize> {
     (version >= since && body.len() >= 4).then_some(0)
 }
 
+/// Where the topics end in a flexible version of the response to Produce.
+fn behind_produced_topics(version: i16, body: &[u8]) -> Option<usize> {
+    let mut rest = Rest(body);
+    for _ in 0..rest.length()? {
+        if version >= 13 {
+            rest.skip(16)?
+        } else {
+            rest.text()?
+        }
+        for _ in 0..rest.length()? {
+            // The index, the error code, two offsets and a time. Then the errors of single records.
+            rest.skip(30)?;
+            for _ in 0..rest.length()? {
+                rest.skip(4)?;
+                rest.text()?;
+                rest.tags()?;
+            }
+            rest.text()?;
+            rest.tags()?;
+        }
+        rest.tags()?;
+    }
+    Some(body.len() - rest.0.len())
+}
+
+/// The compact fields that are not passed yet.
+struct Rest<'a>(&'a [u8]);
+
+impl Rest<'_> {
+    fn skip(&mut self, bytes: usize) -> Option<()> {
+        self.0 = self.0.get(bytes..)?;
+        Some(())
+    }
+
+    fn varint(&mut self) -> Option<usize> {
+        let last = self.0.iter().take(5).position(|byte| *byte < 0x80)?;
+        let value =
+            self.0[..=last].iter().rev().fold(0, |value, byte| (value << 7) | usize::from(byte & 0x7f));
+        self.skip(last + 1)?;
+        Some(value)
+    }
+
+    /// The length of an array or a text. Null counts as empty.
+    fn length(&mut self) -> Option<usize> {
+        Some(self.varint()?.saturating_sub(1))
+    }
+
+    fn text(&mut self) -> Option<()> {
+        let bytes = self.length()?;
+        self.skip(bytes)
+    }
+
+    fn tags(&mut self) -> Option<()> {
+        for _ in 0..self.varint()? {
+            self.varint()?;
+            let bytes = self.varint()?;
+            self.skip(bytes)?;
+        }
+        Some(())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use bytes::{Bytes, BytesMut};
@@ -90,6 +150,27 @@ mod tests {
         let at = position(R::KEY, version, &body)?;
         body[at..at + 4].copy_from_slice(&77_777_i32.to_be_bytes());
         Some(format!("{:?}", <R::Response as Decodable>::decode(&mut Bytes::from(body), version).unwrap()))
+    }
+
+    #[test]
+    fn the_address_of_another_leader_is_no_throttle_time() {
+        use crate::messages::produce_response as produced;
+        let leader = produced::LeaderIdAndEpoch::default().with_leader_id(BrokerId(2));
+        let partition = produced::PartitionProduceResponse::default()
+            .with_error_message(Some("x".repeat(200).into()))
+            .with_record_errors(vec![produced::BatchIndexAndErrorMessage::default()])
+            .with_current_leader(leader);
+        let topic = produced::TopicProduceResponse::default().with_partition_responses(vec![partition]);
+        let response = ProduceResponse::default()
+            .with_responses(vec![topic; 2])
+            .with_throttle_time_ms(77_777)
+            .with_node_endpoints(vec![produced::NodeEndpoint::default().with_port(9092)]);
+        for version in 10..=13 {
+            let mut body = BytesMut::new();
+            response.encode(&mut body, version).unwrap();
+            let at = position(ApiKey::PRODUCE, version, &body).unwrap();
+            assert_eq!(body[at..at + 4], 77_777_i32.to_be_bytes(), "{version}");
+        }
     }
 
     #[test]
