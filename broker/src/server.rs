@@ -8,6 +8,7 @@ use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ScramMechanism, TokenLogin};
 use security::sasl::server::Credentials;
+use tokio::time::Instant;
 
 use crate::api;
 use crate::connection_state::{ConnectionState, Produced};
@@ -73,6 +74,11 @@ impl Service for BrokerService {
 
     fn is_turn_over(&self, connection: &ConnectionState) -> bool {
         connection.produced.unpacking.is_spent()
+    }
+
+    fn muted_until(&self, connection: &ConnectionState) -> Option<Instant> {
+        let quotas = &self.ctx.client_quotas;
+        if quotas.is_on() { quotas.muted_until(&connection.muting) } else { None }
     }
 
     /// Wakes the fetches that wait for records. A fetch that waits for

@@ -518,11 +518,7 @@ impl<S: Service> Connection<S> {
                 }
                 RequestOutcome::Early(wait) => {
                     self.read.put_back(size);
-                    self.parked.push_back(Parked::Pending(Box::pin(async {
-                        wait.await;
-                        Some(Outbox::new())
-                    })));
-                    self.is_held = true;
+                    self.hold(wait);
                     return Ok(false);
                 }
                 RequestOutcome::Pending(answer) => self.parked.push_back(Parked::Pending(answer)),
@@ -542,6 +538,28 @@ impl<S: Service> Connection<S> {
             }
         }
         Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial))
+    }
+
+    /// Reads and handles nothing until `wait` completes.
+    fn hold(&mut self, wait: impl Future<Output = ()> + Send + 'static) {
+        self.parked.push_back(Parked::Pending(Box::pin(async move {
+            wait.await;
+            Some(Outbox::new())
+        })));
+        self.is_held = true;
+    }
+
+    /// A muted connection gives its spare memory back, and leaves the rest of its next request in the socket. Until
+    /// that request begins it goes on reading, so that it notices the end of the connection.
+    fn rest_if_muted(&mut self) {
+        let Some(until) = self.service.muted_until(&self.session) else { return };
+        self.read.settle();
+        let is_waiting = self.is_held || self.is_half_closed || self.is_starved || self.is_frame_starved;
+        if !is_waiting && !self.read.is_empty() {
+            // It is not the peer that is slow.
+            (self.watched, self.slow) = (Watched::Nothing, None);
+            self.hold(tokio::time::sleep_until(until));
+        }
     }
 
     /// Moves ready answers from the front of the parked requests to the outbox.
@@ -604,6 +622,7 @@ impl<S: Service> Connection<S> {
 
     /// Waits for bytes from the peer, for the answer of the first parked request, for memory, or for the timer.
     async fn wait(&mut self, mut idle: Pin<&mut Sleep>) -> Result<Wake, End> {
+        self.rest_if_muted();
         poll_fn(|cx| {
             if self.slow.as_ref().is_some_and(|place| place.must_close(cx)) {
                 let reason = "other requests need the memory that this slow request holds";

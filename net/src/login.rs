@@ -276,6 +276,10 @@ impl<S: Reception> Service for Expiring<S> {
         self.service.is_turn_over(&own.state)
     }
 
+    fn muted_until(&self, own: &Self::ConnectionState) -> Option<tokio::time::Instant> {
+        self.service.muted_until(&own.state)
+    }
+
     fn turn_ended(&self, own: &mut Self::ConnectionState) {
         self.service.turn_ended(&mut own.state);
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use protocol::Principal;
 use security::sasl::server::Credentials;
+use tokio::time::Instant;
 
 use crate::outbox::Outbox;
 
@@ -49,6 +50,12 @@ pub trait Service: Send + Sync + 'static {
     /// Whether the last request was so much work that its answer should be sent before the next request is handled.
     fn is_turn_over(&self, _session: &Self::ConnectionState) -> bool {
         false
+    }
+
+    /// Until when no request of this connection is served. The connection does not read the rest of the next one
+    /// meanwhile, so it takes none of the memory that all connections share.
+    fn muted_until(&self, _session: &Self::ConnectionState) -> Option<Instant> {
+        None
     }
 
     /// Called after all requests that were read are handled, or enough of them for one turn. The service can now

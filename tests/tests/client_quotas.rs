@@ -130,3 +130,21 @@ fn an_address_may_open_ten_seconds_of_connections_at_once() {
     let closed = (0..200).find_map(|_| is_served().err());
     assert!(closed.is_some_and(|after| after >= Duration::from_millis(50)), "{closed:?}");
 }
+
+#[test]
+fn requests_that_must_wait_leave_the_memory_to_others() {
+    let node = Node::fresh(Target::from_env(), &[("queued.max.request.bytes", "33554432")]);
+    let connect = || Wire::connect(&node.bootstrap()).expect("a connection");
+    let mut wire = connect();
+    wire.create_topic("t", 1).expect("an answer");
+    set(&mut wire, "producer_byte_rate", 1_000.0);
+    let large = produce_request("t", 0, batch(&[vec![b'x'; 1_000_000]]));
+    // Each connection is muted for many minutes by its first request. Together, the second ones are larger than the
+    // memory. If they were read, the first request of a later connection would get no answer.
+    for _ in 0..64 {
+        let (mut wire, large) = (connect(), large.clone());
+        assert!(wire.call(9, &large).expect("an answer").throttle_time_ms > 0);
+        // The thread keeps the connection until the node ends.
+        std::thread::spawn(move || wire.call(9, &large).is_ok());
+    }
+}
