@@ -51,6 +51,12 @@ struct Cached {
     sent_offsets: Option<(i64, i64)>,
 }
 
+impl Cached {
+    fn is_news(&self, found: FoundInPartition) -> bool {
+        found.is_noteworthy || self.sent_offsets != Some((found.high_watermark, found.log_start))
+    }
+}
+
 /// The result of a fetch for one partition, as far as a session must know it.
 #[derive(Clone, Copy)]
 pub(crate) struct FoundInPartition {
@@ -123,12 +129,17 @@ impl FetchSession {
         self.order.values().filter_map(|key| self.partitions.get(key)).map(|c| c.request.clone()).collect()
     }
 
+    /// Whether an incremental response would include the partition.
+    pub(crate) fn is_news(&self, key: &PartitionKey, found: FoundInPartition) -> bool {
+        self.partitions.get(key).is_none_or(|cached| cached.is_news(found))
+    }
+
     /// Whether an incremental response must include the partition. Also notes the offsets that the response then has.
     pub(crate) fn include(&mut self, key: &PartitionKey, found: FoundInPartition) -> bool {
         let next_order = self.next_order;
         let Some(cached) = self.partitions.get_mut(key) else { return true };
         let offsets = (found.high_watermark, found.log_start);
-        let is_included = found.is_noteworthy || cached.sent_offsets != Some(offsets);
+        let is_included = cached.is_news(found);
         // After an error, the next good response must include the partition.
         cached.sent_offsets = if found.is_void { None } else { Some(offsets) };
         if found.has_records {

@@ -148,3 +148,25 @@ fn requests_that_must_wait_leave_the_memory_to_others() {
         std::thread::spawn(move || wire.call(9, &large).is_ok());
     }
 }
+
+/// A request that opens a session with the first partitions of `t`.
+fn opening_fetch(partitions: i32) -> FetchRequest {
+    let partition = |index| FetchPartition::default().with_partition(index).with_partition_max_bytes(60_000);
+    let topic =
+        FetchTopic::default().with_topic(name("t")).with_partitions((0..partitions).map(partition).collect());
+    FetchRequest::default().with_replica_id(BrokerId(-1)).with_session_epoch(0).with_topics(vec![topic])
+}
+
+#[test]
+fn partitions_that_are_not_in_the_response_cost_nothing() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 50).expect("an answer");
+    set(&mut wire, "consumer_byte_rate", 10_000.0);
+    let session = wire.call(12, &opening_fetch(50)).expect("an answer").session_id;
+    for epoch in 1..100 {
+        let request = opening_fetch(0).with_session_id(session).with_session_epoch(epoch);
+        let answer = wire.call(12, &request).expect("an answer");
+        assert_eq!((answer.error_code, answer.throttle_time_ms), (0, 0), "{epoch}");
+    }
+}

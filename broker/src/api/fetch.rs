@@ -196,14 +196,7 @@ impl Fetch {
                 if result.is_left_out {
                     return !self.session.incremental;
                 }
-                let found = FoundInPartition {
-                    high_watermark: result.high_watermark,
-                    log_start: result.log_start,
-                    has_records: result.len() > 0,
-                    is_noteworthy: result.is_noteworthy(),
-                    is_void: result.error != ErrorCode::NONE || result.diverging.is_some(),
-                };
-                let is_included = session.include(&result.key, found);
+                let is_included = session.include(&result.key, found(result));
                 is_included || !self.session.incremental
             });
         }
@@ -218,13 +211,33 @@ impl Fetch {
     /// The time that the consumer must wait, if it has fetched too much. It then gets no records now.
     fn throttle_ms(&self, results: &[ReadResult]) -> Option<i32> {
         let client = self.limited.as_ref()?;
-        let bytes: usize = results.iter().map(|result| result.len() + PARTITION_BYTES).sum();
+        // Only what is sent counts. An incremental response leaves out the partitions without news.
+        let session =
+            self.session.session.as_ref().filter(|_| self.session.incremental).map(|known| known.lock());
+        let is_sent = |result: &&ReadResult| {
+            session
+                .as_ref()
+                .is_none_or(|known| !result.is_left_out && known.is_news(&result.key, found(result)))
+        };
+        let bytes: usize = results.iter().filter(is_sent).map(|result| result.len() + PARTITION_BYTES).sum();
+        drop(session);
         let image = self.ctx.metadata.image();
         let quotas = &self.ctx.client_quotas;
         match quotas.record(&image, Limited::FetchedBytes, consumer(client), bytes as f64) {
             0 => None,
             throttle_ms => Some(i32::try_from(throttle_ms).unwrap_or(i32::MAX)),
         }
+    }
+}
+
+/// What a session must know of a result.
+fn found(result: &ReadResult) -> FoundInPartition {
+    FoundInPartition {
+        high_watermark: result.high_watermark,
+        log_start: result.log_start,
+        has_records: result.len() > 0,
+        is_noteworthy: result.is_noteworthy(),
+        is_void: result.error != ErrorCode::NONE || result.diverging.is_some(),
     }
 }
 
