@@ -260,6 +260,11 @@ impl FetchSessions {
         Ok(FetchContext { partitions, session_id: request.id, session: Some(session), incremental: true })
     }
 
+    /// Ends a session.
+    pub(crate) fn close(&self, id: i32) {
+        self.cache.lock().remove(&id);
+    }
+
     fn has_room(&self, partitions: usize) -> bool {
         self.total.load(Ordering::Relaxed).saturating_add(partitions) <= self.max_partitions
     }

@@ -170,3 +170,14 @@ fn partitions_that_are_not_in_the_response_cost_nothing() {
         assert_eq!((answer.error_code, answer.throttle_time_ms), (0, 0), "{epoch}");
     }
 }
+
+#[test]
+fn a_throttled_fetch_opens_no_session() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 1).expect("an answer");
+    wire.produce("t", 0, batch(&[vec![b'x'; 50_000]])).expect("an answer");
+    set(&mut wire, "consumer_byte_rate", 1_000.0);
+    let answer = wire.call(12, &opening_fetch(1)).expect("an answer");
+    assert!(answer.throttle_time_ms > 0 && answer.session_id == 0, "{answer:?}");
+}

@@ -31,7 +31,7 @@ use crate::api::fetch::answer::{FetchAnswer, encode};
 use crate::api::fetch::read::{FollowerId, Limits, ReadPass, ReadResult, read_all, read_loaded};
 use crate::client_quotas::{Consumer, Limited};
 use crate::context::Context;
-use crate::fetch_session::{FetchContext, FoundInPartition, PartitionRequest, SessionRequest};
+use crate::fetch_session::{FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionRequest};
 use crate::metrics::{Flow, codes};
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
@@ -182,12 +182,13 @@ impl Fetch {
         let forbidden = self.forbidden.iter().map(|partition| partition.key.clone());
         results.extend(forbidden.map(|key| ReadResult::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)));
         if let Some(throttle_ms) = self.throttle_ms(&results) {
-            let answer = FetchAnswer {
-                error: ErrorCode::NONE,
-                session_id: self.session.session_id,
-                throttle_ms,
-                results: Vec::new(),
-            };
+            let mut session_id = self.session.session_id;
+            if !self.session.incremental {
+                // A client does not take a new session from an empty response. It would stay until it is evicted.
+                self.ctx.sessions.close(session_id);
+                session_id = NO_SESSION;
+            }
+            let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
             return encode(&*self.ctx.metadata, self.version, self.correlation_id, &answer, out);
         }
         if let Some(session) = &self.session.session {
