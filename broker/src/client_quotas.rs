@@ -17,10 +17,12 @@ use tokio::time::Instant;
 const MANY_RATES: usize = 10_000;
 
 /// What is limited.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Limited {
     ProducedBytes,
     FetchedBytes,
+    /// Bytes of a ShareFetch. They count as fetched bytes, but are sent in any case: the member has acquired them.
+    AcquiredBytes,
     RequestTime,
 }
 
@@ -28,7 +30,7 @@ impl Limited {
     const fn key(self) -> &'static str {
         match self {
             Self::ProducedBytes => "producer_byte_rate",
-            Self::FetchedBytes => "consumer_byte_rate",
+            Self::FetchedBytes | Self::AcquiredBytes => "consumer_byte_rate",
             Self::RequestTime => "request_percentage",
         }
     }
@@ -72,7 +74,8 @@ pub(crate) struct ClientQuotas {
 
 #[derive(Default)]
 struct Rates {
-    all: HashMap<(Limited, Sharers), Rate>,
+    /// By the key of the quota, and those who share it.
+    all: HashMap<(&'static str, Sharers), Rate>,
     /// The number of rates that is too large.
     many: usize,
 }
@@ -109,7 +112,7 @@ impl ClientQuotas {
             rates.all.retain(|_, rate| !rate.is_idle(now_ms));
             rates.many = (2 * rates.all.len()).max(MANY_RATES);
         }
-        let rate = rates.all.entry((limited, sharers)).or_insert_with(|| Rate::new(self.window));
+        let rate = rates.all.entry((limited.key(), sharers)).or_insert_with(|| Rate::new(self.window));
         let throttle_ms = rate.record(now_ms, amount, limit);
         match limited {
             // The client has used the time already. So no wait is longer than a sample.
@@ -119,7 +122,7 @@ impl ClientQuotas {
                 rate.take_back(amount);
                 throttle_ms
             }
-            Limited::ProducedBytes | Limited::FetchedBytes => throttle_ms,
+            Limited::ProducedBytes | Limited::FetchedBytes | Limited::AcquiredBytes => throttle_ms,
         }
     }
 

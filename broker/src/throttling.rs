@@ -54,28 +54,31 @@ pub(crate) fn call(
         header,
         request_bytes: frame.len(),
     };
-    let before = out.buffer().len();
+    let (before, bytes_before) = (out.buffer().len(), out.len());
     let began = Instant::now();
     let outcome = serve(connection, frame, out);
     let nanos = began.elapsed().as_nanos() as f64;
     match outcome {
         RequestOutcome::Answered => {
-            bill.settle(out.buffer().get_mut(before..).unwrap_or_default(), nanos);
+            let bytes = out.len().saturating_sub(bytes_before);
+            bill.settle(out.buffer().get_mut(before..).unwrap_or_default(), bytes, nanos);
             RequestOutcome::Answered
         }
         RequestOutcome::Unanswered => {
             // The client does not wait for an answer, so its time does not count.
-            bill.settle(&mut [], 0.0);
+            bill.settle(&mut [], 0, 0.0);
             RequestOutcome::Unanswered
         }
         RequestOutcome::Pending(answer) => RequestOutcome::Pending(Box::pin(async move {
             let mut out = answer.await?;
-            bill.settle(out.buffer(), nanos);
+            let bytes = out.len();
+            bill.settle(out.buffer(), bytes, nanos);
             Some(out)
         })),
         RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(Box::pin(async move {
             let mut out = answer.await?;
-            bill.settle(out.buffer(), nanos);
+            let bytes = out.len();
+            bill.settle(out.buffer(), bytes, nanos);
             Some(out)
         })),
         other => other,
@@ -84,8 +87,8 @@ pub(crate) fn call(
 
 impl Bill {
     /// Counts the costs. `frame` is the response with its size field. It may already have a throttle time: Fetch counts its
-    /// bytes itself, and the controller counts changes of the metadata.
-    fn settle(&self, frame: &mut [u8], nanos: f64) {
+    /// bytes itself, and the controller counts changes of the metadata. `response_bytes` includes the parts in files.
+    fn settle(&self, frame: &mut [u8], response_bytes: usize, nanos: f64) {
         let (key, version) = (self.header.api_key, self.header.api_version);
         if OF_BROKERS.contains(&key) || self.muting.is_follower() {
             return;
@@ -95,9 +98,13 @@ impl Bill {
         let client = Consumer { user: &self.principal.name, client_id: &self.client_id };
         let percent = nanos * 100.0 / 1e9;
         let mut throttle_ms = quotas.record(&image, Limited::RequestTime, client, percent);
-        if key == ApiKey::PRODUCE {
-            let bytes = self.request_bytes as f64;
-            throttle_ms = throttle_ms.max(quotas.record(&image, Limited::ProducedBytes, client, bytes));
+        let moved = match key {
+            ApiKey::PRODUCE => Some((Limited::ProducedBytes, self.request_bytes)),
+            ApiKey::SHARE_FETCH => Some((Limited::AcquiredBytes, response_bytes)),
+            _ => None,
+        };
+        if let Some((limited, bytes)) = moved {
+            throttle_ms = throttle_ms.max(quotas.record(&image, limited, client, bytes as f64));
         }
         // Size and correlation id, and from flexible versions on a byte for tagged fields.
         let body = 8 + usize::from(versions::response_header_version(key, version) == 1);

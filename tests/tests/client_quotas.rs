@@ -10,7 +10,7 @@ use protocol::messages::create_topics_request::CreatableTopic;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::{
     AlterClientQuotasRequest, ApiVersionsRequest, BrokerId, CreateTopicsRequest, FetchRequest,
-    MetadataRequest,
+    MetadataRequest, ShareFetchRequest,
 };
 use protocol::{ErrorCode, StrBytes};
 
@@ -180,4 +180,13 @@ fn a_throttled_fetch_opens_no_session() {
     set(&mut wire, "consumer_byte_rate", 1_000.0);
     let answer = wire.call(12, &opening_fetch(1)).expect("an answer");
     assert!(answer.throttle_time_ms > 0 && answer.session_id == 0, "{answer:?}");
+}
+
+#[test]
+fn the_responses_to_share_fetches_count_as_fetched_bytes() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    set(&mut wire, "consumer_byte_rate", 1.0);
+    // Even the refusal of this request is larger than the allowance of ten seconds.
+    assert!(wire.call(1, &ShareFetchRequest::default()).expect("an answer").throttle_time_ms > 0);
 }

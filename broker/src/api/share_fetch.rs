@@ -26,6 +26,7 @@ use super::fetch::{MAX_ANSWER_BYTES, count};
 use super::share_acknowledge::{Told, begin, member, read, refuse_unreadable};
 use super::share_group_heartbeat::is_on;
 use crate::api::Request;
+use crate::client_quotas::Consumer;
 use crate::context::Context;
 use crate::fetch_session::PartitionRequest;
 use crate::replica::partition::ReadBound;
@@ -86,7 +87,15 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     }
     let forbidden = forbidden(ctx, &access, &mut partitions);
     refuse_unreadable(&ctx.metadata.image(), &access, &mut told);
-    let fetch = ShareFetch::new(ctx, &request, member, partitions);
+    let most_bytes = match ctx.client_quotas.is_on() {
+        true => {
+            let client_id = header.client_id(frame).unwrap_or_default();
+            let client = Consumer { user: &connection.principal.name, client_id: &client_id };
+            ctx.client_quotas.most_fetched(&ctx.metadata.image(), client).min(MAX_ANSWER_BYTES)
+        }
+        false => MAX_ANSWER_BYTES,
+    };
+    let fetch = ShareFetch::new(ctx, &request, member, partitions, most_bytes);
     let acknowledged = begin(&ctx.shares, &fetch.member, fetch.wanted.lock_ms, told);
     let is_last = request.share_session_epoch == ENDS;
     RequestOutcome::Exclusive(Box::pin(async move {
@@ -163,11 +172,11 @@ impl ShareFetch {
         request: &ShareFetchRequest,
         member: Member,
         partitions: Vec<TopicPartition>,
+        most_bytes: usize,
     ) -> Self {
         let config = ctx.shares.group_config(&ctx.metadata.image(), &member.group);
         let bytes = |n: i32| usize::try_from(n).unwrap_or(0);
-        let max_bytes =
-            bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(MAX_ANSWER_BYTES);
+        let max_bytes = bytes(request.max_bytes).min(bytes(ctx.settings().fetch_max_bytes)).min(most_bytes);
         let bound = match config.is_read_committed {
             true => ReadBound::LastStableOffset,
             false => ReadBound::HighWatermark,
