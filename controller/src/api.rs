@@ -360,7 +360,7 @@ where
     let answered = controller.decide(version, request).await;
     let DecidedAnswer { mut response, committed_offset, is_refused } = answered;
     if let Some(charged) = charged {
-        charged.complete(&mut response);
+        controller.shared().mutations.settle(charged, &mut response);
     }
     let mut response =
         Q::Response::try_from(response).map_err(|_| invalid(header, "answered by another API"))?;

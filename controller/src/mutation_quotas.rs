@@ -26,13 +26,19 @@ const MANY: usize = 10_000;
 #[derive(Debug, Default)]
 pub(crate) struct MutationQuotas {
     window: Window,
+    /// `num.partitions`.
+    default_partitions: usize,
     buckets: Mutex<HashMap<Sharers, TokenBucket>>,
 }
 
 /// What must still be said in the response.
 pub(crate) struct Charged {
     refused: Option<Response>,
-    throttle_ms: i32,
+    is_throttled: bool,
+    quota: Quota,
+    now_ms: u64,
+    /// The partitions that were counted for each topic.
+    taken: HashMap<String, usize>,
 }
 
 /// The allowance of one client, for one request.
@@ -43,17 +49,19 @@ struct Allowance<'a> {
     /// Whether the client knows the error.
     is_strict: bool,
     throttle_ms: u64,
+    taken: HashMap<String, usize>,
 }
 
 impl Allowance<'_> {
     /// Takes this many partitions. False if the client must wait first.
-    fn take(&mut self, partitions: usize) -> bool {
+    fn take(&mut self, topic: &str, partitions: usize) -> bool {
         let throttle_ms = self.bucket.throttle_ms(self.now_ms, self.limit);
         if throttle_ms > 0 && self.is_strict {
             self.throttle_ms = throttle_ms;
             return false;
         }
         self.bucket.take(partitions as f64);
+        *self.taken.entry(topic.to_owned()).or_default() += partitions;
         if !self.is_strict {
             self.throttle_ms = self.bucket.throttle_ms(self.now_ms, self.limit);
         }
@@ -65,7 +73,8 @@ impl MutationQuotas {
     pub(crate) fn new(config: &ControllerConfig) -> Self {
         let window =
             Window::new(config.controller_quota_window_num, config.controller_quota_window_size_seconds);
-        Self { window, buckets: Mutex::default() }
+        let default_partitions = usize::try_from(config.num_partitions).unwrap_or(1);
+        Self { window, default_partitions, buckets: Mutex::default() }
     }
 
     /// Counts the partitions of a request, and takes the topics out that must wait. `None` if the client has no quota, or if
@@ -88,23 +97,69 @@ impl MutationQuotas {
         if buckets.len() >= MANY {
             buckets.retain(|_, bucket| !bucket.is_full());
         }
-        let bucket = buckets.entry(sharers).or_insert_with(|| TokenBucket::new(self.window, limit, now_ms));
+        let new = || TokenBucket::new(self.window, limit, now_ms);
+        let bucket = buckets.entry(sharers.clone()).or_insert_with(new);
         let is_strict = version >= strict_since;
-        let mut allowance = Allowance { bucket, limit, now_ms, is_strict, throttle_ms: 0 };
-        let refused = charge(image, &mut allowance, request);
-        Some(Charged { refused, throttle_ms: i32::try_from(allowance.throttle_ms).unwrap_or(i32::MAX) })
+        let mut allowance =
+            Allowance { bucket, limit, now_ms, is_strict, throttle_ms: 0, taken: HashMap::new() };
+        let refused = charge(image, self.default_partitions, &mut allowance, request);
+        let (is_throttled, taken) = (allowance.throttle_ms > 0, allowance.taken);
+        Some(Charged { refused, is_throttled, quota: Quota { limit, sharers }, now_ms, taken })
+    }
+
+    /// Gives back what was counted for topics that the controller has not changed. Adds the refused topics and the throttle
+    /// time to the response.
+    pub(crate) fn settle(&self, mut charged: Charged, response: &mut Response) {
+        for name in changed(response) {
+            charged.taken.remove(name);
+        }
+        let unused: usize = charged.taken.values().sum();
+        let throttle_ms = self.buckets.lock().get_mut(&charged.quota.sharers).map_or(0, |bucket| {
+            bucket.take(-(unused as f64));
+            bucket.throttle_ms(charged.now_ms, charged.quota.limit)
+        });
+        let throttle_ms =
+            if charged.is_throttled { i32::try_from(throttle_ms).unwrap_or(i32::MAX) } else { 0 };
+        charged.complete(throttle_ms, response);
+    }
+}
+
+/// The topics without an error.
+fn changed(response: &Response) -> Vec<&str> {
+    match response {
+        Response::CreateTopics(response) => {
+            response.topics.iter().filter(|t| t.error_code == 0).map(|t| t.name.as_str()).collect()
+        }
+        Response::CreatePartitions(response) => {
+            response.results.iter().filter(|t| t.error_code == 0).map(|t| t.name.as_str()).collect()
+        }
+        Response::DeleteTopics(response) => {
+            let deleted = response.responses.iter().filter(|t| t.error_code == 0);
+            deleted.filter_map(|t| t.name.as_ref()).map(|name| name.as_str()).collect()
+        }
+        _ => Vec::new(),
     }
 }
 
 /// Takes the topics that must wait out of the request. Returns their errors.
-fn charge(image: &MetadataImage, allowance: &mut Allowance<'_>, request: &mut Request) -> Option<Response> {
-    let size = |count: i32| usize::try_from(count).unwrap_or(1);
+fn charge(
+    image: &MetadataImage,
+    default_partitions: usize,
+    allowance: &mut Allowance<'_>,
+    request: &mut Request,
+) -> Option<Response> {
+    let size = |count: i32| usize::try_from(count).unwrap_or(0);
     match request {
         Request::CreateTopics(request) => {
             let mut response = protocol::messages::CreateTopicsResponse::default();
             request.topics.retain(|topic| {
-                let count = topic.assignments.len().max(size(topic.num_partitions));
-                let is_allowed = allowance.take(count);
+                let count = match topic.num_partitions {
+                    _ if !topic.assignments.is_empty() => topic.assignments.len(),
+                    -1 => default_partitions,
+                    count => size(count),
+                };
+                let exists = image.topics.by_name(&topic.name).is_some();
+                let is_allowed = exists || allowance.take(&topic.name, count);
                 if !is_allowed {
                     let refused = CreatableTopicResult::default().with_name(topic.name.clone());
                     response.topics.push(refused.with_error_code(REFUSED).with_configs(Some(Vec::new())));
@@ -117,7 +172,7 @@ fn charge(image: &MetadataImage, allowance: &mut Allowance<'_>, request: &mut Re
             let mut response = protocol::messages::CreatePartitionsResponse::default();
             request.topics.retain(|topic| {
                 let known = image.topics.by_name(&topic.name).map_or(0, |topic| topic.partitions.len());
-                let is_allowed = allowance.take(size(topic.count).saturating_sub(known));
+                let is_allowed = allowance.take(&topic.name, size(topic.count).saturating_sub(known));
                 if !is_allowed {
                     let refused = CreatePartitionsTopicResult::default().with_name(topic.name.clone());
                     response.results.push(refused.with_error_code(REFUSED));
@@ -128,8 +183,8 @@ fn charge(image: &MetadataImage, allowance: &mut Allowance<'_>, request: &mut Re
         }
         Request::DeleteTopics(request) => {
             let mut response = protocol::messages::DeleteTopicsResponse::default();
-            let mut take = |found: Option<usize>, refused: DeletableTopicResult| {
-                let is_allowed = found.is_none_or(|count| allowance.take(count));
+            let mut take = |found: Option<(&str, usize)>, refused: DeletableTopicResult| {
+                let is_allowed = found.is_none_or(|(name, count)| allowance.take(name, count));
                 if !is_allowed {
                     response.responses.push(refused.with_error_code(REFUSED));
                 }
@@ -137,7 +192,7 @@ fn charge(image: &MetadataImage, allowance: &mut Allowance<'_>, request: &mut Re
             };
             let topics = &image.topics;
             request.topic_names.retain(|name| {
-                let found = topics.by_name(name).map(|topic| topic.partitions.len());
+                let found = topics.by_name(name).map(|topic| (topic.name.as_str(), topic.partitions.len()));
                 take(found, DeletableTopicResult::default().with_name(Some(name.clone())))
             });
             request.topics.retain(|topic| {
@@ -146,7 +201,8 @@ fn charge(image: &MetadataImage, allowance: &mut Allowance<'_>, request: &mut Re
                     None => topics.by_id(topic.topic_id),
                 };
                 let refused = DeletableTopicResult::default().with_topic_id(topic.topic_id);
-                take(found.map(|topic| topic.partitions.len()), refused.with_name(topic.name.clone()))
+                let found = found.map(|topic| (topic.name.as_str(), topic.partitions.len()));
+                take(found, refused.with_name(topic.name.clone()))
             });
             Some(response.into())
         }
@@ -156,18 +212,18 @@ fn charge(image: &MetadataImage, allowance: &mut Allowance<'_>, request: &mut Re
 
 impl Charged {
     /// Adds the refused topics and the throttle time to the response.
-    pub(crate) fn complete(self, response: &mut Response) {
+    fn complete(self, throttle_ms: i32, response: &mut Response) {
         match (response, self.refused) {
             (Response::CreateTopics(response), Some(Response::CreateTopics(refused))) => {
-                response.throttle_time_ms = self.throttle_ms;
+                response.throttle_time_ms = throttle_ms;
                 response.topics.extend(refused.topics);
             }
             (Response::CreatePartitions(response), Some(Response::CreatePartitions(refused))) => {
-                response.throttle_time_ms = self.throttle_ms;
+                response.throttle_time_ms = throttle_ms;
                 response.results.extend(refused.results);
             }
             (Response::DeleteTopics(response), Some(Response::DeleteTopics(refused))) => {
-                response.throttle_time_ms = self.throttle_ms;
+                response.throttle_time_ms = throttle_ms;
                 response.responses.extend(refused.responses);
             }
             _ => {}
@@ -194,12 +250,19 @@ mod tests {
         let create = |version, now_ms, partitions| {
             let name = TopicName(StrBytes::from_static_str("t"));
             let topic = CreatableTopic::default().with_name(name).with_num_partitions(partitions);
-            let mut request = CreateTopicsRequest::default().with_topics(vec![topic]).into();
+            let mut request: Request = CreateTopicsRequest::default().with_topics(vec![topic]).into();
             let charged = quotas.charge(&image, ("ann", "c"), (version, now_ms), &mut request).unwrap();
-            let mut response = Response::CreateTopics(CreateTopicsResponse::default());
-            charged.complete(&mut response);
+            let Request::CreateTopics(left) = &request else { panic!("another request") };
+            let created =
+                left.topics.iter().map(|t| CreatableTopicResult::default().with_name(t.name.clone()));
+            let mut response =
+                Response::CreateTopics(CreateTopicsResponse::default().with_topics(created.collect()));
+            quotas.settle(charged, &mut response);
             let Response::CreateTopics(response) = response else { panic!("another response") };
-            (response.topics.first().map(|topic| topic.error_code), response.throttle_time_ms)
+            (
+                response.topics.iter().map(|topic| topic.error_code).find(|code| *code != 0),
+                response.throttle_time_ms,
+            )
         };
         assert_eq!(create(7, 0, 12), (None, 0));
         assert_eq!(create(7, 43, 1), (Some(89), 957));

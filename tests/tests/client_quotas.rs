@@ -190,3 +190,22 @@ fn the_responses_to_share_fetches_count_as_fetched_bytes() {
     // Even the refusal of this request is larger than the allowance of ten seconds.
     assert!(wire.call(1, &ShareFetchRequest::default()).expect("an answer").throttle_time_ms > 0);
 }
+
+#[test]
+fn the_partitions_that_are_really_created_count() {
+    let node = Node::fresh(Target::from_env(), &[("num.partitions", "20")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    set(&mut wire, "controller_mutation_rate", 1.0);
+    let mut create = |topic: &str, partitions, replicas| {
+        let topic = CreatableTopic::default()
+            .with_name(name(topic))
+            .with_num_partitions(partitions)
+            .with_replication_factor(replicas);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(9_000);
+        ErrorCode(wire.call(7, &request).expect("an answer").topics[0].error_code)
+    };
+    assert_eq!(create("a", 5_000, 3), ErrorCode::INVALID_REPLICATION_FACTOR);
+    assert_eq!(create("a", -1, 1), ErrorCode::NONE);
+    assert_eq!(create("a", 1, 1), ErrorCode::TOPIC_ALREADY_EXISTS);
+    assert_eq!(create("b", 1, 1), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+}
