@@ -67,11 +67,12 @@ impl AutoTopics {
     }
 
     /// Creates the topics with valid names. Waits a moment until this broker can serve them. `client` needs the right to
-    /// create them. Without a client, the broker creates them for itself.
+    /// create them, and its quota counts them; the text is its client id. Without a client, the broker creates them
+    /// for itself.
     ///
     /// The creation continues after this wait, and the next request for the same topics does not wait again.
     /// If a topic cannot be created, the reason is in the log, and the client sees that the topic is missing.
-    pub(crate) async fn create(self: &Arc<Self>, client: Option<&Requester>, names: &[String]) {
+    pub(crate) async fn create(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) {
         let settings = self.settings.load_full();
         let topics = names.iter().filter(|name| is_valid_name(name)).map(|name| creatable(&settings, name));
         for creation in self.begin(client, topics) {
@@ -85,7 +86,7 @@ impl AutoTopics {
     /// Creates these topics, and waits until this broker can serve them or their creation has failed.
     pub(crate) async fn create_these(
         self: &Arc<Self>,
-        client: Option<&Requester>,
+        client: Option<(&Requester, &str)>,
         topics: Vec<CreatableTopic>,
     ) {
         for creation in self.begin(client, topics.into_iter()) {
@@ -96,7 +97,7 @@ impl AutoTopics {
     /// The creations for these topics: those in progress, and a new one for the other topics.
     fn begin(
         self: &Arc<Self>,
-        client: Option<&Requester>,
+        client: Option<(&Requester, &str)>,
         topics: impl Iterator<Item = CreatableTopic>,
     ) -> Vec<Creation> {
         let mut on_their_way = self.on_their_way.lock();
@@ -113,8 +114,11 @@ impl AutoTopics {
             let creation = Creation { began: Instant::now(), ended: CancellationToken::new() };
             on_their_way.extend(missing.iter().map(|topic| (topic.name.to_string(), creation.clone())));
             let order = Order { by: self.clone(), topics: missing, ended: creation.ended.clone() };
-            let origin = client.cloned().map_or(Origin::Broker, Origin::BrokerFor);
-            tokio::spawn(async move { order.carry_out(origin).await });
+            let (origin, client_id) = match client {
+                Some((requester, client_id)) => (Origin::BrokerFor(requester.clone()), client_id.to_owned()),
+                None => (Origin::Broker, self.node_id.to_string()),
+            };
+            tokio::spawn(async move { order.carry_out(origin, &client_id).await });
             creations.push(creation);
         }
         creations
@@ -138,13 +142,12 @@ impl Drop for Order {
 }
 
 impl Order {
-    async fn carry_out(&self, origin: Origin) {
-        let AutoTopics { node_id, settings, controller, metadata, .. } = &*self.by;
+    async fn carry_out(&self, origin: Origin, client_id: &str) {
+        let AutoTopics { settings, controller, metadata, .. } = &*self.by;
         let request = CreateTopicsRequest::default()
             .with_topics(self.topics.clone())
             .with_timeout_ms(settings.load().request_timeout_ms);
-        let client_id = node_id.to_string();
-        let sent = send(&**controller, origin, CREATE_TOPICS_VERSION, &client_id, &request);
+        let sent = send(&**controller, origin, CREATE_TOPICS_VERSION, client_id, &request);
         match sent.await {
             Ok((response, committed_offset)) => {
                 log_failures(&response.topics);

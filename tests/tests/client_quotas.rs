@@ -209,3 +209,12 @@ fn the_partitions_that_are_really_created_count() {
     assert_eq!(create("a", 1, 1), ErrorCode::TOPIC_ALREADY_EXISTS);
     assert_eq!(create("b", 1, 1), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
 }
+
+#[test]
+fn automatic_creation_counts_for_the_client_id_that_asks() {
+    let node = Node::fresh(Target::from_env(), &[("num.partitions", "20")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    set_for(&mut wire, ("client-id", "wire"), "controller_mutation_rate", 1.0);
+    wire.create_by_metadata("a");
+    assert_eq!(wire.create_topic("b", 1).expect("an answer"), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+}

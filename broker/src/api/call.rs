@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{self, Poll, Waker};
 
 use bytes::Bytes;
-use metadata::authorizer::{Access, Checked, Resource};
+use metadata::authorizer::{Access, Checked, Requester, Resource};
 use metadata::image::BrokerRegistration;
 use net::{Charge, Outbox, Purpose, RequestOutcome};
 use protocol::acl::Operation;
@@ -42,6 +42,11 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// Who it is, and its client id: rights and quotas depend on them. `None` if this node itself asks.
+    pub(crate) fn asker(&self) -> Option<(&Requester, &str)> {
+        Some((self.access.requester()?, self.client_id.as_str()))
+    }
+
     /// The host and port at which this client reaches a broker. `None` if the broker lacks the client's listener.
     pub(crate) fn address_of(&self, broker: &BrokerRegistration) -> Option<(String, i32)> {
         let advertised = broker.listener(&self.listener)?;

@@ -62,7 +62,7 @@ pub(crate) async fn handle(
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {
-                auto_topics.create(client.access.requester(), &missing).await;
+                auto_topics.create(client.asker(), &missing).await;
             }
         }
     }

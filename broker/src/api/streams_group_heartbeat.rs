@@ -58,7 +58,7 @@ pub(crate) fn handle(
             let missing = missing.into_iter().map(creatable).collect();
             let patience = PATIENCE.min(millis(response.heartbeat_interval_ms.into()) / 4);
             // If it takes longer, the members get their tasks with a later heartbeat.
-            let _ = timeout(patience, topics.create_these(client.access.requester(), missing)).await;
+            let _ = timeout(patience, topics.create_these(client.asker(), missing)).await;
         }
         let beat = groups.streams_heartbeat(sender(&client), &request, IfMissing::GoOn).await;
         let mut response = beat.map_or_else(refusal, |beat| beat.response);
