@@ -64,15 +64,13 @@ pub(crate) fn describe_share_group_offsets(
     });
     // For each group that is left: the topics that the client may not see. `None`: it asks for all topics.
     let hidden = asked.groups.iter_mut().map(|group| {
-        let hidden =
-            group.topics.as_mut().map(|topics| split_off(topics, |topic| may_see(&topic.topic_name)));
-        (group.group_id.clone(), hidden)
+        group.topics.as_mut().map(|topics| split_off(topics, |topic| may_see(&topic.topic_name)))
     });
     let hidden: Vec<_> = hidden.collect();
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeShareGroupOffsetsResponse| {
-        for (id, hidden) in hidden {
-            let Some(group) = response.groups.iter_mut().find(|group| group.group_id == id) else { continue };
+        // The response has the order of the request, which may name a group twice.
+        for (group, hidden) in response.groups.iter_mut().zip(hidden) {
             group
                 .topics
                 .retain(|topic| access.may_also(Operation::Describe, Resource::topic(&topic.topic_name)));
@@ -185,4 +183,42 @@ share_states! {
         protocol::messages::delete_share_group_state_response;
     read_state_summary(ReadShareGroupStateSummaryRequest) -> ReadShareGroupStateSummaryResponse,
         protocol::messages::share_groups::read_share_group_state_summary;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use metadata::authorizer::{Authorizer, Requester};
+    use protocol::acl::{PatternType, Permission, ResourceType};
+    use protocol::messages::share_groups::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+    use protocol::records::AccessControlEntryRecord;
+
+    use super::*;
+
+    #[test]
+    fn a_group_that_is_named_twice_hides_its_topics_twice() {
+        let acl = Arc::new(AccessControlEntryRecord {
+            resource_type: ResourceType::Group.code(),
+            resource_name: "*".to_owned(),
+            pattern_type: PatternType::Literal.code(),
+            principal: "User:*".to_owned(),
+            host: "*".to_owned(),
+            operation: Operation::Describe.code(),
+            permission_type: Permission::Allow.code(),
+            ..AccessControlEntryRecord::default()
+        });
+        let authorizer = Arc::new(Authorizer::new(Arc::default(), [&acl]));
+        let access = Access::new(Some(authorizer), Requester::anonymous([127, 0, 0, 1].into()), 90);
+        let mut asked = DescribeShareGroupOffsetsRequest::default();
+        asked.groups.resize_with(2, DescribeShareGroupOffsetsRequestGroup::default);
+        let response = describe_share_group_offsets(&access, 0, &mut asked).answer_with(|| {
+            let topics = vec![DescribeShareGroupOffsetsResponseTopic::default()];
+            let group = DescribeShareGroupOffsetsResponseGroup { topics, ..Default::default() };
+            DescribeShareGroupOffsetsResponse { throttle_time_ms: 0, groups: vec![group; 2] }
+        });
+        let told: Vec<_> =
+            response.groups.iter().map(|group| (group.error_code, group.topics.len())).collect();
+        assert_eq!(told, [(0, 0); 2]);
+    }
 }
