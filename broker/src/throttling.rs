@@ -90,7 +90,7 @@ impl Bill {
     /// bytes itself, and the controller counts changes of the metadata. `response_bytes` includes the parts in files.
     fn settle(&self, frame: &mut [u8], response_bytes: usize, nanos: f64) {
         let (key, version) = (self.header.api_key, self.header.api_version);
-        if OF_BROKERS.contains(&key) || self.muting.is_follower() {
+        if OF_BROKERS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower()) {
             return;
         }
         let quotas = &self.ctx.client_quotas;

@@ -218,3 +218,15 @@ fn automatic_creation_counts_for_the_client_id_that_asks() {
     wire.create_by_metadata("a");
     assert_eq!(wire.create_topic("b", 1).expect("an answer"), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
 }
+
+/// Without an authorizer, everybody may fetch as a follower.
+#[test]
+fn a_fetch_as_a_follower_frees_no_other_request() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 1).expect("an answer");
+    set(&mut wire, "producer_byte_rate", 1_000.0);
+    wire.call(12, &FetchRequest::default().with_replica_id(BrokerId(7))).expect("an answer");
+    let answer = wire.call(9, &produce_request("t", 0, batch(&[vec![0; 50_000]]))).expect("an answer");
+    assert!(answer.throttle_time_ms > 0);
+}
