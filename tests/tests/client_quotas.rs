@@ -10,7 +10,7 @@ use protocol::messages::create_topics_request::CreatableTopic;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::{
     AlterClientQuotasRequest, ApiVersionsRequest, BrokerId, CreateTopicsRequest, FetchRequest,
-    MetadataRequest,
+    MetadataRequest, ShareFetchRequest,
 };
 use protocol::{ErrorCode, StrBytes};
 
@@ -129,4 +129,104 @@ fn an_address_may_open_ten_seconds_of_connections_at_once() {
     assert!(wire.call(9, &MetadataRequest::default()).is_ok(), "an open connection goes on");
     let closed = (0..200).find_map(|_| is_served().err());
     assert!(closed.is_some_and(|after| after >= Duration::from_millis(50)), "{closed:?}");
+}
+
+#[test]
+fn requests_that_must_wait_leave_the_memory_to_others() {
+    let node = Node::fresh(Target::from_env(), &[("queued.max.request.bytes", "33554432")]);
+    let connect = || Wire::connect(&node.bootstrap()).expect("a connection");
+    let mut wire = connect();
+    wire.create_topic("t", 1).expect("an answer");
+    set(&mut wire, "producer_byte_rate", 1_000.0);
+    let large = produce_request("t", 0, batch(&[vec![b'x'; 1_000_000]]));
+    // Each connection is muted for many minutes by its first request. Together, the second ones are larger than the
+    // memory. If they were read, the first request of a later connection would get no answer.
+    for _ in 0..64 {
+        let (mut wire, large) = (connect(), large.clone());
+        assert!(wire.call(9, &large).expect("an answer").throttle_time_ms > 0);
+        // The thread keeps the connection until the node ends.
+        std::thread::spawn(move || wire.call(9, &large).is_ok());
+    }
+}
+
+/// A request that opens a session with the first partitions of `t`.
+fn opening_fetch(partitions: i32) -> FetchRequest {
+    let partition = |index| FetchPartition::default().with_partition(index).with_partition_max_bytes(60_000);
+    let topic =
+        FetchTopic::default().with_topic(name("t")).with_partitions((0..partitions).map(partition).collect());
+    FetchRequest::default().with_replica_id(BrokerId(-1)).with_session_epoch(0).with_topics(vec![topic])
+}
+
+#[test]
+fn partitions_that_are_not_in_the_response_cost_nothing() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 50).expect("an answer");
+    set(&mut wire, "consumer_byte_rate", 10_000.0);
+    let session = wire.call(12, &opening_fetch(50)).expect("an answer").session_id;
+    for epoch in 1..100 {
+        let request = opening_fetch(0).with_session_id(session).with_session_epoch(epoch);
+        let answer = wire.call(12, &request).expect("an answer");
+        assert_eq!((answer.error_code, answer.throttle_time_ms), (0, 0), "{epoch}");
+    }
+}
+
+#[test]
+fn a_throttled_fetch_opens_no_session() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 1).expect("an answer");
+    wire.produce("t", 0, batch(&[vec![b'x'; 50_000]])).expect("an answer");
+    set(&mut wire, "consumer_byte_rate", 1_000.0);
+    let answer = wire.call(12, &opening_fetch(1)).expect("an answer");
+    assert!(answer.throttle_time_ms > 0 && answer.session_id == 0, "{answer:?}");
+}
+
+#[test]
+fn the_responses_to_share_fetches_count_as_fetched_bytes() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    set(&mut wire, "consumer_byte_rate", 1.0);
+    // Even the refusal of this request is larger than the allowance of ten seconds.
+    assert!(wire.call(1, &ShareFetchRequest::default()).expect("an answer").throttle_time_ms > 0);
+}
+
+#[test]
+fn the_partitions_that_are_really_created_count() {
+    let node = Node::fresh(Target::from_env(), &[("num.partitions", "20")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    set(&mut wire, "controller_mutation_rate", 1.0);
+    let mut create = |topic: &str, partitions, replicas| {
+        let topic = CreatableTopic::default()
+            .with_name(name(topic))
+            .with_num_partitions(partitions)
+            .with_replication_factor(replicas);
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(9_000);
+        ErrorCode(wire.call(7, &request).expect("an answer").topics[0].error_code)
+    };
+    assert_eq!(create("a", 5_000, 3), ErrorCode::INVALID_REPLICATION_FACTOR);
+    assert_eq!(create("a", -1, 1), ErrorCode::NONE);
+    assert_eq!(create("a", 1, 1), ErrorCode::TOPIC_ALREADY_EXISTS);
+    assert_eq!(create("b", 1, 1), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+}
+
+#[test]
+fn automatic_creation_counts_for_the_client_id_that_asks() {
+    let node = Node::fresh(Target::from_env(), &[("num.partitions", "20")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    set_for(&mut wire, ("client-id", "wire"), "controller_mutation_rate", 1.0);
+    wire.create_by_metadata("a");
+    assert_eq!(wire.create_topic("b", 1).expect("an answer"), ErrorCode::THROTTLING_QUOTA_EXCEEDED);
+}
+
+/// Without an authorizer, everybody may fetch as a follower.
+#[test]
+fn a_fetch_as_a_follower_frees_no_other_request() {
+    let node = Node::fresh(Target::from_env(), &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    wire.create_topic("t", 1).expect("an answer");
+    set(&mut wire, "producer_byte_rate", 1_000.0);
+    wire.call(12, &FetchRequest::default().with_replica_id(BrokerId(7))).expect("an answer");
+    let answer = wire.call(9, &produce_request("t", 0, batch(&[vec![0; 50_000]]))).expect("an answer");
+    assert!(answer.throttle_time_ms > 0);
 }

@@ -31,7 +31,7 @@ use crate::api::fetch::answer::{FetchAnswer, encode};
 use crate::api::fetch::read::{FollowerId, Limits, ReadPass, ReadResult, read_all, read_loaded};
 use crate::client_quotas::{Consumer, Limited};
 use crate::context::Context;
-use crate::fetch_session::{FetchContext, FoundInPartition, PartitionRequest, SessionRequest};
+use crate::fetch_session::{FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionRequest};
 use crate::metrics::{Flow, codes};
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
@@ -182,12 +182,13 @@ impl Fetch {
         let forbidden = self.forbidden.iter().map(|partition| partition.key.clone());
         results.extend(forbidden.map(|key| ReadResult::failed(key, ErrorCode::TOPIC_AUTHORIZATION_FAILED)));
         if let Some(throttle_ms) = self.throttle_ms(&results) {
-            let answer = FetchAnswer {
-                error: ErrorCode::NONE,
-                session_id: self.session.session_id,
-                throttle_ms,
-                results: Vec::new(),
-            };
+            let mut session_id = self.session.session_id;
+            if !self.session.incremental {
+                // A client does not take a new session from an empty response. It would stay until it is evicted.
+                self.ctx.sessions.close(session_id);
+                session_id = NO_SESSION;
+            }
+            let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
             return encode(&*self.ctx.metadata, self.version, self.correlation_id, &answer, out);
         }
         if let Some(session) = &self.session.session {
@@ -196,14 +197,7 @@ impl Fetch {
                 if result.is_left_out {
                     return !self.session.incremental;
                 }
-                let found = FoundInPartition {
-                    high_watermark: result.high_watermark,
-                    log_start: result.log_start,
-                    has_records: result.len() > 0,
-                    is_noteworthy: result.is_noteworthy(),
-                    is_void: result.error != ErrorCode::NONE || result.diverging.is_some(),
-                };
-                let is_included = session.include(&result.key, found);
+                let is_included = session.include(&result.key, found(result));
                 is_included || !self.session.incremental
             });
         }
@@ -218,13 +212,33 @@ impl Fetch {
     /// The time that the consumer must wait, if it has fetched too much. It then gets no records now.
     fn throttle_ms(&self, results: &[ReadResult]) -> Option<i32> {
         let client = self.limited.as_ref()?;
-        let bytes: usize = results.iter().map(|result| result.len() + PARTITION_BYTES).sum();
+        // Only what is sent counts. An incremental response leaves out the partitions without news.
+        let session =
+            self.session.session.as_ref().filter(|_| self.session.incremental).map(|known| known.lock());
+        let is_sent = |result: &&ReadResult| {
+            session
+                .as_ref()
+                .is_none_or(|known| !result.is_left_out && known.is_news(&result.key, found(result)))
+        };
+        let bytes: usize = results.iter().filter(is_sent).map(|result| result.len() + PARTITION_BYTES).sum();
+        drop(session);
         let image = self.ctx.metadata.image();
         let quotas = &self.ctx.client_quotas;
         match quotas.record(&image, Limited::FetchedBytes, consumer(client), bytes as f64) {
             0 => None,
             throttle_ms => Some(i32::try_from(throttle_ms).unwrap_or(i32::MAX)),
         }
+    }
+}
+
+/// What a session must know of a result.
+fn found(result: &ReadResult) -> FoundInPartition {
+    FoundInPartition {
+        high_watermark: result.high_watermark,
+        log_start: result.log_start,
+        has_records: result.len() > 0,
+        is_noteworthy: result.is_noteworthy(),
+        is_void: result.error != ErrorCode::NONE || result.diverging.is_some(),
     }
 }
 
