@@ -14,7 +14,7 @@ use minikafka_tests::{command_lines, setup};
 
 const SETTINGS: &[(&str, &str)] = &[
     ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-    ("allow.everyone.if.no.acl.found", "true"),
+    ("super.users", "User:ANONYMOUS"),
 ];
 
 fn link_our_tools(bin: &Path) {

@@ -179,6 +179,11 @@ struct Bench<'a> {
 impl Bench<'_> {
     fn line(&mut self, line: &Line) -> Line {
         match line {
+            // Apache Kafka's shell reads only a file, so its output says nothing about our node.
+            Line::Command(command, _)
+                if command.starts_with("metadata-shell")
+                    && self.whose == Whose::Apache
+                    && self.node.target() != Target::Apache => {}
             Line::Command(command, _) => return Line::Command(command.clone(), self.command(command)),
             Line::Input(text) => self.input.push_str(&format!("{text}\n")),
             Line::Step(step) => self.step(step),
@@ -204,6 +209,10 @@ impl Bench<'_> {
         let start = Instant::now();
         let all: Vec<&str> = all.iter().map(String::as_str).collect();
         let input = std::mem::take(&mut self.input);
+        if name == "metadata-shell" {
+            // It sometimes hangs in a JVM in which it has run before.
+            self.jvm = None;
+        }
         let ran = if self.whose == Whose::Ours {
             run_ours(command_name, &all, &input)
         } else {

@@ -48,7 +48,10 @@ impl Normal {
     /// The lines of a tool's output in comparable form.
     pub(super) fn lines(&self, tool: &str, text: &str) -> Vec<String> {
         let of_trace = |line: &&str| line.starts_with("\tat ") || line.starts_with("\t... ");
-        let lines = text.lines().filter(|line| !of_trace(line)).map(|line| self.line(tool, line));
+        // Apache Kafka's metadata shell logs this for every snapshot.
+        let is_noise = |line: &&str| line.contains("ERROR Ignoring control record with type SNAPSHOT_");
+        let lines =
+            text.lines().filter(|line| !of_trace(line) && !is_noise(line)).map(|line| self.line(tool, line));
         // The help text of a tool says nothing about the node.
         lines.filter(|line| !line.is_empty()).take_while(|line| line != "Option Description").collect()
     }
