@@ -8,6 +8,7 @@ use std::collections::btree_map::Entry;
 use std::io;
 use std::time::{Duration, Instant};
 
+use minikafka_tests::process::{resident_kib, user_time};
 use minikafka_tests::wire::{Wire, name};
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use protocol::messages::{
@@ -52,6 +53,7 @@ pub fn run(plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
 }
 
 fn round(plan: &Plan, server: &Server, members: &mut Members) -> io::Result<Vec<f64>> {
+    let own = user_time(server.pid());
     let (span, began, mut count) = (Span::begin(server.pids()), Instant::now(), 0);
     while began.elapsed() < plan.time {
         count += members.beat()?;
@@ -60,8 +62,9 @@ fn round(plan: &Plan, server: &Server, members: &mut Members) -> io::Result<Vec<
     let (used, others) = span.end(wall);
     Ok(vec![
         used.cpu.as_secs_f64() * 1e6 / count as f64,
+        user_time(server.pid()).saturating_sub(own).as_secs_f64() * 1e6 / count as f64,
         count as f64 / wall.as_secs_f64() / 1e3,
-        minikafka_tests::process::resident_kib(server.pid()) as f64 / 1024.0,
+        resident_kib(server.pid()) as f64 / 1024.0,
         others,
     ])
 }

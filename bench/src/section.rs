@@ -135,7 +135,13 @@ pub const CLIENT_LATENCY: Section = Section {
 /// Heartbeats of many groups that are at rest.
 pub const GROUPS: Section = Section {
     name: "groups",
-    columns: &[compared("cpu us/beat", 1), compared("kbeat/s", 1), column("RSS MiB", 1), column("others", 2)],
+    columns: &[
+        compared("cpu us/beat", 1),
+        column("user us/beat", 1),
+        compared("kbeat/s", 1),
+        column("RSS MiB", 1),
+        column("others", 2),
+    ],
     drawn: 0,
 };
 

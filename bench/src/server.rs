@@ -31,8 +31,11 @@ const KAFKA_JVM: &[&str] = &[
 /// Both programs delete the files of deleted topics at once.
 const PROPERTIES: &[(&str, &str)] = &[("log.segment.delete.delay.ms", "0")];
 /// The properties of the nodes in a cluster. All others have Kafka's defaults.
-const CLUSTER_PROPERTIES: &[(&str, &str)] =
-    &[("log.segment.delete.delay.ms", "0"), ("min.insync.replicas", "2")];
+const CLUSTER_PROPERTIES: &[(&str, &str)] = &[
+    ("log.segment.delete.delay.ms", "0"),
+    ("min.insync.replicas", "2"),
+    ("offsets.topic.replication.factor", "3"),
+];
 /// Each node of a cluster is a broker and a controller.
 const CLUSTER: [Role; 3] = [Role::Combined; 3];
 

@@ -24,6 +24,14 @@ pub fn processor_time(pid: u32) -> Duration {
     Duration::from_nanos(tasks.flatten().map(nanos).sum())
 }
 
+/// The part of the processor time that was not spent in the kernel, in steps of 10 ms.
+pub fn user_time(pid: u32) -> Duration {
+    let text = fs::read_to_string(format!("/proc/{pid}/stat")).expect("the process lives");
+    // The name before these fields may contain spaces.
+    let ticks = text.rsplit_once(") ").and_then(|(_, fields)| fields.split(' ').nth(11)?.parse::<u64>().ok());
+    Duration::from_millis(10 * ticks.expect("the field utime"))
+}
+
 /// A system call in the output of strace.
 #[derive(Clone, Debug)]
 pub struct Call {

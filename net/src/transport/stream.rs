@@ -8,6 +8,7 @@
 //! if the socket takes it.
 
 use std::io::{self, Read, Write};
+use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -16,24 +17,24 @@ use rustls::pki_types::CertificateDer;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Encrypted bytes that are read at once: two records of the largest size.
-const RECEIVE_BYTES: usize = 32 * 1024;
+use crate::pool;
+
 /// The most bytes of a peer until the handshake is complete. rustls would keep 64 KiB for anybody. Java allows 32 KiB for each message.
 const HANDSHAKE_BYTES: usize = 40 * 1024;
 
 pub(crate) struct TlsStream {
     socket: TcpStream,
     tls: Connection,
-    /// Bytes from the socket. Those up to `taken` are in `tls`.
+    /// A buffer of the pool, and the part of it that `tls` has not taken yet.
     received: Vec<u8>,
-    taken: usize,
+    unread: Range<usize>,
     /// What is left of [`HANDSHAKE_BYTES`].
     allowance: usize,
 }
 
 impl TlsStream {
     pub(crate) fn new(socket: TcpStream, tls: Connection) -> Self {
-        Self { socket, tls, received: Vec::new(), taken: 0, allowance: HANDSHAKE_BYTES }
+        Self { socket, tls, received: Vec::new(), unread: 0..0, allowance: HANDSHAKE_BYTES }
     }
 
     /// Exchanges keys and certificates with the peer.
@@ -91,12 +92,12 @@ impl TlsStream {
     /// Decrypts the next bytes. True at the end of the stream.
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         let mut is_end = false;
-        if self.taken == self.received.len() {
+        if self.unread.is_empty() {
             is_end = ready!(self.poll_fill(cx))? == 0;
         }
-        let mut rest = &self.received[self.taken..];
-        let taken = self.tls.read_tls(&mut rest)?;
-        self.taken += taken;
+        let taken = self.tls.read_tls(&mut &self.received[self.unread.clone()])?;
+        self.unread.start += taken;
+        self.release();
         if self.tls.is_handshaking() {
             let too_large = || io::Error::other("the peer's handshake is too large");
             self.allowance = self.allowance.checked_sub(taken).ok_or_else(too_large)?;
@@ -112,27 +113,23 @@ impl TlsStream {
         Poll::Ready(Ok(is_end))
     }
 
-    /// Reads from the socket. Frees the buffer if there is nothing to read.
+    /// Reads from the socket.
     fn poll_fill(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        self.taken = 0;
-        loop {
-            self.received.clear();
-            if self.socket.poll_read_ready(cx)?.is_pending() {
-                self.received = Vec::new();
-                return Poll::Pending;
-            }
-            self.received.resize(RECEIVE_BYTES, 0);
-            match self.socket.try_read(&mut self.received) {
-                Ok(read) => {
-                    self.received.truncate(read);
-                    return Poll::Ready(Ok(read));
-                }
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}
-                Err(e) => {
-                    self.received.clear();
-                    return Poll::Ready(Err(e));
-                }
-            }
+        ready!(self.socket.poll_read_ready(cx))?;
+        self.received = pool::take();
+        let mut room = ReadBuf::new(&mut self.received);
+        // Unlike `try_read`, this learns from a short read that the socket is empty, which saves a system call.
+        let read = Pin::new(&mut self.socket).poll_read(cx, &mut room);
+        self.unread = 0..room.filled().len();
+        self.release();
+        read.map_ok(|()| self.unread.len())
+    }
+
+    /// Gives the buffer back if all its bytes are taken.
+    fn release(&mut self) {
+        if self.unread.is_empty() {
+            self.unread = 0..0;
+            pool::put(std::mem::take(&mut self.received));
         }
     }
 
@@ -152,10 +149,19 @@ impl AsyncRead for TlsStream {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         ready!(self.poll_readable(cx))?;
-        match self.tls.reader().read(buf.initialize_unfilled()) {
-            Ok(read) => buf.advance(read),
-            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => {}
-            Err(e) => return Poll::Ready(Err(e)),
+        // All records that came together are read together. So their answers leave together, as without TLS.
+        loop {
+            match self.tls.reader().read(buf.initialize_unfilled()) {
+                Ok(0) => break,
+                Ok(read) => buf.advance(read),
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => {}
+                Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => break,
+                Err(e) => return Poll::Ready(Err(e)),
+            }
+            if self.unread.is_empty() || buf.remaining() == 0 {
+                break;
+            }
+            ready!(self.poll_receive(cx))?;
         }
         Poll::Ready(Ok(()))
     }
