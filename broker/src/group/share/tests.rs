@@ -66,7 +66,11 @@ impl World {
     }
 
     fn beat(&mut self, member: &str, epoch: i32) -> Result<(Beat, Vec<i16>), Refused> {
-        let topics = (epoch == 0).then(|| vec![TopicName("t".into())]);
+        self.beat_with(member, epoch, epoch == 0)
+    }
+
+    fn beat_with(&mut self, member: &str, epoch: i32, tells_all: bool) -> Result<(Beat, Vec<i16>), Refused> {
+        let topics = tells_all.then(|| vec![TopicName("t".into())]);
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId("g".into()))
             .with_member_id(member.to_owned().into())

@@ -112,8 +112,10 @@ impl StreamsGroup {
         if current != member.current {
             records.push(self.current_record(id, Some(&current)));
         }
-        let is_told = request.member_epoch == 0 || current.assigned != member.current.assigned;
-        let changed_endpoint = is_told && told.metadata.user_endpoint.is_some();
+        let has_moved = request.member_epoch == 0 || current.assigned != member.current.assigned;
+        // The response with these tasks may have been lost. Apache Kafka 4.2 never repeats it, and then nobody runs them.
+        let is_told = has_moved || owned.is_some_and(|owned| owned != current.assigned);
+        let changed_endpoint = has_moved && told.metadata.user_endpoint.is_some();
         let noted = Noted {
             checked_at,
             configured: Some(configured.clone()),

@@ -123,6 +123,7 @@ impl World {
         }
         match self.answers.remove(&token) {
             Some(ShardResponse::Join(reply)) => reply,
+            Some(ShardResponse::Done(Err(error))) => JoinReply::error(member_id.into(), error),
             other => panic!("{other:?}"),
         }
     }

@@ -38,12 +38,14 @@ struct History {
     world: World,
     /// The epoch and the partitions that each member has heard of.
     heard: BTreeMap<&'static str, (i32, Vec<i32>)>,
+    /// These members have no response to their last request, so they tell everything again.
+    unanswered: BTreeSet<&'static str>,
 }
 
 impl History {
     fn take(&mut self, step: Step) {
         match step {
-            Step::Beat(member) => match self.world.beat(member, self.epoch(member)) {
+            Step::Beat(member) => match self.beat(member) {
                 Ok((beat, _)) => {
                     let (epoch, owned) = self.heard.entry(member).or_default();
                     *epoch = beat.response.member_epoch;
@@ -53,9 +55,10 @@ impl History {
                 Err(_) => drop(self.heard.remove(member)),
             },
             Step::LostBeat(member) => {
-                if let Ok((beat, _)) = self.world.beat(member, self.epoch(member)) {
+                if let Ok((beat, _)) = self.beat(member) {
                     self.world.begun(&beat.initialize, false);
                 }
+                self.unanswered.insert(member);
             }
             Step::Leave(member) => {
                 let _ = self.world.beat(member, -1);
@@ -76,6 +79,11 @@ impl History {
         }
     }
 
+    fn beat(&mut self, member: &str) -> Result<(Beat, Vec<i16>), Refused> {
+        let epoch = self.epoch(member);
+        self.world.beat_with(member, epoch, self.unanswered.remove(member) || epoch == 0)
+    }
+
     fn epoch(&self, member: &str) -> i32 {
         self.heard.get(member).map_or(0, |(epoch, _)| *epoch)
     }
@@ -83,7 +91,8 @@ impl History {
 
 /// Returns the number of rebalances.
 fn live_through(partitions: i32, steps: &[Step]) -> i32 {
-    let mut history = History { world: World::new(partitions), heard: BTreeMap::new() };
+    let mut history =
+        History { world: World::new(partitions), heard: BTreeMap::new(), unanswered: BTreeSet::new() };
     let rest = MEMBERS.map(Step::Beat).repeat(4);
     steps.iter().chain(&rest).for_each(|step| history.take(*step));
     let read: BTreeSet<i32> = history.heard.values().flat_map(|(_, owned)| owned.clone()).collect();
