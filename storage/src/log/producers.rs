@@ -73,6 +73,10 @@ impl Log {
             if !self.producers.txn_indexes.is_empty() {
                 durable::sync_dir(&self.dir)?;
             }
+            // The sign goes last. If it stayed until somebody reads these segments, each start would do all this again.
+            for segment in self.segments.iter_mut().filter(|segment| segment.base_offset() >= from) {
+                segment.write_missing_indexes()?;
+            }
         }
         // The newest snapshot knows more than the batches: the producers whose records are deleted.
         self.restore_producers(trusted_to, now_ms)?;

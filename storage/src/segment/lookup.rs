@@ -271,6 +271,18 @@ impl Segment {
         Ok(self.write_new_indexes(lazy)?)
     }
 
+    /// Writes the indexes of a sealed segment that has no offset index, and closes its files.
+    pub(crate) fn write_missing_indexes(&mut self) -> Result<(), StorageError> {
+        if self.path(FileKind::Index).exists() {
+            return Ok(());
+        }
+        let mut lazy = std::mem::take(self.lazy.get_mut());
+        let result = self.write_new_indexes(&mut lazy);
+        *self.lazy.get_mut() = lazy;
+        result?;
+        self.release()
+    }
+
     fn write_new_indexes(&self, lazy: &mut Lazy) -> Result<(), StorageError> {
         let file = self.file_in(lazy)?;
         let mut indexes = Indexes::create(|kind| self.path(kind))?;

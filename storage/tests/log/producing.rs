@@ -185,6 +185,7 @@ fn aborted_transactions_are_known_after_all_indexes_were_removed() {
     }
     let (log, _) = open(&dir, &small(), OpenArgs { high_watermark: end, ..OpenArgs::new_log(NOW) });
     assert_eq!(log.aborted_transactions(0, end).unwrap(), aborted);
+    assert!(dir.join(FileKind::Index.name(0)).exists(), "the next start would read the whole log again");
 }
 
 #[test]
