@@ -197,6 +197,7 @@ impl ShareFetch {
                     _ => Portion { records, is_exact: false, range: request.batch_size.into() },
                 },
                 lock_ms: config.record_lock_ms,
+                others: Vec::new(),
             },
             member,
             deadline: Instant::now() + wait,
@@ -366,6 +367,7 @@ impl ShareFetch {
             return false;
         }
         let fetched: Vec<_> = batches.iter().map(|batch| batch.offsets).collect();
+        wanted.others = found.iter().filter_map(|found| found.acquired.first().copied()).collect();
         let acquired = self.ctx.shares.acquire(partition, from, &fetched, &wanted);
         if acquired.is_empty() {
             return true;

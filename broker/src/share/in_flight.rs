@@ -37,6 +37,13 @@ pub(crate) struct Limits {
     pub(crate) deliveries: i16,
 }
 
+impl Limits {
+    /// Whether a record comes alone with this delivery. As in Apache Kafka 4.2, none does with a limit of two.
+    fn is_alone(self, delivery: i16) -> bool {
+        self.deliveries > 2 && delivery >= self.deliveries
+    }
+}
+
 /// A batch that was read from the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FetchedBatch {
@@ -106,9 +113,9 @@ impl Delivery {
         self.phase == Phase::Settled(Settled::Available)
     }
 
-    /// Whether the next delivery is the last one. As in Apache Kafka 4.2, this does not count with a limit of two.
+    /// Whether the next delivery is the last one.
     fn is_last_chance(&self, limits: Limits) -> bool {
-        self.is_available() && limits.deliveries > 2 && self.count >= limits.deliveries - 1
+        self.is_available() && limits.is_alone(self.count.saturating_add(1))
     }
 
     /// Whether the group has finished the record, or will have when a write in progress is committed.
@@ -209,6 +216,13 @@ impl InFlight {
     pub(super) fn size(&self) -> (i64, usize) {
         let end = self.records.last().map_or(self.start, |last| last + 1);
         (end - self.start, self.records.iter().count())
+    }
+
+    /// Whether records from `first` on may be in one response with `others`, which are of other partitions.
+    pub(super) fn may_come_with(&self, first: i64, others: &[AcquiredRange]) -> bool {
+        let limits = self.limits;
+        let is_alone = self.records.all(first, first, |delivery| delivery.is_last_chance(limits));
+        others.iter().all(|other| !is_alone && !limits.is_alone(other.deliveries))
     }
 
     /// Gives available records to a member. `batches` are what the log has from `from` on.

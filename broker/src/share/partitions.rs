@@ -59,6 +59,8 @@ pub(crate) struct Wanted {
     pub(crate) portion: Portion,
     /// How long the member may keep them.
     pub(crate) lock_ms: i32,
+    /// The first range of each partition that is in the response already.
+    pub(crate) others: Vec<AcquiredRange>,
 }
 
 /// All share partitions. See the module's documentation.
@@ -278,6 +280,11 @@ impl SharePartitions {
         let lock = self.lock(&wanted.member, wanted.lock_ms);
         let mut records = partition.records.lock();
         let Some(in_flight) = &mut *records else { return Vec::new() };
+        let first = batches.first().map_or(from, |batch| batch.first.max(from));
+        if !in_flight.may_come_with(first, &wanted.others) {
+            // Each partition is the first one of a later fetch.
+            return Vec::new();
+        }
         let start = in_flight.start();
         let acquired = in_flight.acquire(from, batches, &lock, wanted.portion);
         self.arm(partition, in_flight);

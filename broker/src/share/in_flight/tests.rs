@@ -182,6 +182,21 @@ fn a_released_record_beyond_the_limit_comes_again() {
 }
 
 #[test]
+fn a_last_delivery_has_no_company_from_other_partitions() {
+    let mut world = World::new(vec![batch(0, 4)]);
+    let other = |deliveries| [AcquiredRange { first: 7, last: 7, deliveries }];
+    assert!(world.records.may_come_with(0, &other(LIMITS.deliveries - 1)));
+    assert!(!world.records.may_come_with(0, &other(LIMITS.deliveries)));
+    for _ in 1..LIMITS.deliveries {
+        for command in ["fetch a 10", "crash a", "commit"] {
+            world.run(command);
+        }
+    }
+    assert!(!world.records.may_come_with(0, &other(1)));
+    assert!(world.records.may_come_with(0, &[]));
+}
+
+#[test]
 fn nobody_gets_a_long_gap() {
     let mut world = World::new(vec![batch(0, 0), batch(8_000, 8_001)]);
     assert_eq!(world.run("fetch a 10"), "0-0x1 start=0 next=1");
