@@ -6,8 +6,9 @@
 //! Invariants:
 //! - A partition is in one place: in the queue of a broker, in a request, or among those that are routed again.
 //! - A transaction is complete when no partition is left.
+//! - A request has at most one marker of a producer, because the results name only the producer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
 use protocol::messages::write_txn_markers::{
@@ -99,12 +100,20 @@ impl Markers {
 
     /// Takes markers for a broker out of its queue.
     pub(crate) fn take(&mut self, broker: i32) -> Vec<Piece> {
-        let Some(mut queue) = self.queues.remove(&broker) else { return Vec::new() };
-        if queue.len() > PER_REQUEST {
-            self.queues.insert(broker, queue.split_off(PER_REQUEST));
+        let (mut taken, mut left, mut producers) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for piece in self.queues.remove(&broker).unwrap_or_default() {
+            let Some(ending) = self.endings.get(&piece.transaction) else { continue };
+            // An order from before a change of the coordinator can meet that of the producer's next transaction.
+            if taken.len() < PER_REQUEST && producers.insert(ending.order.producer.id) {
+                taken.push(piece);
+            } else {
+                left.push(piece);
+            }
         }
-        queue.retain(|piece| self.endings.contains_key(&piece.transaction));
-        queue
+        if !left.is_empty() {
+            self.queues.insert(broker, left);
+        }
+        taken
     }
 
     /// The request with these markers.

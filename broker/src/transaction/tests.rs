@@ -2,6 +2,7 @@
 //! a disk that is slow.
 
 mod histories;
+mod markers;
 mod rules;
 mod slow_disk;
 
