@@ -417,15 +417,18 @@ impl Client {
     }
 
     /// For who has found no leader for a partition of these topics, and looks again afterwards. If there is nothing better
-    /// to know, this takes `retry.backoff.ms`, and the next call asks the cluster.
+    /// to know, this takes `retry.backoff.ms`. What is known stays valid, because the other partitions must go on.
     pub(crate) async fn find_leaders(&self, topics: &[impl AsRef<str> + Sync]) -> Result<()> {
         let names: Vec<&str> = topics.iter().map(AsRef::as_ref).collect();
+        let are_known = || names.iter().all(|topic| self.metadata().topic(topic, Instant::now()).is_some());
         // What is known was not enough: the topic may have more partitions by now, or be another one.
-        let was_known = names.iter().all(|topic| self.metadata().topic(topic, Instant::now()).is_some());
-        let learnt = self.learn_topics(names.iter().copied()).await;
-        if was_known || learnt.is_err() || !names.iter().all(|topic| self.metadata().has_leaders(topic)) {
+        let was_known = are_known();
+        if was_known {
             tokio::time::sleep(self.config().retry_backoff).await;
-            names.iter().for_each(|topic| self.metadata().doubt(topic));
+        }
+        let learnt = self.learn(&names).await;
+        if !was_known && !are_known() {
+            tokio::time::sleep(self.config().retry_backoff).await;
         }
         learnt
     }

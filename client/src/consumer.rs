@@ -99,7 +99,7 @@ enum Event {
     Committed(Vec<Asked>, Result<BTreeMap<TopicPartition, Committed>>),
     Found(Vec<(Asked, OffsetAt)>, Vec<(TopicPartition, Result<FoundOffset>)>),
     /// The leaders of some topics were looked up.
-    Learnt,
+    Learnt(Result<()>),
     /// An automatic commit ended.
     Stored(Offsets, Result<()>),
     /// The group has got back the partitions that it takes away.
@@ -583,12 +583,7 @@ impl Consumer {
         }
         if !lost.is_empty() && !std::mem::replace(&mut self.is_learning, true) {
             let (client, lost) = (self.client.clone(), Vec::from_iter(lost));
-            self.tasks.spawn(async move {
-                if let Err(error) = client.find_leaders(&lost).await {
-                    tracing::debug!("leaders are looked up again: {error}");
-                }
-                Event::Learnt
-            });
+            self.tasks.spawn(async move { Event::Learnt(client.find_leaders(&lost).await) });
         }
     }
 
@@ -678,7 +673,16 @@ impl Consumer {
             Event::Fetched(node, wanted, answer) => self.fetched(&node, wanted, answer),
             Event::Committed(asked, committed) => self.found_committed(asked, committed),
             Event::Found(asked, found) => self.found(asked, found),
-            Event::Learnt => self.is_learning = false,
+            Event::Learnt(learnt) => {
+                self.is_learning = false;
+                match learnt {
+                    Ok(()) => {}
+                    Err(error) if error.is_retriable() => {
+                        tracing::debug!("leaders are looked up again: {error}")
+                    }
+                    Err(error) => self.failures.push_back(error),
+                }
+            }
             Event::Stored(offsets, Ok(())) => self.committed.extend(offsets),
             Event::Stored(_, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
             Event::Released => self.changes -= 1,

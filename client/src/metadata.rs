@@ -152,12 +152,6 @@ impl Metadata {
         Some((self.node(partition.leader?)?, partition.leader_epoch))
     }
 
-    /// Whether all partitions of a topic have a leader.
-    pub(crate) fn has_leaders(&self, topic: &str) -> bool {
-        let known = self.topics.get(topic);
-        known.is_some_and(|known| known.topic.partitions.iter().all(|partition| partition.leader.is_some()))
-    }
-
     /// Says what is missing, if there is no leader even after the topic was read.
     pub(crate) fn no_leader(&self, topic: &str, partition: i32) -> Error {
         let unknown = |what| Error::missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, what);

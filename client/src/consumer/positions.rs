@@ -233,6 +233,11 @@ impl Positions {
             let asked = Asked { partition: tracked.name.clone(), round: tracked.round };
             match tracked.place {
                 Place::Unknown => questions.committed.push(asked),
+                // Places are found together, so this one would hold up all others.
+                Place::Find(_) if leader(tracked).is_none() => {
+                    questions.lost.insert(tracked.name.topic.clone());
+                    continue;
+                }
                 Place::Find(at) => questions.places.push((asked, at)),
                 Place::At { position, fetch_from, topic: known } => {
                     let Some(Leader { node, epoch, topic }) = leader(tracked) else {
@@ -467,5 +472,15 @@ mod tests {
             |_: &TopicPartition, _| Some(Leader { node: node.clone(), epoch: 0, topic: Uuid::from_u128(2) });
         let questions = at_ten(now).ask(now, new);
         assert_eq!((questions.replaced.len(), questions.records.len()), (1, 0));
+    }
+
+    #[test]
+    fn a_place_is_looked_for_when_there_is_a_leader() {
+        let (mut positions, now) = (Positions::default(), Instant::now());
+        positions.assign([name()]);
+        positions.seek(&name(), Err(OffsetAt::Earliest));
+        let questions = positions.ask(now, |_, _| None);
+        assert_eq!((questions.places.len(), questions.lost.len()), (0, 1));
+        assert_eq!(ask(&mut positions, now).places.len(), 1);
     }
 }

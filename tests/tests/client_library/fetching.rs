@@ -90,3 +90,23 @@ async fn a_consumer_reads_from_the_replica_in_its_rack() {
     cluster.node(leader as usize).thaw();
     assert!(again.expect("the leader is not needed").into_iter().eq(0..100));
 }
+
+#[tokio::test]
+async fn a_partition_without_a_leader_does_not_hold_up_the_others() {
+    let cluster = tokio::task::spawn_blocking(|| {
+        let mut cluster = racks();
+        cluster.create_assigned(1, "orders", &[&[1], &[2], &[3]]);
+        cluster.produce("orders", 0, "7");
+        cluster.produce("orders", 1, "7");
+        cluster.node_mut(3).stop();
+        for broker in [1, 2] {
+            cluster.wait_partition(broker, "orders", 2, |view| view.leader.is_none());
+        }
+        cluster
+    });
+    let cluster = cluster.await.unwrap();
+    let mut consumer = client_of(cluster.node(1)).consumer().unwrap();
+    consumer.assign((0..3).map(|partition| ("orders", partition)));
+    (0..3).for_each(|partition| consumer.seek(("orders", partition), 0).unwrap());
+    assert_eq!(read(&mut consumer, 2).await, [7, 7]);
+}
