@@ -145,6 +145,11 @@ impl Metadata {
         known.map(|known| known.topic.clone())
     }
 
+    /// The name of the topic with this id, however long ago it was read: a name does not change.
+    pub(crate) fn name_of(&self, id: Uuid) -> Option<String> {
+        self.topics.values().find(|known| known.topic.id == id).map(|known| known.topic.name.clone())
+    }
+
     /// The leader of a partition and its epoch; `None` if the topic must be read first.
     pub(crate) fn leader(&self, topic: &str, partition: i32, now: Instant) -> Option<(Arc<Node>, i32)> {
         let topic = self.topic(topic, now)?;
@@ -311,5 +316,15 @@ mod tests {
         deleted.topics[0].error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION.code();
         metadata.learn(&deleted, now);
         assert_eq!(metadata.topic("orders", now), None);
+    }
+
+    #[test]
+    fn a_doubted_topic_keeps_its_name() {
+        let mut metadata = Metadata::new(AGE);
+        let mut found = answer(1, 0);
+        found.topics[0].topic_id = Uuid::from_u128(7);
+        metadata.learn(&found, Instant::now());
+        metadata.doubt("orders");
+        assert_eq!(metadata.name_of(Uuid::from_u128(7)).as_deref(), Some("orders"));
     }
 }

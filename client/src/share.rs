@@ -399,7 +399,8 @@ impl ShareConsumer {
 
     /// Takes the records of a partition that this member was given.
     fn fetched(&mut self, node: &Arc<Node>, partition: Partition, part: PartitionData) {
-        let Some(name) = self.name(partition.0).cloned() else { return };
+        // The records are ours now, even if it is time to read the topic's leaders again.
+        let Some(name) = self.client.metadata().name_of(partition.0) else { return };
         if part.acknowledge_error_code != 0 {
             let code = ErrorCode(part.acknowledge_error_code);
             tracing::warn!("{name}-{}: records will come again: {}", partition.1, code.message());
