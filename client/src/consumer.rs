@@ -243,7 +243,9 @@ impl Consumer {
             self.let_go_of_all();
         }
         (self.is_subscribed, self.credentials) = (false, Credentials::none());
-        self.positions.assign(partitions.into_iter().map(Into::into));
+        let partitions: Vec<TopicPartition> = partitions.into_iter().map(Into::into).collect();
+        partitions.iter().filter(|p| !self.positions.is_assigned(p)).for_each(|p| self.begin_anew(p));
+        self.positions.assign(partitions);
     }
 
     /// Reads nothing more, and leaves the group. The records that were returned count as done.
@@ -656,6 +658,7 @@ impl Consumer {
     fn read(&mut self, mut partitions: BTreeSet<TopicPartition>) {
         let new: BTreeSet<_> =
             partitions.iter().filter(|p| !self.positions.is_assigned(p)).cloned().collect();
+        new.iter().for_each(|partition| self.begin_anew(partition));
         if let Some(listener) = self.listener.clone().filter(|_| !new.is_empty()) {
             partitions.retain(|partition| !new.contains(partition));
             self.changes += 1;
@@ -727,8 +730,15 @@ impl Consumer {
         }
     }
 
+    /// A new position takes the id that is known of its topic. With the id of a deleted one, the next look at the cluster
+    /// would reset it again.
+    fn begin_anew(&self, partition: &TopicPartition) {
+        self.client.metadata().doubt(&partition.topic);
+    }
+
     /// Begins where `auto.offset.reset` says.
     fn reset(&mut self, asked: &Asked, why: &str) {
+        self.begin_anew(&asked.partition);
         match self.client.config().auto_offset_reset {
             OffsetReset::Earliest => self.positions.found(asked, Err(OffsetAt::Earliest)),
             OffsetReset::Latest => self.positions.found(asked, Err(OffsetAt::Latest)),

@@ -110,3 +110,20 @@ async fn a_partition_without_a_leader_does_not_hold_up_the_others() {
     (0..3).for_each(|partition| consumer.seek(("orders", partition), 0).unwrap());
     assert_eq!(read(&mut consumer, 2).await, [7, 7]);
 }
+
+#[tokio::test]
+async fn a_topic_that_was_made_again_is_read_once() {
+    let (node, client) = node();
+    create(&client, "orders", 1).await;
+    let reader = client_of(&node);
+    reader.topic("orders").await.unwrap();
+    client.admin().delete_topics(&["orders"]).await.unwrap().all().unwrap();
+    create(&client, "orders", 1).await;
+    send(&client, "orders", 0..3).await;
+    let mut consumer = reader.consumer().unwrap();
+    consumer.assign([("orders", 0)]);
+    consumer.seek(("orders", 0), 0).unwrap();
+    assert_eq!(read(&mut consumer, 3).await, [0, 1, 2]);
+    // Otherwise the next look at the cluster resets the position.
+    assert_eq!(reader.topic("orders").await.unwrap().id, client.topic("orders").await.unwrap().id);
+}
