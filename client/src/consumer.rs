@@ -82,8 +82,10 @@ pub struct Consumer {
     is_subscribed: bool,
     credentials: Credentials,
     commit_at: Instant,
-    /// What was committed last, to leave out what has not changed.
+    /// What the group surely has, to leave out what has not changed. A partition is missing while its commit has no result.
     committed: Offsets,
+    /// The number of the newest commit.
+    commits: u64,
     automatic_commit: Option<AbortHandle>,
     listener: Option<Listener>,
     /// Changes in which partitions come or go. What the group says next must wait for them.
@@ -100,8 +102,8 @@ enum Event {
     Found(Vec<(Asked, OffsetAt)>, Vec<(TopicPartition, Result<FoundOffset>)>),
     /// The leaders of some topics were looked up.
     Learnt(Result<()>),
-    /// An automatic commit ended.
-    Stored(Offsets, Result<()>),
+    /// The automatic commit with this number ended.
+    Stored(u64, Offsets, Result<()>),
     /// The group has got back the partitions that it takes away.
     Released,
     /// The listener knows of the new partitions.
@@ -142,6 +144,7 @@ impl Client {
             credentials: Credentials::none(),
             commit_at: Instant::now() + self.config().auto_commit_interval,
             committed: Offsets::new(),
+            commits: 0,
             automatic_commit: None,
             listener: None,
             changes: 0,
@@ -686,8 +689,10 @@ impl Consumer {
                     Err(error) => self.failures.push_back(error),
                 }
             }
-            Event::Stored(offsets, Ok(())) => self.committed.extend(offsets),
-            Event::Stored(_, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
+            // A later commit may have replaced these offsets.
+            Event::Stored(number, _, Ok(())) if number != self.commits => {}
+            Event::Stored(_, offsets, Ok(())) => self.committed.extend(offsets),
+            Event::Stored(_, _, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
             Event::Released => self.changes -= 1,
             Event::Prepared(rebalance) => {
                 self.changes -= 1;

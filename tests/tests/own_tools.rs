@@ -47,6 +47,24 @@ fn a_group_keeps_the_records_that_nobody_has_read() {
 }
 
 #[test]
+fn a_group_keeps_unread_records_that_were_committed_in_passing() {
+    let node = node_with(&format!("first\n{}", "x\n".repeat(20_000)));
+    run(
+        &node,
+        "kafka-consumer-groups",
+        "--reset-offsets --group readers --topic lines --to-offset 0 --execute",
+        "",
+    );
+    let words = "--topic lines --group readers --timeout-ms 20000";
+    let (reader, writer) = std::io::pipe().expect("a pipe can be made");
+    drop(reader);
+    let often = format!("{words} --consumer-property auto.commit.interval.ms=1");
+    command(&node, "kafka-console-consumer", &often).stdout(writer).status().expect("the tool runs");
+    let ran = run(&node, "kafka-console-consumer", &format!("{words} --max-messages 1"), "");
+    assert!(ran.text.starts_with("first\n"), "{ran:?}");
+}
+
+#[test]
 fn a_producer_sends_its_last_lines_at_a_signal() {
     let node = node_with("");
     // Of two batches, the first is sent because the second begins. The second waits for a minute.

@@ -96,7 +96,7 @@ impl Consumer {
     }
 
     async fn commit_now(&mut self, offsets: Offsets) -> Result<()> {
-        self.stop_automatic_commit();
+        self.begin_commit(&offsets);
         let deadline = Instant::now() + self.client.config().default_api_timeout;
         loop {
             let credentials = self.credentials.clone();
@@ -158,11 +158,11 @@ impl Consumer {
         if offsets.is_empty() {
             return;
         }
-        self.stop_automatic_commit();
-        let (client, credentials) = (self.client.clone(), self.credentials.clone());
+        self.begin_commit(&offsets);
+        let (client, credentials, number) = (self.client.clone(), self.credentials.clone(), self.commits);
         let task = self.tasks.spawn(async move {
             let stored = store(&client, &credentials, &offsets).await;
-            Event::Stored(offsets, stored)
+            Event::Stored(number, offsets, stored)
         });
         self.automatic_commit = Some(task);
     }
@@ -195,8 +195,15 @@ impl Consumer {
         });
     }
 
+    /// From now on the group may have these offsets or the old ones. So a seek back to the old ones needs a commit too.
+    fn begin_commit(&mut self, offsets: &Offsets) {
+        self.stop_automatic_commit();
+        self.committed.retain(|partition, _| !offsets.contains_key(partition));
+    }
+
     /// Ends the attempts of an automatic commit. What it has sent already comes before everything that follows.
     fn stop_automatic_commit(&mut self) {
+        self.commits += 1;
         if let Some(task) = self.automatic_commit.take() {
             task.abort();
         }
