@@ -86,13 +86,23 @@ pub(crate) struct Chooser {
     current: i32,
     /// Bytes that this partition still gets before another one is chosen.
     left: usize,
+    /// The partitions with a leader. Empty if none has one, or if that is not known.
+    led: Vec<i32>,
     random: u32,
 }
 
 impl Chooser {
     /// Begins at a random place.
     pub(crate) fn new(random: u32) -> Self {
-        Self { current: 0, left: 0, random: random | 1 }
+        Self { current: 0, left: 0, led: Vec::new(), random: random | 1 }
+    }
+
+    /// Notes which partitions have a leader. In the others, records without a key would wait in vain.
+    pub(crate) fn prefer(&mut self, led: Vec<i32>) {
+        if !led.is_empty() && !led.contains(&self.current) {
+            self.left = 0;
+        }
+        self.led = led;
     }
 
     /// The partition for a record without a key and with this size. Each partition gets `stay` bytes in a row.
@@ -102,7 +112,10 @@ impl Chooser {
             self.random ^= self.random << 13;
             self.random ^= self.random >> 17;
             self.random ^= self.random << 5;
-            self.current = (self.random >> 1).cast_signed() % partitions.max(1);
+            let number = self.random >> 1;
+            let led = self.led.get(number as usize % self.led.len().max(1)).copied();
+            self.current =
+                led.filter(|led| *led < partitions).unwrap_or(number.cast_signed() % partitions.max(1));
             self.left = stay;
         }
         self.left = self.left.saturating_sub(size);
@@ -184,5 +197,13 @@ mod tests {
         let mut round: Vec<i32> = (0..5).map(|_| chooser.next(5)).collect();
         round.sort_unstable();
         assert_eq!(round, [0, 1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn records_without_a_key_avoid_partitions_without_a_leader() {
+        let mut chooser = Chooser::new(7);
+        let gone = chooser.sticky(3, 1, 10_000);
+        chooser.prefer((0..3).filter(|partition| *partition != gone).collect());
+        assert!((0..1000).all(|_| chooser.sticky(3, 100, 1000) != gone));
     }
 }

@@ -265,7 +265,7 @@ impl Producer {
     /// Asks for the partitions of a topic. The cluster may create it.
     async fn learn(&self, topic: &str) -> Result<()> {
         let found = self.shared.client.topic_to_write(topic).await?;
-        self.shared.accumulator.lock().know(topic, found.partitions.len(), random());
+        self.shared.accumulator.lock().learn(topic, &found.partitions, random());
         Ok(())
     }
 }

@@ -12,6 +12,7 @@ use protocol::batch::{HEADER_SIZE, RecordData};
 
 use super::delivery::{Delivery, Outcome, Position, Receiver};
 use super::lane::{Batch, Identity, Lane, Pace, Verdict};
+use crate::metadata::Partition;
 use crate::partitioner::{Chooser, Partitioner, partition_for_key};
 
 /// An upper bound for what a record takes in a batch beside its key, its value and its headers.
@@ -154,6 +155,15 @@ impl Accumulator {
                 partition: partition as i32,
                 lane: Lane::default(),
             });
+        }
+    }
+
+    /// Notes the partitions of a topic, and which of them have a leader.
+    pub(super) fn learn(&mut self, name: &str, partitions: &[Partition], random: u32) {
+        self.know(name, partitions.len(), random);
+        if let Some(topic) = self.topics.get_mut(name) {
+            let led = partitions.iter().filter(|partition| partition.leader.is_some());
+            topic.chooser.prefer(led.map(|partition| partition.index).collect());
         }
     }
 

@@ -425,13 +425,13 @@ impl Shared {
         answer.await
     }
 
-    /// Topics may have got new partitions.
+    /// Topics may have got new partitions, and partitions may have lost or found a leader.
     fn count_partitions(&self) {
         let topics: Vec<Arc<str>> = self.accumulator.lock().topics().cloned().collect();
         let metadata = self.client.metadata();
         for name in topics {
             if let Some(topic) = metadata.topic(&name, Instant::now()) {
-                self.accumulator.lock().know(&name, topic.partitions.len(), random());
+                self.accumulator.lock().learn(&name, &topic.partitions, random());
             }
         }
     }
