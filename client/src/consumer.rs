@@ -588,7 +588,12 @@ impl Consumer {
         }
         if !lost.is_empty() && !std::mem::replace(&mut self.is_learning, true) {
             let (client, lost) = (self.client.clone(), Vec::from_iter(lost));
-            self.tasks.spawn(async move { Event::Learnt(client.find_leaders(&lost).await) });
+            self.tasks.spawn(async move {
+                let learnt = client.find_leaders(&lost).await;
+                Event::Learnt(
+                    learnt.and_then(|()| lost.iter().try_for_each(|topic| client.metadata().allowed(topic))),
+                )
+            });
         }
     }
 

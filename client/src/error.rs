@@ -73,7 +73,7 @@ pub enum Error {
         /// What is wrong.
         reason: String,
     },
-    /// The cluster does not have the node, topic, partition or leader that is needed.
+    /// The cluster does not have the node, topic, partition or leader that is needed, or does not show it to this client.
     #[error("{what}")]
     Missing {
         /// What is missing, as a sentence.
@@ -156,7 +156,8 @@ impl Error {
             Error::Connection { source, .. } => {
                 !matches!(**source, ClientError::UnsupportedVersion { .. } | ClientError::Malformed { .. })
             }
-            Error::Missing { .. } | Error::Full(_) | Error::TimedOut { .. } => true,
+            Error::Missing { code, .. } => *code != ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+            Error::Full(_) | Error::TimedOut { .. } => true,
         }
     }
 

@@ -58,7 +58,9 @@ impl Client {
                     results.push((partition, part));
                 }
             }
-            let Some((_, last)) = failed.last() else { return results };
+            // A final error of one partition does not end the attempts for the others.
+            let hopeful = failed.iter().rfind(|(_, error)| error.is_retriable());
+            let Some((_, last)) = hopeful.or(failed.last()) else { return results };
             let pause = self.pause(&mut attempts, last.clone()).await;
             let now = Instant::now();
             for (partition, error) in failed {

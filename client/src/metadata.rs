@@ -4,7 +4,7 @@
 //!
 //! Invariant: of two answers about a partition, the one with the higher leader epoch wins, whichever comes last.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -59,6 +59,8 @@ pub(crate) struct Metadata {
     /// When the nodes were read. `None` if they must be read again.
     read_at: Option<Instant>,
     topics: HashMap<String, Known>,
+    /// The topics that this client may not see.
+    forbidden: HashSet<String>,
     /// How many answers about topics were taken over.
     readings: u64,
 }
@@ -77,6 +79,7 @@ impl Metadata {
             controller: None,
             read_at: None,
             topics: HashMap::new(),
+            forbidden: HashSet::new(),
             readings: 0,
         }
     }
@@ -94,6 +97,11 @@ impl Metadata {
         self.readings += 1;
         for found in &answer.topics {
             let Some(name) = &found.name else { continue };
+            if found.error_code == ErrorCode::TOPIC_AUTHORIZATION_FAILED.code() {
+                self.forbidden.insert(name.to_string());
+            } else {
+                self.forbidden.remove(name.as_str());
+            }
             if found.error_code != ErrorCode::NONE.code() {
                 self.topics.remove(name.as_str());
                 continue;
@@ -157,11 +165,22 @@ impl Metadata {
         Some((self.node(partition.leader?)?, partition.leader_epoch))
     }
 
+    /// An error if the cluster has refused to tell of this topic.
+    pub(crate) fn allowed(&self, topic: &str) -> Result<(), Error> {
+        if self.forbidden.contains(topic) {
+            let code = ErrorCode::TOPIC_AUTHORIZATION_FAILED;
+            return Err(Error::missing(code, code.message()));
+        }
+        Ok(())
+    }
+
     /// Says what is missing, if there is no leader even after the topic was read.
     pub(crate) fn no_leader(&self, topic: &str, partition: i32) -> Error {
         let unknown = |what| Error::missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, what);
         match self.topics.get(topic).map(|known| known.topic.partition(partition)) {
-            None => unknown(format!("topic {topic} does not exist")),
+            None => {
+                self.allowed(topic).err().unwrap_or_else(|| unknown(format!("topic {topic} does not exist")))
+            }
             Some(None) => unknown(format!("topic {topic} has no partition {partition}")),
             Some(Some(_)) => {
                 let what = format!("partition {topic}-{partition} has no leader");
@@ -326,5 +345,17 @@ mod tests {
         metadata.learn(&found, Instant::now());
         metadata.doubt("orders");
         assert_eq!(metadata.name_of(Uuid::from_u128(7)).as_deref(), Some("orders"));
+    }
+
+    #[test]
+    fn a_forbidden_topic_is_not_a_missing_one() {
+        let mut metadata = Metadata::new(AGE);
+        let mut refused = answer(1, 0);
+        refused.topics[0].error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();
+        metadata.learn(&refused, Instant::now());
+        let error = metadata.no_leader("orders", 0);
+        assert!(error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) && !error.is_retriable());
+        metadata.learn(&answer(1, 0), Instant::now());
+        assert!(metadata.allowed("orders").is_ok());
     }
 }

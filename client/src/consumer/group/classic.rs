@@ -199,6 +199,15 @@ impl Task {
     async fn count(&self, topics: &BTreeSet<String>) -> Result<BTreeMap<String, i32>> {
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
         let described = self.client.admin().describe_topics(&names).await?;
+        // Nobody gets partitions of such a topic, so no fetch would tell the caller.
+        for (name, topic) in &described {
+            if let Err(error) = topic
+                && error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)
+                && self.membership.topics().contains(name)
+            {
+                self.line.tell(GroupEvent::Failed(error.clone()));
+            }
+        }
         // A topic that does not exist has no partitions yet.
         let existing = described.into_iter().filter_map(|(name, topic)| Some((name, topic.ok()?)));
         Ok(existing.map(|(name, topic)| (name, topic.partitions.len() as i32)).collect())
