@@ -82,8 +82,10 @@ pub struct Consumer {
     is_subscribed: bool,
     credentials: Credentials,
     commit_at: Instant,
-    /// What was committed last, to leave out what has not changed.
+    /// What the group surely has, to leave out what has not changed. A partition is missing while its commit has no result.
     committed: Offsets,
+    /// The number of the newest commit.
+    commits: u64,
     automatic_commit: Option<AbortHandle>,
     listener: Option<Listener>,
     /// Changes in which partitions come or go. What the group says next must wait for them.
@@ -99,9 +101,9 @@ enum Event {
     Committed(Vec<Asked>, Result<BTreeMap<TopicPartition, Committed>>),
     Found(Vec<(Asked, OffsetAt)>, Vec<(TopicPartition, Result<FoundOffset>)>),
     /// The leaders of some topics were looked up.
-    Learnt,
-    /// An automatic commit ended.
-    Stored(Offsets, Result<()>),
+    Learnt(Result<()>),
+    /// The automatic commit with this number ended.
+    Stored(u64, Offsets, Result<()>),
     /// The group has got back the partitions that it takes away.
     Released,
     /// The listener knows of the new partitions.
@@ -142,6 +144,7 @@ impl Client {
             credentials: Credentials::none(),
             commit_at: Instant::now() + self.config().auto_commit_interval,
             committed: Offsets::new(),
+            commits: 0,
             automatic_commit: None,
             listener: None,
             changes: 0,
@@ -243,7 +246,9 @@ impl Consumer {
             self.let_go_of_all();
         }
         (self.is_subscribed, self.credentials) = (false, Credentials::none());
-        self.positions.assign(partitions.into_iter().map(Into::into));
+        let partitions: Vec<TopicPartition> = partitions.into_iter().map(Into::into).collect();
+        partitions.iter().filter(|p| !self.positions.is_assigned(p)).for_each(|p| self.begin_anew(p));
+        self.positions.assign(partitions);
     }
 
     /// Reads nothing more, and leaves the group. The records that were returned count as done.
@@ -584,10 +589,10 @@ impl Consumer {
         if !lost.is_empty() && !std::mem::replace(&mut self.is_learning, true) {
             let (client, lost) = (self.client.clone(), Vec::from_iter(lost));
             self.tasks.spawn(async move {
-                if let Err(error) = client.find_leaders(&lost).await {
-                    tracing::debug!("leaders are looked up again: {error}");
-                }
-                Event::Learnt
+                let learnt = client.find_leaders(&lost).await;
+                Event::Learnt(
+                    learnt.and_then(|()| lost.iter().try_for_each(|topic| client.metadata().allowed(topic))),
+                )
             });
         }
     }
@@ -661,6 +666,7 @@ impl Consumer {
     fn read(&mut self, mut partitions: BTreeSet<TopicPartition>) {
         let new: BTreeSet<_> =
             partitions.iter().filter(|p| !self.positions.is_assigned(p)).cloned().collect();
+        new.iter().for_each(|partition| self.begin_anew(partition));
         if let Some(listener) = self.listener.clone().filter(|_| !new.is_empty()) {
             partitions.retain(|partition| !new.contains(partition));
             self.changes += 1;
@@ -678,9 +684,20 @@ impl Consumer {
             Event::Fetched(node, wanted, answer) => self.fetched(&node, wanted, answer),
             Event::Committed(asked, committed) => self.found_committed(asked, committed),
             Event::Found(asked, found) => self.found(asked, found),
-            Event::Learnt => self.is_learning = false,
-            Event::Stored(offsets, Ok(())) => self.committed.extend(offsets),
-            Event::Stored(_, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
+            Event::Learnt(learnt) => {
+                self.is_learning = false;
+                match learnt {
+                    Ok(()) => {}
+                    Err(error) if error.is_retriable() => {
+                        tracing::debug!("leaders are looked up again: {error}")
+                    }
+                    Err(error) => self.failures.push_back(error),
+                }
+            }
+            // A later commit may have replaced these offsets.
+            Event::Stored(number, _, Ok(())) if number != self.commits => {}
+            Event::Stored(_, offsets, Ok(())) => self.committed.extend(offsets),
+            Event::Stored(_, _, Err(error)) => tracing::warn!("offsets were not committed: {error}"),
             Event::Released => self.changes -= 1,
             Event::Prepared(rebalance) => {
                 self.changes -= 1;
@@ -723,8 +740,15 @@ impl Consumer {
         }
     }
 
+    /// A new position takes the id that is known of its topic. With the id of a deleted one, the next look at the cluster
+    /// would reset it again.
+    fn begin_anew(&self, partition: &TopicPartition) {
+        self.client.metadata().doubt(&partition.topic);
+    }
+
     /// Begins where `auto.offset.reset` says.
     fn reset(&mut self, asked: &Asked, why: &str) {
+        self.begin_anew(&asked.partition);
         match self.client.config().auto_offset_reset {
             OffsetReset::Earliest => self.positions.found(asked, Err(OffsetAt::Earliest)),
             OffsetReset::Latest => self.positions.found(asked, Err(OffsetAt::Latest)),
