@@ -9,6 +9,11 @@ pub fn position(api_key: i16, version: i16, body: &[u8]) -> Option<usize> {
         // The last field. From version 9 on, tagged fields follow, and nothing at their end says where they begin.
         ApiKey::PRODUCE if version < 9 => return body.len().checked_sub(4),
         ApiKey::PRODUCE => return behind_produced_topics(version, body),
+        // The last field too. From version 2 on, one byte follows, which says that there are no tagged fields.
+        ApiKey::CREATE_DELEGATION_TOKEN
+        | ApiKey::RENEW_DELEGATION_TOKEN
+        | ApiKey::EXPIRE_DELEGATION_TOKEN
+        | ApiKey::DESCRIBE_DELEGATION_TOKEN => return body.len().checked_sub(4 + usize::from(version >= 2)),
         // The error code comes first.
         ApiKey::OFFSET_DELETE => return Some(2),
         ApiKey::METADATA | ApiKey::OFFSET_COMMIT | ApiKey::OFFSET_FETCH => 3,
@@ -61,6 +66,10 @@ pub fn position(api_key: i16, version: i16, body: &[u8]) -> Option<usize> {
         | ApiKey::SHARE_GROUP_DESCRIBE
         | ApiKey::SHARE_FETCH
         | ApiKey::SHARE_ACKNOWLEDGE
+        | ApiKey::ADD_RAFT_VOTER
+        | ApiKey::REMOVE_RAFT_VOTER
+        | ApiKey::STREAMS_GROUP_HEARTBEAT
+        | ApiKey::STREAMS_GROUP_DESCRIBE
         | ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS
         | ApiKey::ALTER_SHARE_GROUP_OFFSETS
         | ApiKey::DELETE_SHARE_GROUP_OFFSETS => 0,
@@ -171,6 +180,13 @@ mod tests {
             let at = position(ApiKey::PRODUCE, version, &body).unwrap();
             assert_eq!(body[at..at + 4], 77_777_i32.to_be_bytes(), "{version}");
         }
+    }
+
+    #[test]
+    fn members_of_streams_groups_and_owners_of_tokens_are_told() {
+        assert_eq!(position(ApiKey::STREAMS_GROUP_HEARTBEAT, 0, &[0; 20]), Some(0));
+        assert_eq!(position(ApiKey::RENEW_DELEGATION_TOKEN, 1, &[0; 14]), Some(10));
+        assert_eq!(position(ApiKey::RENEW_DELEGATION_TOKEN, 2, &[0; 15]), Some(10));
     }
 
     #[test]
