@@ -80,8 +80,12 @@ pub(super) fn delete_topics(
         })
     };
     let mut refused = Vec::new();
-    let mut refuse = |name: Option<TopicName>, id: Uuid| {
-        let error = ApiError::of(ErrorCode::TOPIC_AUTHORIZATION_FAILED);
+    let mut refuse = |name: Option<TopicName>, id: Uuid, is_described: bool| {
+        let is_missing = name.as_ref().is_some_and(|name| check.image.topics.by_name(name).is_none());
+        let error = ApiError::of(match is_described && is_missing {
+            true => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            false => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
+        });
         refused.push(
             DeletableTopicResult::default()
                 .with_name(name)
@@ -91,11 +95,11 @@ pub(super) fn delete_topics(
         );
     };
     request.topic_names.retain(|name| {
-        let is_allowed = rights(name) == (true, true);
-        if !is_allowed {
-            refuse(Some(name.clone()), Uuid::nil());
+        let (is_described, is_allowed) = rights(name);
+        if !(is_described && is_allowed) {
+            refuse(Some(name.clone()), Uuid::nil(), is_described);
         }
-        is_allowed
+        is_described && is_allowed
     });
     request.topics.retain(|topic| {
         let found = check.image.topics.by_id(topic.topic_id);
@@ -107,7 +111,7 @@ pub(super) fn delete_topics(
         };
         if !(is_described && is_allowed) {
             let found = found.filter(|_| is_described).map(|found| topic_name(&found.name));
-            refuse(topic.name.clone().or(found), topic.topic_id);
+            refuse(topic.name.clone().or(found), topic.topic_id, is_described);
         }
         is_described && is_allowed
     });
