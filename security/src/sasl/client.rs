@@ -75,8 +75,8 @@ impl ClientLogin {
                 claims.insert(claim.to_owned(), items.into());
             } else if name == "unsecuredLoginLifetimeSeconds" {
                 seconds = value.parse().map_err(|_| format!("{name} needs a number"))?;
-            } else if !name.starts_with("unsecuredValidator") {
-                // A node has one login module for both sides, so the options of the other side are no mistake.
+            } else if name.starts_with("unsecuredLogin") {
+                // Other options are no mistake: a node has one login module for both sides, and Java has `debug`.
                 return Err(format!(
                     "the option {name} of the OAUTHBEARER login module is not supported yet"
                 ));
