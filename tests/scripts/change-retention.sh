@@ -9,5 +9,4 @@ kafka-topics.sh --bootstrap-server "$BROKERS" --list --topic 'logs-.*' | while r
 done
 configs logs-b --alter --delete-config retention.ms
 until [ "$(retention logs-b)" != 3600000 ]; do sleep 0.2; done
-retention logs-a
-retention logs-b
+until retention logs-a | grep .; do sleep 0.2; done

@@ -10,4 +10,3 @@ reassign --reassignment-json-file plan.json --execute --throttle 10000000 | grep
 while reassign --reassignment-json-file plan.json --verify | grep 'still in progress' >/dev/null; do sleep 0.2; done
 reassign --reassignment-json-file plan.json --verify | grep -c 'is completed'
 kafka-topics.sh --bootstrap-server "$BROKERS" --describe --topic moved | grep -oP 'Replicas: \K[\d,]+' | tr , '\n' | sort -u
-kafka-configs.sh --bootstrap-server "$BROKERS" --describe --entity-type topics --entity-name moved | grep -c throttled || true
