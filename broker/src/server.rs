@@ -7,6 +7,7 @@ use net::{ConnectionInfo, Outbox, Reception, RequestOutcome, Service};
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ScramMechanism, TokenLogin};
+use protocol::versions::ApiKey;
 use security::sasl::server::Credentials;
 use tokio::time::Instant;
 
@@ -70,6 +71,13 @@ impl Service for BrokerService {
             });
         }
         self.serve(connection, frame, out)
+    }
+
+    // Other requests wait for their turn, as in Apache Kafka. Otherwise a ListOffsets behind a waiting Fetch reports an older end
+    // of the log than the Fetch. The Java consumer then has a negative lag, and Kafka Streams stops.
+    fn may_overtake(&self, frame: &[u8]) -> bool {
+        let api_key = frame.first_chunk().copied().map(i16::from_be_bytes);
+        matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
     }
 
     fn is_turn_over(&self, connection: &ConnectionState) -> bool {

@@ -4,6 +4,7 @@
 mod support;
 
 use bytes::Bytes;
+use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, FetchResponse, ListOffsetsRequest, ListOffsetsResponse,
     MetadataRequest, MetadataResponse, ProduceResponse,
@@ -85,6 +86,29 @@ async fn answers_of_a_pipeline_keep_their_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_end_of_a_log_never_goes_back_on_one_connection() {
+    let broker = TestBroker::start().await;
+    broker.create_topic("t", 1).await;
+    let mut client = Client::connect(broker.address()).await;
+    let mut waiting = fetch(12, &broker, "t", 0);
+    waiting.max_wait_ms = 200;
+    client.send(ApiKey::FETCH, 12, &waiting).await;
+    client.send(ApiKey::LIST_OFFSETS, 7, &latest_offset("t")).await;
+    client.send(ApiKey::PRODUCE, 9, &produce(9, &broker, "t", 1, batch(0, &[b"a"]))).await;
+    let fetched: FetchResponse = client.receive(ApiKey::FETCH, 12).await;
+    let listed: ListOffsetsResponse = client.receive(ApiKey::LIST_OFFSETS, 7).await;
+    let _: ProduceResponse = client.receive(ApiKey::PRODUCE, 9).await;
+    assert!(listed.topics[0].partitions[0].offset >= fetched.responses[0].partitions[0].high_watermark);
+    broker.stop().await;
+}
+
+fn latest_offset(topic: &str) -> ListOffsetsRequest {
+    let partitions = vec![ListOffsetsPartition::default().with_timestamp(-1)];
+    let topic = ListOffsetsTopic::default().with_name(topic_name(topic)).with_partitions(partitions);
+    ListOffsetsRequest::default().with_topics(vec![topic])
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn records_outlive_a_restart() {
     let broker = TestBroker::start().await;
     broker.create_topic("t", 1).await;
@@ -95,15 +119,7 @@ async fn records_outlive_a_restart() {
     }
     let broker = broker.restart().await;
     let mut client = Client::connect(broker.address()).await;
-    let mut request = ListOffsetsRequest::default();
-    let partition =
-        protocol::messages::list_offsets_request::ListOffsetsPartition::default().with_timestamp(-1);
-    request.topics = vec![
-        protocol::messages::list_offsets_request::ListOffsetsTopic::default()
-            .with_name(topic_name("t"))
-            .with_partitions(vec![partition]),
-    ];
-    let response: ListOffsetsResponse = client.call(ApiKey::LIST_OFFSETS, 7, &request).await;
+    let response: ListOffsetsResponse = client.call(ApiKey::LIST_OFFSETS, 7, &latest_offset("t")).await;
     let found = &response.topics[0].partitions[0];
     assert_eq!((found.error_code, found.offset), (0, 30));
     broker.stop().await;

@@ -5,7 +5,7 @@
 //!
 //! All whole frames that were read are handled before any answer is written. So a client with several requests
 //! in flight costs one read and one write for all of them. A request whose answer is not ready is parked. If it
-//! is [`RequestOutcome::Pending`], the requests after it are handled too, up to [`ConnectionLimits::parked`],
+//! is [`RequestOutcome::Pending`], requests that may overtake it are handled too, up to [`ConnectionLimits::parked`],
 //! and their answers wait for their turn. If it is [`RequestOutcome::Exclusive`], the requests after it wait,
 //! so that they see its effect.
 //!
@@ -494,6 +494,9 @@ impl<S: Service> Connection<S> {
             let frame = self.read.take_frame(size);
             let outcome = if self.parked.is_empty() {
                 self.service.call(&mut self.session, frame, &mut self.out)
+            } else if !self.service.may_overtake(frame) {
+                // It is parked behind the others, so it completes when they are answered.
+                RequestOutcome::Early(Box::pin(std::future::ready(())))
             } else {
                 let mut out = Outbox::new();
                 let outcome = self.service.call(&mut self.session, frame, &mut out);

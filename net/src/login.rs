@@ -285,6 +285,10 @@ impl<S: Reception> Service for Expiring<S> {
         }
     }
 
+    fn may_overtake(&self, frame: &[u8]) -> bool {
+        self.service.may_overtake(frame)
+    }
+
     fn is_turn_over(&self, own: &Self::ConnectionState) -> bool {
         self.service.is_turn_over(&own.state)
     }

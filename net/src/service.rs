@@ -27,7 +27,7 @@ pub enum RequestOutcome {
     /// The request must wait until this completes, and nothing was changed. The connection then passes the same
     /// frame again.
     Early(Pin<Box<dyn Future<Output = ()> + Send>>),
-    /// The answer comes later. The requests after this one may be handled before that.
+    /// The answer comes later. The requests after this one may be handled before that ([`Service::may_overtake`]).
     Pending(PendingAnswer),
     /// The answer comes later. The requests after this one are handled only then.
     Exclusive(PendingAnswer),
@@ -46,6 +46,12 @@ pub trait Service: Send + Sync + 'static {
     /// for a short write to a file.
     fn call(&self, session: &mut Self::ConnectionState, frame: &mut [u8], out: &mut Outbox)
     -> RequestOutcome;
+
+    /// Whether this frame may be handled while a request before it is pending. Its answer is still sent later than that of
+    /// the pending request, although it tells of an earlier time.
+    fn may_overtake(&self, _frame: &[u8]) -> bool {
+        true
+    }
 
     /// Whether the last request was so much work that its answer should be sent before the next request is handled.
     fn is_turn_over(&self, _session: &Self::ConnectionState) -> bool {

@@ -251,7 +251,11 @@ fn node() -> (String, String) {
         }
         Target::Apache => {
             let java = minikafka_tests::node::java(setup::KAFKA).join("\t");
-            (format!("{java}\tkafka.Kafka"), format!("{java}\tkafka.tools.StorageTool\tformat"))
+            // The tests wait for a line in the log of the node.
+            (
+                format!("{java}\t-Dlog.level=INFO\tkafka.Kafka"),
+                format!("{java}\tkafka.tools.StorageTool\tformat"),
+            )
         }
     }
 }
