@@ -133,7 +133,10 @@ fn an_address_may_open_ten_seconds_of_connections_at_once() {
 
 #[test]
 fn requests_that_must_wait_leave_the_memory_to_others() {
-    let node = Node::fresh(Target::from_env(), &[("queued.max.request.bytes", "33554432")]);
+    let node = Node::fresh(
+        Target::from_env(),
+        &[("queued.max.request.bytes", "33554432"), ("socket.request.max.bytes", "2097152")],
+    );
     let connect = || Wire::connect(&node.bootstrap()).expect("a connection");
     let mut wire = connect();
     wire.create_topic("t", 1).expect("an answer");
