@@ -40,7 +40,7 @@ fn pass_on(mut client: TcpStream, server: &str, held: &Held) -> io::Result<()> {
 fn node_behind_a_proxy(held: &Held) -> Node {
     let proxy = TcpListener::bind((LOOPBACK, 0)).expect("a port is free");
     let advertised = format!("PLAINTEXT://{}", proxy.local_addr().expect("it is bound"));
-    let node = Node::prepared(Target::from_env(), &[]);
+    let node = Node::prepared(Target::from_env(), &[("num.partitions", "1")]);
     node.set("advertised.listeners", Some(&advertised));
     node.format();
     let (server, held) = (node.bootstrap(), Arc::clone(held));
