@@ -89,7 +89,8 @@ fn offsets_are_deleted_for_one_group_or_for_none() {
 #[test]
 fn an_expression_finds_topics_that_come_later() {
     let node = node_with("early\n");
-    let words = "--include l{1,2}ines.* --from-beginning --max-messages 2 --timeout-ms 20000 \
+    // Without a group, the tool commits nothing, and begins again after each rebalance.
+    let words = "--include l{1,2}ines.* --group readers --from-beginning --max-messages 2 --timeout-ms 20000 \
                  --consumer-property metadata.max.age.ms=100";
     let mut consumer = command(&node, "kafka-console-consumer", words);
     let mut consumer = consumer.stdout(Stdio::piped()).spawn().expect("the tool starts");
