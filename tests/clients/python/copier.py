@@ -5,7 +5,9 @@ import sys
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 source, target, name, bootstrap = sys.argv[1:]
-producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "transaction.timeout.ms": 10000})
+# After a new bootstrap, librdkafka 2.16 waits for ever for its old handle of the group's coordinator (`tests/compat/README.md`).
+producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "transaction.timeout.ms": 10000,
+                     "metadata.recovery.strategy": "none"})
 consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": name, "enable.auto.commit": False,
                      "isolation.level": "read_committed", "auto.offset.reset": "earliest", "session.timeout.ms": 6000})
 producer.init_transactions()
