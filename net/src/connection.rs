@@ -36,7 +36,7 @@ use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
 use crate::quotas::{Admission, ConnectionQuotas};
-use crate::read_buffer::{Front, ReadBuffer};
+use crate::read_buffer::{Front, ReadBuffer, STASH_BYTES};
 use crate::service::{ConnectionInfo, PendingAnswer, Reception, RequestOutcome, Service};
 use crate::site::{Site, Visit, is_http};
 use crate::transport::Transport;
@@ -701,7 +701,10 @@ impl<S: Service> Connection<S> {
         let Some(room) = self.read.room() else { return Poll::Pending };
         self.is_starved = false;
         self.memory.leave();
-        let mut room = ReadBuf::new(room);
+        // A buffer from the pool can be large. A muted connection reads so little that it gives the buffer back.
+        let is_muted = self.service.muted_until(&self.session).is_some();
+        let most = if is_muted { room.len().min(STASH_BYTES) } else { room.len() };
+        let mut room = ReadBuf::new(&mut room[..most]);
         match Pin::new(&mut self.stream).poll_read(cx, &mut room) {
             Poll::Ready(Ok(())) => {
                 let bytes = room.filled().len();

@@ -14,7 +14,7 @@ use crate::budget::{Charge, MemoryBudget, Purpose};
 use crate::pool::{self, BUFFER_BYTES};
 
 /// If no more bytes arrive, up to this many unread bytes move to a small buffer of exactly their size.
-const STASH_BYTES: usize = 4 * 1024;
+pub(crate) const STASH_BYTES: usize = 4 * 1024;
 
 /// The content at the front of the buffer.
 #[derive(Debug, PartialEq, Eq)]
