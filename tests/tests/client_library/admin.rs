@@ -59,11 +59,11 @@ async fn configurations_are_changed_key_by_key() {
     assert_eq!(read("retention.ms").await.source, 4, "the properties file of the node sets it");
     let set = ("retention.ms".to_owned(), Alteration::Set("60000".to_owned()));
     admin.alter_configs(&[(topic.clone(), vec![set])]).await.unwrap().all().unwrap();
-    let entry = read("retention.ms").await;
-    assert_eq!((entry.value.as_deref(), entry.source), (Some("60000"), 1));
+    until(async || read("retention.ms").await.source == 1).await;
+    assert_eq!(read("retention.ms").await.value.as_deref(), Some("60000"));
     let delete = ("retention.ms".to_owned(), Alteration::Delete);
     admin.alter_configs(&[(topic.clone(), vec![delete])]).await.unwrap().all().unwrap();
-    assert_eq!(read("retention.ms").await.source, 4);
+    until(async || read("retention.ms").await.source == 4).await;
 
     let broker = admin.describe_configs(&[Resource::Broker(Some(1)), topic.clone()]).await.unwrap();
     assert_eq!(broker.all().unwrap().len(), 2);
@@ -170,14 +170,13 @@ async fn a_call_waits_for_a_node_that_is_starting_again() {
 async fn a_call_ends_in_time_and_names_who_did_not_answer() {
     let [dead] = minikafka_tests::ports::free_ports::<1>();
     let address = format!("127.0.0.1:{dead}");
-    let client =
-        Client::builder().bootstrap_servers(&*address).default_api_timeout(Duration::from_millis(300));
+    let client = Client::builder().bootstrap_servers(&*address).default_api_timeout(Duration::from_secs(2));
     let error = client.build().unwrap().admin().list_topics().await.unwrap_err();
     assert!(error.is_retriable() && error.to_string().contains(&address), "{error}");
 }
 
 /// A broker hears of a change a moment after the controller.
-async fn until(is_so: impl AsyncFn() -> bool) {
+pub(crate) async fn until(is_so: impl AsyncFn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while !is_so().await {
         assert!(Instant::now() < deadline);

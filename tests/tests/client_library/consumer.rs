@@ -269,8 +269,10 @@ async fn a_partition_that_is_newer_than_the_metadata_is_found() {
     let reader = builder(&node, "").build().unwrap();
     reader.topic("orders").await.unwrap();
     client.admin().create_partitions("orders", 2, None).await.unwrap();
+    let writer = || builder(&node, "").build().unwrap();
+    crate::admin::until(async || writer().topic("orders").await.unwrap().partitions.len() == 2).await;
     let record = Record::to("orders").partition(1).value("7");
-    client.producer().unwrap().send(record).await.unwrap().await.unwrap();
+    writer().producer().unwrap().send(record).await.unwrap().await.unwrap();
     let mut consumer = reader.consumer().unwrap();
     consumer.assign([("orders", 1)]);
     consumer.seek(("orders", 1), 0).unwrap();
