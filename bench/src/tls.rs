@@ -50,8 +50,7 @@ fn trusting(authority: &Authority) -> io::Result<ClientConfig> {
     let certificate = CertificateDer::from_pem_file(authority.certificate()).map_err(io::Error::other)?;
     let mut roots = RootCertStore::empty();
     roots.add(certificate).map_err(io::Error::other)?;
-    #[expect(deprecated, reason = "a node uses it too")]
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     Ok(config.map_err(io::Error::other)?.with_root_certificates(roots).with_no_client_auth())
 }

@@ -9,13 +9,12 @@
 //! and their answers wait for their turn. If it is [`RequestOutcome::Exclusive`], the requests after it wait,
 //! so that they see its effect.
 //!
-//! Three things may not take forever: the rest of a request, memory for it, and answers that the peer does not read.
-//! If one of them takes longer than [`ConnectionLimits::frame`], the connection is closed. While memory is short, the
-//! limit is a fraction of that. A connection with a slow request is also closed when another connection needs its
-//! memory ([`crate::budget::holders`]).
+//! [`patience`] has the rules about slow peers.
 //!
 //! Invariants: answers leave in the order of their requests. A connection that waits for its next request holds no
 //! buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits.
+
+mod patience;
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -30,6 +29,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
+use self::patience::{Patience, Shortage, SlowReader, Watched};
 use crate::budget::holders::{HolderPlace, Holding, Pace};
 use crate::budget::{Charge, MemoryBudget, MemoryWait, Purpose};
 use crate::cancellation::Cancellation;
@@ -47,16 +47,6 @@ const TURN_REQUESTS: usize = 64;
 const FLUSH_BYTES: usize = 64 * 1024;
 /// How long a connection waits for its remaining answers after the peer has closed its sending side.
 const HALF_CLOSED: Duration = Duration::from_secs(1);
-/// While memory is short, the time limit of a connection is divided by this number.
-const PRESSURE: u32 = 6;
-/// For two checks, the time limit of a connection is divided by this number. If answers take too much
-/// memory, a peer that reads nothing for this time is closed. If a connection has waited for memory this
-/// long, slow senders are closed.
-const STALL: u32 = 150;
-/// A connection checks the pace of an incoming request this many times within the time limit.
-const LOOKS: u32 = 30;
-/// A peer that sends or reads this many bytes within the time limit gets the same time again.
-const PROGRESS_BYTES: usize = 4 * 1024;
 /// While a request is parked, the answers after it take memory. No more requests are
 /// handled once they are this large.
 const PARKED_BYTES: usize = 256 * 1024;
@@ -211,9 +201,7 @@ async fn serve<S: Service, R>(
         memory: MemoryWait::new(&bounds.memory),
         is_starved: false,
         is_frame_starved: false,
-        watched: Watched::Nothing,
-        since: Instant::now(),
-        received: 0,
+        patience: Patience::new(bounds.limits.frame, Instant::now()),
         pace: Pace::new(),
         slow: None,
         takes_http: hall.site.is_some(),
@@ -266,28 +254,13 @@ struct Connection<S: Service> {
     is_starved: bool,
     /// There was no memory for the first frame in the buffer.
     is_frame_starved: bool,
-    watched: Watched,
-    /// The time from which `watched` counts, and the bytes received since then.
-    since: Instant,
-    received: usize,
+    patience: Patience,
     /// The pace of the first frame in the buffer, and the connection's place in the list of slow ones.
     pace: Pace,
     slow: Option<HolderPlace>,
     /// Whether there is a page for browsers.
     takes_http: bool,
     bounds: Arc<Bounds>,
-}
-
-/// What a connection waits for, if that may not take forever.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Watched {
-    Nothing,
-    /// The rest of a frame.
-    Frame,
-    /// Memory for a frame.
-    Memory,
-    /// Answers that take memory, because a request before them is parked.
-    Answers,
 }
 
 /// Why the connection woke up.
@@ -364,7 +337,7 @@ impl<S: Service> Connection<S> {
                 Wake::Timer => {
                     let (now, deadline) = (Instant::now(), self.deadline());
                     self.check_patience(now)?;
-                    match self.watched {
+                    match self.patience.watched() {
                         // The connection has no memory to read into, so the peer may not be the slow one.
                         Watched::Frame if self.is_starved => {}
                         Watched::Frame => self.look_at_pace(now),
@@ -374,9 +347,9 @@ impl<S: Service> Connection<S> {
                     if now >= deadline && self.parked.is_empty() {
                         return Ok(());
                     }
-                    let next = match self.watched {
+                    let next = match self.patience.watched() {
                         Watched::Nothing => deadline.max(now + Duration::from_secs(1)),
-                        _ => now + self.check_period(),
+                        _ => now + self.patience.period(),
                     };
                     idle.as_mut().reset(next);
                 }
@@ -416,27 +389,24 @@ impl<S: Service> Connection<S> {
         } else {
             Watched::Nothing
         };
-        let before = std::mem::replace(&mut self.watched, watched);
-        if watched == before || watched == Watched::Nothing {
+        let before = self.patience.watched();
+        if watched == Watched::Nothing {
+            self.patience.end();
             return None;
         }
-        (self.since, self.received) = (Instant::now(), 0);
-        if watched == Watched::Frame {
-            self.pace.begin(self.since, before != Watched::Memory);
-        }
-        Some(self.since + self.check_period())
-    }
-
-    /// The time between two checks of what the connection waits for.
-    fn check_period(&self) -> Duration {
-        let part = if self.watched == Watched::Frame { LOOKS } else { STALL };
-        self.bounds.limits.frame / part
+        (watched != before).then(|| {
+            let now = Instant::now();
+            if watched == Watched::Frame {
+                self.pace.begin(now, before != Watched::Memory);
+            }
+            self.patience.begin(watched, now)
+        })
     }
 
     /// Adds the connection to the list of slow ones, or updates its pace there.
     fn look_at_pace(&mut self, now: Instant) {
         let (bytes, missing) = self.read.held_and_missing();
-        let Some(left) = self.pace.look(now, self.check_period(), missing) else { return };
+        let Some(left) = self.pace.look(now, self.patience.period(), missing) else { return };
         let holding = Holding { bytes, left };
         match &mut self.slow {
             Some(place) => place.update(holding),
@@ -453,22 +423,9 @@ impl<S: Service> Connection<S> {
 
     /// Returns an error, which ends the connection, if it has waited too long.
     fn check_patience(&mut self, now: Instant) -> Result<(), End> {
-        let (patience, waited) = (self.bounds.limits.frame, now.duration_since(self.since));
-        let is_short = self.bounds.memory.is_exhausted() && waited >= patience / PRESSURE;
-        let is_clogged = self.bounds.memory.is_clogged() && waited >= patience / STALL;
-        let refused = |reason: &str| Err(End::Refused(reason.to_owned()));
-        match self.watched {
-            Watched::Frame if waited >= patience || is_short => {
-                if self.received < PROGRESS_BYTES {
-                    return refused("the rest of a request did not come in time");
-                }
-                (self.since, self.received) = (now, 0);
-                Ok(())
-            }
-            Watched::Memory if waited >= patience => refused("there is no memory for a request"),
-            Watched::Answers if is_clogged => refused("answers waited too long while memory was short"),
-            _ => Ok(()),
-        }
+        let memory = &self.bounds.memory;
+        let shortage = Shortage { is_exhausted: memory.is_exhausted(), is_clogged: memory.is_clogged() };
+        self.patience.check(now, shortage).map_err(|reason| End::Refused(reason.to_owned()))
     }
 
     /// Handles the whole frames in the buffer. Returns true if frames are left when the turn ends. After the last
@@ -509,7 +466,7 @@ impl<S: Service> Connection<S> {
             };
             self.is_frame_starved = matches!(outcome, RequestOutcome::Starved);
             if !self.is_frame_starved {
-                self.watched = Watched::Nothing;
+                self.patience.end();
                 self.slow = None;
                 self.memory.leave();
             }
@@ -560,7 +517,8 @@ impl<S: Service> Connection<S> {
         let is_waiting = self.is_held || self.is_half_closed || self.is_starved || self.is_frame_starved;
         if !is_waiting && !self.read.is_empty() {
             // It is not the peer that is slow.
-            (self.watched, self.slow) = (Watched::Nothing, None);
+            self.patience.end();
+            self.slow = None;
             self.hold(tokio::time::sleep_until(until));
         }
     }
@@ -592,17 +550,15 @@ impl<S: Service> Connection<S> {
     /// counts in the memory budget.
     async fn flush_slowly(&mut self, cancelled: &mut Cancellation) -> Result<(), End> {
         let _held = self.bounds.memory.charge_answer(self.out.memory());
-        let window = self.bounds.limits.frame / STALL;
-        let (mut check, mut before) = (Instant::now() + window, self.out.unsent());
+        let mut reader = SlowReader::new(self.bounds.limits.frame, Instant::now(), self.out.unsent());
         loop {
             let mut stalled = false;
             tokio::select! {
                 biased;
                 ready = self.stream.writable() => ready?,
                 () = &mut *cancelled => return Err(End::Refused("the node is stopping".to_owned())),
-                () = tokio::time::sleep_until(check.min(self.deadline())) => {
-                    stalled = before - self.out.unsent() < PROGRESS_BYTES;
-                    (check, before) = (Instant::now() + window, self.out.unsent());
+                () = tokio::time::sleep_until(reader.next_check().min(self.deadline())) => {
+                    stalled = reader.has_stalled(Instant::now(), self.out.unsent());
                 }
             }
             let is_idle = Instant::now() >= self.deadline();
@@ -709,7 +665,7 @@ impl<S: Service> Connection<S> {
             Poll::Ready(Ok(())) => {
                 let bytes = room.filled().len();
                 self.read.filled(bytes);
-                self.received += bytes;
+                self.patience.received(bytes);
                 self.pace.received(bytes);
                 Poll::Ready(Ok(if bytes == 0 { Wake::EndOfStream } else { Wake::Read }))
             }

@@ -212,6 +212,7 @@ impl Outbox {
     pub(crate) fn try_send(&mut self, transport: &mut Transport) -> io::Result<Sent> {
         match transport {
             Transport::Plain(socket) => self.try_send_plain(socket),
+            Transport::Tls(stream) if stream.is_in_kernel() => self.try_send_through_kernel(stream),
             Transport::Tls(stream) => self.try_send_encrypted(stream),
         }
     }
@@ -249,6 +250,16 @@ impl Outbox {
         }
         self.reset();
         Ok(Sent::All)
+    }
+
+    fn try_send_through_kernel(&mut self, stream: &mut TlsStream) -> io::Result<Sent> {
+        if !stream.try_flush()? {
+            return Ok(Sent::Blocked);
+        }
+        let before = self.unsent();
+        let sent = self.try_send_plain(stream.socket())?;
+        stream.count(before - self.unsent());
+        Ok(sent)
     }
 
     /// Encrypts as much as the TLS connection holds, and sends it. The outbox is empty only when the socket has everything.
@@ -329,7 +340,7 @@ fn send_file(socket: BorrowedFd<'_>, range: &mut FileRange) -> io::Result<usize>
         Ok(sent) => sent,
         Err(errno) => {
             let error = io::Error::from(errno);
-            if is_disk_error(errno) {
+            if is_disk_error(errno, range) {
                 range.file.failed(&error);
             }
             return Err(error);
@@ -363,10 +374,15 @@ fn encrypt_file(stream: &mut TlsStream, range: &mut FileRange) -> io::Result<usi
     Ok(taken)
 }
 
-/// Errors of `sendfile` that come from reading the file. Sockets do not cause them.
-fn is_disk_error(errno: rustix::io::Errno) -> bool {
+/// Whether an error of `sendfile` comes from reading the file, and not from the socket.
+fn is_disk_error(errno: rustix::io::Errno, range: &FileRange) -> bool {
     use rustix::io::Errno;
-    matches!(errno, Errno::IO | Errno::NXIO | Errno::NODEV | Errno::STALE | Errno::BADMSG | Errno::UCLEAN)
+    match errno {
+        Errno::IO | Errno::NXIO | Errno::NODEV | Errno::STALE | Errno::UCLEAN => true,
+        // A wrong checksum in the file system, or a failure of kernel TLS.
+        Errno::BADMSG => rustix::io::pread(range.file.fd(), &mut [0; 1], range.position).is_err(),
+        _ => false,
+    }
 }
 
 #[cfg(test)]

@@ -1,7 +1,4 @@
 //! TLS for listeners and for outgoing connections, from Kafka's `ssl.*` keys.
-//!
-//! The cryptography is that of `ring`. With `aws-lc-rs` the build takes 3 minutes more and the program 2 MB more. That library
-//! has the post-quantum key exchange, which `ring` lacks.
 
 mod settings;
 mod trust;
@@ -18,12 +15,15 @@ use security::principal_rules::PrincipalRules;
 use tokio::net::TcpStream;
 
 pub use self::settings::{ClientAuth, Lookup, TlsSettings, rehearse};
+use crate::transport::kernel::{self, SecretLog};
 use crate::transport::{TlsStream, until_left};
 
 /// TLS on a listener. Its certificates can be replaced while it runs: connections that are open keep the old ones.
 pub struct TlsListener {
     current: RwLock<Current>,
     rules: PrincipalRules,
+    /// Whether the kernel can encrypt the answers.
+    has_kernel_tls: bool,
 }
 
 struct Current {
@@ -61,7 +61,11 @@ impl TlsListener {
     /// A store cannot be used, or no protocol or cipher is left.
     pub fn new(settings: &TlsSettings, rules: PrincipalRules) -> Result<Self, String> {
         let (config, identity) = settings::server(settings)?;
-        Ok(Self { current: RwLock::new(Current { config, identity }), rules })
+        Ok(Self {
+            current: RwLock::new(Current { config, identity }),
+            rules,
+            has_kernel_tls: kernel::is_available(),
+        })
     }
 
     /// Takes new certificates. They have to be for the same names.
@@ -104,10 +108,15 @@ impl TlsListener {
 
     /// Accepts a client. Returns its name too, if it has shown a certificate.
     pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(TlsStream, Option<String>)> {
-        let config = self.current.read().config.clone();
+        let mut config = self.current.read().config.clone();
+        let log = self.has_kernel_tls.then(Arc::<SecretLog>::default);
+        if let Some(log) = &log {
+            // This copies the configuration: the log belongs to one connection.
+            Arc::make_mut(&mut config).key_log = log.clone();
+        }
         let tls = ServerConnection::new(config).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, tls.into());
-        if let Err(error) = stream.handshake().await {
+        if let Err(error) = stream.handshake(log.as_deref()).await {
             if error.kind() == io::ErrorKind::InvalidData {
                 // The alert has the reason.
                 until_left(stream.socket()).await;
@@ -170,7 +179,33 @@ impl TlsClient {
         let config = self.config.read().clone();
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, tls.into());
-        stream.handshake().await?;
+        stream.handshake(None).await?;
         Ok(stream)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use rustls::{Connection, KeyLog, SupportedCipherSuite};
+
+    use super::*;
+
+    /// A client and a server with one cipher, before their handshake. The server gives its secrets away.
+    pub(crate) fn pair(suite: SupportedCipherSuite, log: Arc<dyn KeyLog>) -> (Connection, Connection) {
+        let settings = TlsSettings::read(&|key| match key {
+            "ssl.keystore.location" | "ssl.truststore.location" => Some(
+                concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores/client.p12").to_owned(),
+            ),
+            "ssl.keystore.password" | "ssl.truststore.password" => Some("store-pw".to_owned()),
+            "ssl.endpoint.identification.algorithm" => Some(String::new()),
+            "ssl.cipher.suites" => Some(suite.suite().as_str()?.replace("TLS13_", "TLS_")),
+            _ => None,
+        });
+        let settings = settings.unwrap();
+        let mut server = Arc::unwrap_or_clone(settings::server(&settings).unwrap().0);
+        (server.key_log, server.enable_secret_extraction) = (log, true);
+        let client =
+            ClientConnection::new(settings::client(&settings).unwrap(), "localhost".try_into().unwrap());
+        (client.unwrap().into(), ServerConnection::new(Arc::new(server)).unwrap().into())
     }
 }

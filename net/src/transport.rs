@@ -1,8 +1,10 @@
 //! The bytes of a connection, plain or in TLS.
 //!
-//! On a plain connection the kernel sends file ranges by itself. In TLS this process reads and encrypts them. The two paths part
-//! once for each read and each send, and the plain one takes no other step than without TLS.
+//! On a plain connection the kernel sends file ranges by itself. In TLS it does so too if it can encrypt ([`kernel`]).
+//! Otherwise this process reads and encrypts them. The paths part once for each read and each send, and the plain one takes no other
+//! step than without TLS.
 
+pub(crate) mod kernel;
 mod stream;
 
 use std::io;

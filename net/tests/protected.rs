@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
-use std::io::Write;
+use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +20,10 @@ use protocol::records::UserScramCredentialRecord;
 use protocol::request::{HeaderView, put_response_header};
 use protocol::scram::ScramMechanism;
 use protocol::versions::ApiKey;
+use rustls::SupportedCipherSuite;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use security::jaas::parse_entry;
 use security::principal_rules::PrincipalRules;
 use security::sasl::PlainUsers;
@@ -221,5 +225,70 @@ async fn certificates_without_extensions_are_checked_as_in_java() {
         for bad in ["forged", "expired"] {
             assert_eq!((meet(bad, "localhost").await, meet("localhost", bad).await), (None, None), "{bad}");
         }
+    }
+}
+
+/// A client of another make than ours. It asks for a new key before its first request, between answers, and while the socket
+/// is full.
+fn ask_with_new_keys(server: &Server, suite: SupportedCipherSuite) {
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(CertificateDer::from_pem_file(format!("{STORES}/../curves/authority.pem")).unwrap()).unwrap();
+    let provider = CryptoProvider { cipher_suites: vec![suite], ..aws_lc_rs::default_provider() };
+    let config = rustls::ClientConfig::builder_with_provider(Arc::new(provider));
+    let config = config.with_protocol_versions(&[suite.version()]).unwrap();
+    let config = Arc::new(config.with_root_certificates(roots).with_no_client_auth());
+    let tls = rustls::ClientConnection::new(config, "localhost".try_into().unwrap()).unwrap();
+    let socket = std::net::TcpStream::connect(("127.0.0.1", server.port)).unwrap();
+    socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let mut stream = rustls::StreamOwned::new(tls, socket);
+    stream.conn.complete_io(&mut stream.sock).unwrap();
+    let content = [b"User:ANONYMOUS ", &server.content[..], b" end"].concat();
+    let expected = [&(content.len() as u32 + 4).to_be_bytes()[..], &[0; 4], &content].concat();
+    for requests in [1, 4] {
+        for _ in 0..requests {
+            if suite.tls13().is_some() {
+                stream.conn.refresh_traffic_keys().unwrap();
+            }
+            stream.write_all(&[0, 0, 0, 10, 0, 3, 0, 1, 0, 0, 0, 0, 0, 0]).unwrap();
+            stream.flush().unwrap();
+        }
+        for _ in 0..requests {
+            let mut answer = vec![0; expected.len()];
+            stream.read_exact(&mut answer).unwrap();
+            assert!(answer == expected, "{suite:?}");
+        }
+    }
+}
+
+/// A server with a key of P-521, whose certificate is signed with ECDSA-SHA512.
+async fn serve_with_large_curve() -> Server {
+    let settings = TlsSettings::read(&|key| match key {
+        "ssl.keystore.type" => Some("PEM".to_owned()),
+        "ssl.keystore.location" => Some(format!("{STORES}/../curves/localhost.pem")),
+        _ => None,
+    });
+    let tls = TlsListener::new(&settings.unwrap(), PrincipalRules::default()).unwrap();
+    serve(Protection { tls: Some(Arc::new(tls)), sasl: None }).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_cipher_carries_files_while_the_keys_change() {
+    let server = serve_with_large_curve().await;
+    let fitting = aws_lc_rs::ALL_CIPHER_SUITES.iter().filter(|suite| !format!("{suite:?}").contains("_RSA_"));
+    fitting.for_each(|suite| ask_with_new_keys(&server, *suite));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a kernel with TLS: cargo xtask kernel-tls"]
+async fn the_kernel_encrypts_and_changes_the_key() {
+    let counter = |name: &str| {
+        let counters = std::fs::read_to_string("/proc/net/tls_stat").unwrap();
+        counters.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok()).unwrap()
+    };
+    let server = serve_with_large_curve().await;
+    for suite in aws_lc_rs::ALL_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_some()) {
+        let before = (counter("TlsTxSw"), counter("TlsTxRekeyOk"));
+        ask_with_new_keys(&server, *suite);
+        assert!(counter("TlsTxSw") > before.0 && counter("TlsTxRekeyOk") >= before.1 + 2, "{suite:?}");
     }
 }

@@ -3,7 +3,7 @@
 //! The text has the form of RFC 2253: the most specific part comes first. Only nine kinds of parts have a keyword. All
 //! others, the e-mail address too, are shown as an object id with the bytes of the value.
 
-use crate::der::{self, BIT_STRING, DerReader, Element, OBJECT_ID, OCTET_STRING, SEQUENCE, SET};
+use crate::der::{self, DerReader, Element, OBJECT_ID, OCTET_STRING, SEQUENCE, SET};
 
 const KEYWORDS: [(&[u8], &str); 9] = [
     (&[0x55, 4, 3], "CN"),
@@ -45,14 +45,6 @@ fn find_alternative_names(certificate: &[u8]) -> Option<Vec<Vec<u8>>> {
         }
     }
     None
-}
-
-/// The bits of the public key. It follows the subject.
-pub(crate) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
-    let (_, mut rest) = subject_and_rest(certificate)?;
-    let mut parts = DerReader(rest.expect(SEQUENCE)?.content);
-    parts.expect(SEQUENCE)?;
-    Some(parts.expect(BIT_STRING)?.content)
 }
 
 /// Finds the subject. It follows the serial number, the algorithm, the issuer and the dates.

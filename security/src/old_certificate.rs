@@ -125,8 +125,7 @@ mod tests {
             crate::stores::certificates_of_pem(include_bytes!("../testdata/old/localhost.pem")).unwrap();
         let old = OldCertificate::parse(&certificates[0]).unwrap();
         let (signed, _, of_authority) = old.parts().unwrap();
-        #[expect(deprecated, reason = "`net` says why it uses this library")]
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+        let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms.all;
         assert!(!old.has_signed(signed, of_authority, algorithms));
     }
 

@@ -3,7 +3,6 @@
 //! The configured type does not tell JKS from PKCS12: Java reads either under both names, and files in the field rely on
 //! that. So the first bytes decide. A trust store gives all its certificates, but of a key only its own, as in Java.
 
-mod elliptic;
 mod jks;
 mod pem;
 mod pkcs12;
@@ -85,7 +84,7 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
 /// The store cannot be read, or it has no key.
 pub fn key_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<KeyEntry, StoreError> {
     let keys = read(bytes, passwords)?.keys.into_iter().collect::<Result<Vec<_>, _>>()?;
-    keys.into_iter().find(|entry| !entry.chain.is_empty()).map(elliptic::complete).ok_or(StoreError::NoKey)
+    keys.into_iter().find(|entry| !entry.chain.is_empty()).ok_or(StoreError::NoKey)
 }
 
 /// Reads the certificates of a JKS or PKCS12 trust store.
@@ -108,7 +107,7 @@ pub fn certificates_of_store(
 ///
 /// One of them is missing or cannot be read.
 pub fn key_of_pem(key: &[u8], chain: &[u8], password: Option<&str>) -> Result<KeyEntry, StoreError> {
-    Ok(elliptic::complete(KeyEntry { key: pem::key(key, password)?, chain: pem::certificates(chain)? }))
+    Ok(KeyEntry { key: pem::key(key, password)?, chain: pem::certificates(chain)? })
 }
 
 /// Reads all certificates of a PEM text.
@@ -126,7 +125,7 @@ fn pkcs8(key: Vec<u8>) -> PrivateKeyDer<'static> {
 
 #[cfg(test)]
 mod tests {
-    use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
+    use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair};
 
     use super::*;
     use crate::certificate_name::subject;
@@ -147,11 +146,12 @@ mod tests {
         assert_eq!(named(&server.chain), ["CN=localhost,OU=Golden,O=minikafka"]);
         let client = key_of_store(CLIENT, Passwords { store: Some("store-pw"), key: None }).unwrap();
         assert_eq!(named(&client.chain), ["CN=Ann,OU=Golden,O=minikafka"]);
-        // `ring` takes keys of elliptic curves only with their public key, which Java leaves out.
+        // Java writes keys of elliptic curves without their public key. Not every library takes them.
         for key in [server.key, client.key] {
             let PrivateKeyDer::Pkcs8(key) = key else { panic!("a store has PKCS#8") };
-            let (kind, random) = (&ECDSA_P256_SHA256_ASN1_SIGNING, ring::rand::SystemRandom::new());
-            assert!(EcdsaKeyPair::from_pkcs8(kind, key.secret_pkcs8_der(), &random).is_ok());
+            assert!(
+                EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, key.secret_pkcs8_der()).is_ok()
+            );
         }
         for trusted in TRUST {
             let certificates = certificates_of_store(trusted, Some("trust-pw")).unwrap();

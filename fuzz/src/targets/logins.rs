@@ -57,17 +57,19 @@ static RULES: LazyLock<Arc<SaslRules>> = LazyLock::new(|| {
     Arc::new(SaslRules { offers: ways.map(|way| Offer { way, max_session_ms: Some(5000) }).into() })
 });
 
-/// Somebody whose keys nobody knows.
-struct Unknown;
+/// Somebody who has signed no token of the corpus.
+struct Issuer(Arc<KeySet>);
 
-impl KeySource for Unknown {
+impl KeySource for Issuer {
     fn keys(&self) -> Arc<KeySet> {
-        Arc::default()
+        self.0.clone()
     }
 }
 
 fn signed() -> BearerRules {
-    let keys = Arc::new(Unknown);
+    let keys =
+        r#"{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
+    let keys = Arc::new(Issuer(Arc::new(KeySet::parse(keys.as_bytes()).expect("a valid key set"))));
     BearerRules {
         user_claim: "sub".to_owned(),
         scope_claim: "scope".to_owned(),
@@ -109,10 +111,13 @@ fn texts(bytes: &[u8]) {
     }
     let _ = jaas::parse_file(&text, &|_| Some("x".to_owned()));
     let _ = (token_end_ms(&text), parse_token_answer(bytes));
-    if let Ok(rules) = PrincipalRules::parse(&text) {
-        let _ = rules.name("CN=ann,O=minikafka");
-    }
+    assert!(NAMES.name(&text).is_some(), "the last rule applies to every subject");
 }
+
+/// The rules are fixed, because the library for patterns takes many MiB for a short one. Clients choose only the subject.
+static NAMES: LazyLock<PrincipalRules> = LazyLock::new(|| {
+    PrincipalRules::parse(r"RULE:^CN=(\w+),OU=(?<unit>.*?),.*$/$1@${unit}/L,DEFAULT").expect("valid rules")
+});
 
 fn files(bytes: &[u8]) {
     let _ = (certificate_name::subject(bytes), certificate_name::alternative_names(bytes));
@@ -126,7 +131,14 @@ fn files(bytes: &[u8]) {
     }
 }
 
-/// Whether there may be a number above 32,767 in a store.
+/// Whether a number of several bytes follows a string of bytes. In a store, these are a salt and its rounds.
 fn asks_for_many_rounds(store: &[u8]) -> bool {
-    store.windows(2).any(|bytes| bytes[0] == 2 && bytes[1] > 2)
+    (0..store.len()).any(|at| {
+        let (len, rest) = match store[at..] {
+            [4, len @ 0..=127, ref rest @ ..] | [4, 0x81, len, ref rest @ ..] => (u16::from(len), rest),
+            [4, 0x82, high, low, ref rest @ ..] => (u16::from_be_bytes([high, low]), rest),
+            _ => return false,
+        };
+        matches!(rest.get(len.into()..), Some([2, 2..=255, ..]))
+    })
 }

@@ -137,11 +137,7 @@ impl TlsSettings {
 
     /// The cryptography with the ciphers that are turned on.
     fn provider(&self) -> Result<Arc<CryptoProvider>, String> {
-        #[expect(
-            deprecated,
-            reason = "it has no post-quantum algorithms; the module says why it is taken all the same"
-        )]
-        let mut provider = rustls::crypto::ring::default_provider();
+        let mut provider = rustls::crypto::aws_lc_rs::default_provider();
         if !self.ciphers.is_empty() {
             // rustls writes TLS13_ where the registry of these names has TLS_.
             let name = |suite: &rustls::SupportedCipherSuite| {
@@ -363,8 +359,8 @@ pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
 /// Loads a key, and checks that the certificate is for it.
 fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
     let unusable = |error: Error| format!("the key of the key store cannot be used: {error}");
-    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 4096 bits, EC with the curve \
-                   P-256 or P-384, or Ed25519";
+    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 8192 bits, EC with the curve \
+                   P-256, P-384 or P-521, or Ed25519";
     let key = provider.key_provider.load_private_key(entry.key).map_err(|_| unknown)?;
     let own = CertifiedKey::new(entry.chain, key);
     match own.cert.first().and_then(|certificate| OldCertificate::parse(certificate)) {
@@ -399,6 +395,6 @@ mod tests {
     fn the_refusal_of_a_key_names_those_that_work() {
         let key = rustls::pki_types::PrivatePkcs8KeyDer::from(vec![0x30, 0]).into();
         let refused = certified(KeyEntry { key, chain: Vec::new() }, &read(&[]).provider().unwrap());
-        assert!(refused.err().unwrap().contains("P-256 or P-384"));
+        assert!(refused.err().unwrap().contains("P-384 or P-521"));
     }
 }

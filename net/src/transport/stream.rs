@@ -5,8 +5,10 @@
 //! ```
 //!
 //! Invariants: the buffer for received bytes exists only while there are some. An error of the peer is answered with its alert,
-//! if the socket takes it.
+//! if the socket takes it. Once the kernel has the key, nothing that rustls encrypts reaches the socket, not even an alert: both
+//! would use the same nonces.
 
+use std::future::poll_fn;
 use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::pin::Pin;
@@ -14,9 +16,10 @@ use std::task::{Context, Poll, ready};
 
 use rustls::Connection;
 use rustls::pki_types::CertificateDer;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 
+use super::kernel::{self, KernelSender, SecretLog, SendingSecret};
 use crate::pool;
 
 /// The most bytes of a peer until the handshake is complete. rustls would keep 64 KiB for anybody. Java allows 32 KiB for each message.
@@ -30,25 +33,49 @@ pub(crate) struct TlsStream {
     unread: Range<usize>,
     /// What is left of [`HANDSHAKE_BYTES`].
     allowance: usize,
+    /// `None` while rustls encrypts.
+    kernel: Option<KernelSender>,
 }
 
 impl TlsStream {
     pub(crate) fn new(socket: TcpStream, tls: Connection) -> Self {
-        Self { socket, tls, received: Vec::new(), unread: 0..0, allowance: HANDSHAKE_BYTES }
+        Self { socket, tls, received: Vec::new(), unread: 0..0, allowance: HANDSHAKE_BYTES, kernel: None }
     }
 
-    /// Exchanges keys and certificates with the peer.
-    pub(crate) async fn handshake(&mut self) -> io::Result<()> {
-        std::future::poll_fn(|cx| {
-            while self.tls.is_handshaking() {
-                ready!(self.poll_sent(cx))?;
-                if self.tls.is_handshaking() && ready!(self.poll_receive(cx))? {
-                    return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
-                }
+    /// Exchanges keys and certificates with the peer. If `log` learns the secret meanwhile, the kernel encrypts from then on.
+    pub(crate) async fn handshake(&mut self, log: Option<&SecretLog>) -> io::Result<()> {
+        while self.tls.is_handshaking() {
+            poll_fn(|cx| self.poll_sent(cx)).await?;
+            if poll_fn(|cx| self.poll_receive(cx)).await? {
+                return Err(io::ErrorKind::UnexpectedEof.into());
             }
-            self.poll_sent(cx)
-        })
-        .await
+        }
+        // On a server with TLS 1.3 these are the session tickets: the only records so far that have the key for answers.
+        let mut last_records = Vec::new();
+        while self.tls.wants_write() {
+            self.tls.write_tls(&mut last_records)?;
+        }
+        self.socket.write_all(&last_records).await?;
+        if let Some(secret) =
+            log.and_then(|log| SendingSecret::first(log, self.tls.negotiated_cipher_suite()?))
+        {
+            let started = KernelSender::start(&self.socket, secret, kernel::count_records(&last_records));
+            self.kernel =
+                started.inspect_err(|e| tracing::debug!("the kernel does not take the key: {e}")).ok();
+        }
+        Ok(())
+    }
+
+    /// Whether the kernel encrypts. Then plain bytes go to the socket: after [`Self::try_flush`], and before [`Self::count`].
+    pub(crate) fn is_in_kernel(&self) -> bool {
+        self.kernel.is_some()
+    }
+
+    /// Notes that the kernel has encrypted so many bytes.
+    pub(crate) fn count(&mut self, bytes: usize) {
+        if let Some(kernel) = &mut self.kernel {
+            kernel.count(bytes);
+        }
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
@@ -65,16 +92,26 @@ impl TlsStream {
         self.tls.writer().write(bytes)
     }
 
-    /// Sends what is encrypted. False if the socket takes no more now.
+    /// Sends what has to come before the next bytes. False if the socket takes no more now.
     pub(crate) fn try_flush(&mut self) -> io::Result<bool> {
-        while self.tls.wants_write() {
-            match self.tls.write_tls(&mut Wire(&self.socket)) {
-                Ok(_) => {}
-                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(false),
-                Err(e) => return Err(e),
-            }
+        match self.send_due() {
+            Ok(()) => Ok(true),
+            Err(e) if e.kind() == io::ErrorKind::WouldBlock => Ok(false),
+            Err(e) => Err(e),
         }
-        Ok(true)
+    }
+
+    fn send_due(&mut self) -> io::Result<()> {
+        if let Some(kernel) = &mut self.kernel {
+            if take_key_request(&mut self.tls)? {
+                kernel.retire_key();
+            }
+            return kernel.try_update_key(&self.socket);
+        }
+        while self.tls.wants_write() {
+            self.tls.write_tls(&mut Wire(&self.socket))?;
+        }
+        Ok(())
     }
 
     /// Completes when there are decrypted bytes, or when the peer has closed its side.
@@ -98,7 +135,8 @@ impl TlsStream {
         let taken = self.tls.read_tls(&mut &self.received[self.unread.clone()])?;
         self.unread.start += taken;
         self.release();
-        if self.tls.is_handshaking() {
+        let is_handshake = self.tls.is_handshaking();
+        if is_handshake {
             let too_large = || io::Error::other("the peer's handshake is too large");
             self.allowance = self.allowance.checked_sub(taken).ok_or_else(too_large)?;
         }
@@ -107,7 +145,7 @@ impl TlsStream {
             let _ = self.try_flush();
             return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, error)));
         }
-        if self.tls.wants_write() && !self.tls.is_handshaking() {
+        if self.tls.wants_write() && !is_handshake {
             self.try_flush()?;
         }
         Poll::Ready(Ok(is_end))
@@ -169,6 +207,12 @@ impl AsyncRead for TlsStream {
 
 impl AsyncWrite for TlsStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        if self.is_in_kernel() {
+            ready!(self.poll_sent(cx))?;
+            let taken = ready!(Pin::new(&mut self.socket).poll_write(cx, bytes))?;
+            self.count(taken);
+            return Poll::Ready(Ok(taken));
+        }
         loop {
             let taken = self.encrypt(bytes)?;
             if taken > 0 || bytes.is_empty() {
@@ -184,10 +228,25 @@ impl AsyncWrite for TlsStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.tls.send_close_notify();
-        ready!(self.poll_sent(cx))?;
+        if self.is_in_kernel() {
+            kernel::say_goodbye(&self.socket);
+        } else {
+            self.tls.send_close_notify();
+            ready!(self.poll_sent(cx))?;
+        }
         Pin::new(&mut self.socket).poll_shutdown(cx)
     }
+}
+
+/// Whether the peer has asked for a new key since the last call. rustls tells that only by its own answer, which is dropped here.
+pub(super) fn take_key_request(tls: &mut Connection) -> io::Result<bool> {
+    // It holds that answer back until the next write.
+    let _nothing = tls.writer().write(&[])?;
+    let is_asked = tls.wants_write();
+    while tls.wants_write() {
+        tls.write_tls(&mut io::sink())?;
+    }
+    Ok(is_asked)
 }
 
 /// The socket, as rustls writes to it.

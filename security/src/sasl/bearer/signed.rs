@@ -3,14 +3,14 @@
 use std::fmt;
 use std::sync::Arc;
 
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ECDSA_P521_SHA512_FIXED, ED25519,
+    EcdsaVerificationAlgorithm, RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384,
+    RSA_PKCS1_2048_8192_SHA512, RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512,
+    RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
+};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, EcdsaVerificationAlgorithm,
-    RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512,
-    RSA_PSS_2048_8192_SHA256, RSA_PSS_2048_8192_SHA384, RSA_PSS_2048_8192_SHA512, RsaParameters,
-    RsaPublicKeyComponents, UnparsedPublicKey,
-};
 use serde_json::Value;
 
 /// The public keys of those who issue tokens.
@@ -28,6 +28,7 @@ enum Material {
     Rsa { n: Vec<u8>, e: Vec<u8> },
     P256(Vec<u8>),
     P384(Vec<u8>),
+    P521(Vec<u8>),
     Ed25519(Vec<u8>),
 }
 
@@ -99,13 +100,14 @@ impl Key {
         }
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?.trim_end_matches('=')).ok();
         let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
-        // Issuers that are written in Java often put a zero before a number, for its sign. `ring` refuses such a key.
+        // Issuers that are written in Java often put a zero before a number, for its sign. The library refuses such a key.
         let number =
             |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
         let material = match (key["kty"].as_str()?, key["crv"].as_str()) {
             ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
             ("EC", Some("P-256")) => Material::P256(point()?),
             ("EC", Some("P-384")) => Material::P384(point()?),
+            ("EC", Some("P-521")) => Material::P521(point()?),
             ("OKP", Some("Ed25519")) => Material::Ed25519(bytes("x")?),
             _ => return None,
         };
@@ -124,6 +126,7 @@ impl Material {
             }),
             (Self::P256(point), "ES256") => by_point(&ECDSA_P256_SHA256_FIXED, point),
             (Self::P384(point), "ES384") => by_point(&ECDSA_P384_SHA384_FIXED, point),
+            (Self::P521(point), "ES512") => by_point(&ECDSA_P521_SHA512_FIXED, point),
             (Self::Ed25519(key), "EdDSA") => {
                 UnparsedPublicKey::new(&ED25519, key).verify(message, signature).is_ok()
             }
