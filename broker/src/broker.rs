@@ -239,8 +239,10 @@ impl Broker {
         let settings = settings_source.broker(&MetadataImage::empty());
         probe.enter(Stage::Registering);
         let (to_controller, cache, logs) = (node.channel.clone(), metadata.clone(), replicas.clone());
-        let lifecycle =
-            Lifecycle::register(&config, &settings, to_controller, cache, logs, previous_epoch).await?;
+        let lifecycle = tokio::select! {
+            registered = Lifecycle::register(&config, &settings, to_controller, cache, logs, previous_epoch) => registered?,
+            never = crate::lifecycle::report_waiting(config.node_id) => match never {},
+        };
         let lifecycle = begun.lifecycle.get_or_init(|| Arc::new(lifecycle)).clone();
         let (ctx, orders) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
         let ctx = Arc::new(ctx);

@@ -35,6 +35,8 @@ const BROKER_HEARTBEAT_VERSION: i16 = 1;
 /// interval, but not beyond `RETRY_MAX`, because the cluster waits for a node that returns.
 const RETRY_MIN: Duration = Duration::from_millis(10);
 const RETRY_MAX: Duration = Duration::from_millis(200);
+/// The time between two lines of the log about a registration that does not succeed.
+const REPORT_PAUSE: Duration = Duration::from_secs(10);
 /// The shortest pause between two heartbeats, even if the connection to the controller ends again and again.
 const SPACING: Duration = Duration::from_millis(50);
 /// How long a stopping broker looks for a controller that responds. A longer search is useless: a new
@@ -297,6 +299,17 @@ impl Lifecycle {
 /// (UnregisterBroker) does not count, because an administrator removed it on purpose.
 pub(crate) fn is_superseded(image: &MetadataImage, node_id: i32, epoch: i64) -> bool {
     image.cluster.broker(node_id).is_some_and(|registered| registered.epoch > epoch)
+}
+
+/// Tells the operator again and again that the registration takes long. It never ends.
+pub(crate) async fn report_waiting(node_id: i32) -> std::convert::Infallible {
+    loop {
+        tokio::time::sleep(REPORT_PAUSE).await;
+        tracing::warn!(
+            "Broker {node_id} is not registered yet. If the controllers run, check their addresses, and that both sides have \
+             the same protocol for them in listener.security.protocol.map"
+        );
+    }
 }
 
 fn is_live(image: &MetadataImage, node_id: i32) -> bool {

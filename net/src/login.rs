@@ -129,6 +129,7 @@ impl<'a> Entrance<'a> {
         let (answer, reason) = match exchange {
             Ok(Ok(Exchanged::LoggedIn(session))) => return Ok(Some(session)),
             Ok(Ok(Exchanged::Refused(answer, reason))) => (answer, reason),
+            Ok(Ok(Exchanged::Closed(reason))) => return Err(Refused::Unproven(reason)),
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => return Err(Refused::Unproven("the client did not log in in time".to_owned())),
         };
@@ -145,6 +146,8 @@ impl<'a> Entrance<'a> {
 enum Exchanged {
     LoggedIn(Session),
     Refused(Option<Bytes>, String),
+    /// The client does not follow the rules of a login. It gets no answer, and no delay.
+    Closed(String),
 }
 
 async fn exchange<S: Reception>(
@@ -175,7 +178,7 @@ async fn exchange<S: Reception>(
                 return Ok(Exchanged::LoggedIn(session));
             }
             Step::Refused(answer, reason) => return Ok(Exchanged::Refused(answer, reason)),
-            Step::Closed(reason) => return Err(io::Error::other(reason)),
+            Step::Closed(reason) => return Ok(Exchanged::Closed(reason)),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod cli;
 mod completions;
+mod config_providers;
 mod container;
 mod controller_role;
 mod dev;

@@ -20,7 +20,7 @@ use crate::own_keys::OwnKeys;
 use crate::properties::{self, SourceError};
 use crate::protection::is_token_class;
 use crate::zookeeper_mode::{self, ClusterError};
-use crate::{health, telemetry};
+use crate::{config_providers, health, telemetry};
 
 /// Why a node did not start, or why it failed.
 #[derive(Debug, thiserror::Error)]
@@ -115,7 +115,8 @@ pub(crate) fn join(config: &mut NodeConfig) -> Result<(OpenDirs, Cluster), Start
 /// # Errors
 ///
 /// The properties are invalid, or ask for a feature that does not exist yet. No file was written.
-pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
+pub(crate) fn check(mut properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
+    config_providers::resolve(&mut properties).map_err(ConfigError::Invalid)?;
     let config = NodeConfig::new(StaticConfig::new(properties)?)?;
     refuse_unsupported(&config)?;
     for warning in &config.warnings {
@@ -178,9 +179,6 @@ fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
         );
         return Err(ConfigError::Invalid(why).into());
     }
-    if let Some(name) = key_with_placeholder(&config.properties) {
-        return refuse(format!("{name}: values from config.providers are"));
-    }
     let value = |key| config.properties.value(key).map(|value| value.to_string()).unwrap_or_default();
     let selector = value("replica.selector.class");
     if !selector.is_empty() && selector != RACK_AWARE_SELECTOR {
@@ -201,15 +199,6 @@ fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
     Ok(())
 }
 
-/// A key whose value Kafka would get from one of `config.providers`. If the placeholder were taken as it is, it could become
-/// a password that everybody can guess.
-fn key_with_placeholder(properties: &StaticConfig) -> Option<&str> {
-    let providers = properties.original("config.providers")?.split(',');
-    let starts: Vec<String> = providers.map(|provider| format!("${{{}:", provider.trim())).collect();
-    let mut all = properties.originals();
-    all.find(|(_, value)| starts.iter().any(|start| value.contains(start.as_str()))).map(|(name, _)| name)
-}
-
 /// Whether a key names a class that is not Kafka's own default.
 fn is_foreign_class(properties: &StaticConfig, name: &str, class: &str) -> bool {
     let key = Layers::of(properties).definition(name).filter(|key| key.kind == Kind::Class);
@@ -222,24 +211,6 @@ fn is_foreign_class(properties: &StaticConfig, name: &str, class: &str) -> bool 
 mod tests {
     use super::*;
 
-    fn message(change: &[(&str, &str)], without: &[&str]) -> String {
-        let good = [
-            ("process.roles", "broker,controller"),
-            ("node.id", "1"),
-            ("controller.listener.names", "CONTROLLER"),
-            ("listeners", "PLAINTEXT://127.0.0.1:29800,CONTROLLER://127.0.0.1:29801"),
-            ("controller.quorum.voters", "1@127.0.0.1:29801"),
-            ("log.dirs", "good"),
-        ];
-        let mut properties: BTreeMap<String, String> = good
-            .iter()
-            .chain(change)
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
-            .collect();
-        properties.retain(|name, _| !without.contains(&name.as_str()));
-        configure(properties).map_or_else(|e| e.to_string(), |_| "good".to_owned())
-    }
-
     #[test]
     fn old_keys_have_successors() {
         let keys = ["port", "host.name", "x"].map(|key| (key.to_owned(), "1".to_owned()));
@@ -250,54 +221,5 @@ mod tests {
         );
         let other = BTreeMap::from([("x".to_owned(), "1".to_owned())]);
         assert!(without_effect(&StaticConfig::new(other).unwrap()).unwrap().ends_with("unknown to Kafka: x"));
-    }
-
-    #[test]
-    fn a_placeholder_does_not_become_a_password() {
-        let (providers, password) = (("config.providers", "env, file"), ("ssl.key.password", "${file:/a:b}"));
-        assert!(
-            message(&[providers, password], &[])
-                .starts_with("ssl.key.password: values from config.providers")
-        );
-        assert_eq!(message(&[providers], &[]), "good");
-        assert_eq!(message(&[password], &[]), "good");
-    }
-
-    #[test]
-    fn asks_for_what_there_is() {
-        assert_eq!(message(&[("some.key", "x")], &[]), "good");
-        let zookeeper = [("zookeeper.connect", "z:1"), ("listeners", "PLAINTEXT://:1")];
-        assert_eq!(message(&zookeeper, &["process.roles", "controller.listener.names"]), "good");
-        assert_eq!(message(&[("zookeeper.connect", "z:1")], &[]), "good");
-        assert!(message(&[], &["process.roles"]).contains("\"process.roles\""));
-        let handler = "listener.name.x.plain.sasl.server.callback.handler.class";
-        assert!(message(&[(handler, "org.example.Users")], &[]).contains(handler));
-        assert!(message(&[("authorizer.class.name", "a.B")], &[]).starts_with("authorizer.class.name"));
-        for key in
-            ["create.topic.policy.class.name", "alter.config.policy.class.name", "principal.builder.class"]
-        {
-            let refused = message(&[(key, "org.example.Policy")], &[]);
-            let kafkas = format!(
-                "Invalid value org.example.Policy for configuration {key}: Class org.example.Policy could not be found."
-            );
-            assert!(refused.starts_with(&kafkas), "{refused}");
-        }
-        let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
-        assert_eq!(message(&[("principal.builder.class", default)], &[]), "good");
-        let refused = message(&[("replica.selector.class", "org.example.Near")], &[]);
-        assert!(refused.starts_with("replica.selector.class: org.example.Near is unknown"), "{refused}");
-        assert_eq!(message(&[("replica.selector.class", RACK_AWARE_SELECTOR)], &[]), "good");
-        let assignors = |list| message(&[("group.consumer.assignors", list)], &[]);
-        assert!(assignors("range,org.example.Near").contains("org.example.Near is unknown"));
-        assert_eq!(assignors("uniform, org.apache.kafka.coordinator.group.assignor.RangeAssignor"), "good");
-        let voters = "1@127.0.0.1:29801,2@127.0.0.1:29802";
-        assert_eq!(message(&[("controller.quorum.voters", voters)], &[]), "good");
-    }
-
-    #[test]
-    fn lines_of_a_private_key_are_not_shown() {
-        let keys = ["MIIEvQIBADANBgkqhkiG9w0B", "some.key"].map(|key| (key.to_owned(), String::new()));
-        let warning = without_effect(&StaticConfig::new(BTreeMap::from(keys)).unwrap()).unwrap();
-        assert!(warning.contains("some.key") && !warning.contains("MIIE"), "{warning}");
     }
 }

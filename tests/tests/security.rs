@@ -516,6 +516,50 @@ fn an_old_librdkafka_logs_in_with_scram() {
 }
 
 #[test]
+fn the_log_names_a_client_that_does_not_log_in() {
+    let secured = secured();
+    let (bootstrap, _) = secured.way("SASL_PLAINTEXT", None);
+    let out = Command::new("kcat").args(["-L", "-m", "1", "-b", &bootstrap]).output().expect("kcat runs");
+    assert!(!out.status.success());
+    let is_it = |line: &str| line.contains("Failed authentication") && line.contains("during SASL handshake");
+    secured.node.output().wait(0, Duration::from_secs(30), |line| is_it(line).then_some(())).expect("a line");
+}
+
+/// The password of the key store is a mounted secret. With `cargo xtask kernel-tls`, the kernel encrypts these answers.
+#[test]
+fn large_fetches_in_tls_have_every_byte() {
+    let secrets = tempfile::tempdir().expect("a directory");
+    std::fs::write(secrets.path().join("store"), format!("{STORE_PASSWORD}\n"))
+        .expect("a file can be written");
+    let secured = secured_with(|node, _| {
+        node.set("config.providers", Some("dir"));
+        let class = "org.apache.kafka.common.config.provider.DirectoryConfigProvider";
+        node.set("config.providers.dir.class", Some(class));
+        node.set("ssl.keystore.password", Some(&format!("${{dir:{}:store}}", shown(secrets.path()))));
+    });
+    let lines: String =
+        (0..4000).map(|number| format!("{}\n", format!("{number} ").repeat(1 + number % 700))).collect();
+    let file = secrets.path().join("lines");
+    std::fs::write(&file, &lines).expect("a file can be written");
+    let (bootstrap, _) = secured.way("SASL_SSL", None);
+    let (password, authority) =
+        (format!("sasl.password={PASSWORD}"), shown(&secured.authority.certificate()));
+    let authority = format!("ssl.ca.location={authority}");
+    let settings =
+        ["security.protocol=SASL_SSL", "sasl.mechanism=PLAIN", "sasl.username=ann", &password, &authority];
+    let kcat = |words: &[&str]| {
+        let mut kcat = Command::new("kcat");
+        kcat.args(["-b", &bootstrap, "-t", "large", "-m", "60"]).args(words);
+        let out = kcat.args(settings.iter().flat_map(|setting| ["-X", setting])).output().expect("kcat runs");
+        assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
+        out.stdout
+    };
+    kcat(&["-P", "-X", "enable.idempotence=true", "-l", &shown(&file)]);
+    assert!(kcat(&["-C", "-e"]) == lines.as_bytes());
+    assert!(kcat(&["-C", "-e", "-X", "socket.receive.buffer.bytes=16384"]) == lines.as_bytes());
+}
+
+#[test]
 fn no_password_is_logged_counted_described_or_stored() {
     const OTHERS: [&str; 3] = ["key-of-the-tokens", "set-at-run-time", "only-a-guess"];
     let metrics = format!("127.0.0.1:{}", free_port());

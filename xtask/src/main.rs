@@ -1,4 +1,4 @@
-//! Project tasks: `cargo xtask setup|tidy|test|docker-test|applications|compat|fuzz|sim|soak|failover|bench|profile`.
+//! Project tasks: `cargo xtask setup|tidy|test|docker-test|applications|compat|kernel-tls|fuzz|sim|soak|failover|bench|profile`.
 //!
 //! A task prints every command before it runs it. If a command fails, the task ends with exit code 1.
 
@@ -7,6 +7,7 @@ mod compat;
 mod docker;
 mod floors;
 mod fuzz;
+mod kernel_tls;
 mod setup;
 mod shell;
 mod tidy;
@@ -25,6 +26,7 @@ cargo xtask docker-test --arm64       compile its program for arm64, and run it 
 cargo xtask applications [NAME...]   run Kafka Connect, Flink, Spring and others against nodes that are killed (half an hour)
 cargo xtask compat [NAME...] [--write]
                                       run test suites of other projects; --write updates the table of results
+cargo xtask kernel-tls                test kernel TLS under a new Linux, in an emulator
 cargo xtask fuzz [--target T] [--seconds N]   run libFuzzer on the targets of fuzz/; default: 60 s for each target
 cargo xtask fuzz --merge [--target T]  write the smallest inputs with full coverage to fuzz/corpus
 cargo xtask sim [--seeds N] [--first S] [--bugs] ...   simulate clusters from seeds: `cargo xtask sim help`
@@ -51,6 +53,7 @@ fn main() -> ExitCode {
         ["docker-test", "--arm64"] => docker::arm64::test(&shell),
         ["applications", names @ ..] => applications::run(&shell, names),
         ["compat", options @ ..] => compat::run(&shell, options),
+        ["kernel-tls"] => kernel_tls::run(&shell),
         ["fuzz", options @ ..] => match fuzz_options(options) {
             Some(options) => fuzz::run(&shell, &options),
             None => return usage(),

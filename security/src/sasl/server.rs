@@ -196,9 +196,9 @@ impl Login {
         match (&self.state, header.api_key) {
             (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::AskVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
-            (State::First | State::Versions, key) => {
-                Step::Closed(format!("unexpected request before authentication: API key {key}"))
-            }
+            (State::First | State::Versions, key) => Step::Closed(format!(
+                "Unexpected Kafka request with API key {key} during SASL handshake. The client may lack security.protocol"
+            )),
             (State::Exchange(_), ApiKey::SASL_AUTHENTICATE) => self.authenticate(&header, body, at),
             (State::Exchange(_), key) => {
                 let reason = format!("unexpected request during authentication: API key {key}");
