@@ -91,4 +91,9 @@ impl Context {
         let requester = Requester { principal: connection.principal.clone(), host: connection.peer.ip() };
         Access::new(authorizer, requester, api_key)
     }
+
+    /// What the sender of a request that has waited may do now. `None` if no ACL has changed meanwhile.
+    pub(crate) fn changed_access(&self, before: &Access) -> Option<Access> {
+        before.under(self.authorizer.as_ref()?.at(&self.image_of_rights()))
+    }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use net::{Outbox, RequestOutcome};
+use net::{Outbox, PendingAnswer, RequestOutcome};
 use protocol::request::HeaderView;
 use protocol::versions::{self, ApiKey};
 use protocol::{Principal, throttle};
@@ -61,50 +61,72 @@ pub(crate) fn call(
     match outcome {
         RequestOutcome::Answered => {
             let bytes = out.len().saturating_sub(bytes_before);
-            bill.settle(out.buffer().get_mut(before..).unwrap_or_default(), bytes, nanos);
+            bill.settle(out.buffer().get_mut(before..).unwrap_or_default(), bytes, bill.count_request(nanos));
             RequestOutcome::Answered
         }
-        RequestOutcome::Unanswered => {
+        RequestOutcome::Unanswered | RequestOutcome::Close(_) => {
             // The client does not wait for an answer, so its time does not count.
-            bill.settle(&mut [], 0, 0.0);
-            RequestOutcome::Unanswered
+            bill.count_request(0.0);
+            outcome
         }
-        RequestOutcome::Pending(answer) => RequestOutcome::Pending(Box::pin(async move {
-            let mut out = answer.await?;
-            let bytes = out.len();
-            bill.settle(out.buffer(), bytes, nanos);
-            Some(out)
-        })),
-        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(Box::pin(async move {
-            let mut out = answer.await?;
-            let bytes = out.len();
-            bill.settle(out.buffer(), bytes, nanos);
-            Some(out)
-        })),
+        RequestOutcome::Pending(answer) => RequestOutcome::Pending(bill.settle_later(answer, nanos)),
+        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(bill.settle_later(answer, nanos)),
         other => other,
     }
 }
 
 impl Bill {
-    /// Counts the costs. `frame` is the response with its size field. It may already have a throttle time: Fetch counts its
-    /// bytes itself, and the controller counts changes of the metadata. `response_bytes` includes the parts in files.
-    fn settle(&self, frame: &mut [u8], response_bytes: usize, nanos: f64) {
-        let (key, version) = (self.header.api_key, self.header.api_version);
-        if OF_BROKERS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower()) {
+    /// The request counts at once: its client can leave before the answer is ready.
+    fn settle_later(self, answer: PendingAnswer, nanos: f64) -> PendingAnswer {
+        let throttle_ms = self.count_request(nanos);
+        Box::pin(async move {
+            let mut out = answer.await?;
+            let bytes = out.len();
+            self.settle(out.buffer(), bytes, throttle_ms);
+            Some(out)
+        })
+    }
+
+    fn is_free(&self) -> bool {
+        let key = self.header.api_key;
+        OF_BROKERS.contains(&key) || (key == ApiKey::FETCH && self.muting.is_follower())
+    }
+
+    /// Counts an amount, and mutes the connection if it is too much. Returns the throttle time.
+    fn count(&self, limited: Limited, amount: f64) -> u64 {
+        let client = Consumer { user: &self.principal.name, client_id: &self.client_id };
+        self.mute(self.ctx.client_quotas.record(&self.ctx.metadata.image(), limited, client, amount))
+    }
+
+    fn mute(&self, throttle_ms: u64) -> u64 {
+        if throttle_ms > 0 {
+            self.ctx.client_quotas.mute(&self.muting, throttle_ms);
+        }
+        throttle_ms
+    }
+
+    /// Counts the time and the bytes of the request. Returns the throttle time.
+    fn count_request(&self, nanos: f64) -> u64 {
+        if self.is_free() {
+            return 0;
+        }
+        let for_time = self.count(Limited::RequestTime, nanos * 100.0 / 1e9);
+        match self.header.api_key {
+            ApiKey::PRODUCE => for_time.max(self.count(Limited::ProducedBytes, self.request_bytes as f64)),
+            _ => for_time,
+        }
+    }
+
+    /// Counts the response, and writes the throttle time into it. `frame` is the response with its size field. It may already
+    /// have a throttle time: Fetch counts its bytes itself, and the controller counts changes of the metadata. `response_bytes`
+    /// includes the parts in files.
+    fn settle(&self, frame: &mut [u8], response_bytes: usize, mut throttle_ms: u64) {
+        if self.is_free() {
             return;
         }
-        let quotas = &self.ctx.client_quotas;
-        let image = self.ctx.metadata.image();
-        let client = Consumer { user: &self.principal.name, client_id: &self.client_id };
-        let percent = nanos * 100.0 / 1e9;
-        let mut throttle_ms = quotas.record(&image, Limited::RequestTime, client, percent);
-        let moved = match key {
-            ApiKey::PRODUCE => Some((Limited::ProducedBytes, self.request_bytes)),
-            ApiKey::SHARE_FETCH => Some((Limited::AcquiredBytes, response_bytes)),
-            _ => None,
-        };
-        if let Some((limited, bytes)) = moved {
-            throttle_ms = throttle_ms.max(quotas.record(&image, limited, client, bytes as f64));
+        let (key, version) = (self.header.api_key, self.header.api_version);
+        if key == ApiKey::SHARE_FETCH {
+            throttle_ms = throttle_ms.max(self.count(Limited::AcquiredBytes, response_bytes as f64));
         }
         // Size and correlation id, and from flexible versions on a byte for tagged fields.
         let body = 8 + usize::from(versions::response_header_version(key, version) == 1);
@@ -112,11 +134,8 @@ impl Bill {
         if let Some(at) = throttle::position(key, version, body)
             && let Some(field) = body.get_mut(at..).and_then(|rest| rest.first_chunk_mut::<4>())
         {
-            throttle_ms = throttle_ms.max(u64::try_from(i32::from_be_bytes(*field)).unwrap_or(0));
+            throttle_ms = throttle_ms.max(self.mute(u64::try_from(i32::from_be_bytes(*field)).unwrap_or(0)));
             *field = i32::try_from(throttle_ms).unwrap_or(i32::MAX).to_be_bytes();
-        }
-        if throttle_ms > 0 {
-            quotas.mute(&self.muting, throttle_ms);
         }
     }
 }

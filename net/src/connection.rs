@@ -21,7 +21,7 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, ReadBuf};
@@ -52,6 +52,9 @@ const HALF_CLOSED: Duration = Duration::from_secs(1);
 const PARKED_BYTES: usize = 256 * 1024;
 /// Used instead of an idle time that is too long for an `Instant`.
 const FAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// Why a connection ends whose service has no answer.
+const UNANSWERED: &str = "the request could not be answered";
 
 /// The limits for the connections of a role's listeners.
 pub struct Bounds {
@@ -145,6 +148,7 @@ async fn serve_protected<S: Reception>(
             );
             Ok(())
         }
+        Refused::Repeated => Ok(()),
         Refused::Lost(error) => Err(End::Io(error)),
     };
     let (service, entrance) = (&hall.service, Entrance::new(&hall.protection));
@@ -213,6 +217,8 @@ async fn serve<S: Service, R>(
 enum Parked {
     Answered(Outbox, #[expect(dead_code, reason = "given back on drop")] Charge),
     Pending(PendingAnswer),
+    /// The connection ends for this reason, once the answers before it are sent.
+    End(String),
 }
 
 enum End {
@@ -271,7 +277,7 @@ enum Wake {
     EndOfStream,
     /// The answer of the first parked request is ready.
     Ready,
-    /// There may be memory now for the first frame in the buffer.
+    /// There may be memory now for the first frame in the buffer, or there is none for a read.
     Memory,
     /// The timer has fired.
     Timer,
@@ -316,6 +322,10 @@ impl<S: Service> Connection<S> {
             if self.is_half_closed && self.parked.is_empty() {
                 return Ok(());
             }
+            self.rest_if_muted();
+            if !self.has_room() {
+                self.settle();
+            }
             if let Some(check) = self.watch()
                 && check < idle.deadline()
             {
@@ -342,7 +352,8 @@ impl<S: Service> Connection<S> {
                         Watched::Frame if self.is_starved => {}
                         Watched::Frame => self.look_at_pace(now),
                         Watched::Memory => self.ask_for_room(),
-                        Watched::Nothing | Watched::Answers => {}
+                        Watched::Answers | Watched::Turn => self.offer_buffer(self.patience.waited(now)),
+                        Watched::Nothing => {}
                     }
                     if now >= deadline && self.parked.is_empty() {
                         return Ok(());
@@ -386,6 +397,8 @@ impl<S: Service> Connection<S> {
             Watched::Answers
         } else if !self.read.is_empty() && self.has_room() && !self.is_half_closed {
             Watched::Frame
+        } else if !self.has_room() && self.read.len() > STASH_BYTES {
+            Watched::Turn
         } else {
             Watched::Nothing
         };
@@ -407,11 +420,37 @@ impl<S: Service> Connection<S> {
     fn look_at_pace(&mut self, now: Instant) {
         let (bytes, missing) = self.read.held_and_missing();
         let Some(left) = self.pace.look(now, self.patience.period(), missing) else { return };
-        let holding = Holding { bytes, left };
+        self.list(Holding { bytes, left });
+    }
+
+    /// Lists a connection whose buffer waits for something else than its peer's bytes. That will likely take as long again.
+    fn offer_buffer(&mut self, waited: Duration) {
+        if self.read.len() > STASH_BYTES {
+            self.list(Holding { bytes: self.read.held_and_missing().0, left: waited });
+        }
+    }
+
+    fn list(&mut self, holding: Holding) {
         match &mut self.slow {
             Some(place) => place.update(holding),
             None => self.slow = Some(HolderPlace::new(&self.bounds.memory, holding)),
         }
+    }
+
+    /// Returns an error, which ends the connection, if others need its buffer.
+    fn check_place(&self, cx: &Context<'_>) -> Result<(), End> {
+        match self.slow.as_ref().is_some_and(|place| place.must_close(cx)) {
+            true => {
+                Err(End::Refused("other requests need the memory that this slow request holds".to_owned()))
+            }
+            false => Ok(()),
+        }
+    }
+
+    /// Frees the memory that the unread bytes do not need. Called when the connection reads nothing for some time.
+    fn settle(&mut self) {
+        self.read.settle();
+        self.stream.settle();
     }
 
     /// Closes slower connections if this one waits because of a lack of memory.
@@ -442,10 +481,9 @@ impl<S: Service> Connection<S> {
                 Front::Frame(size) => size,
                 Front::Partial => return Ok(false),
                 Front::BadSize(size) => {
-                    return Err(End::Refused(format!(
-                        "invalid receive size {size} (socket.request.max.bytes is {})",
-                        self.bounds.limits.request_bytes
-                    )));
+                    let most = self.bounds.limits.request_bytes;
+                    return self
+                        .refuse(format!("invalid receive size {size} (socket.request.max.bytes is {most})"));
                 }
             };
             let frame = self.read.take_frame(size);
@@ -488,16 +526,25 @@ impl<S: Service> Connection<S> {
                 }
                 RequestOutcome::Last(answer) => {
                     self.parked.push_back(Parked::Pending(answer));
-                    self.parked.push_back(Parked::Pending(Box::pin(std::future::ready(None))));
-                    self.is_held = true;
+                    return self.refuse(UNANSWERED.to_owned());
                 }
-                RequestOutcome::Close(reason) => return Err(End::Refused(reason)),
+                RequestOutcome::Close(reason) => return self.refuse(reason),
             }
             if self.service.is_turn_over(&self.session) {
                 return Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial));
             }
         }
         Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial))
+    }
+
+    /// Ends the connection after the answers of the parked requests: they have had their effect. No frame is left for this turn.
+    fn refuse(&mut self, reason: String) -> Result<bool, End> {
+        if self.parked.is_empty() {
+            return Err(End::Refused(reason));
+        }
+        self.parked.push_back(Parked::End(reason));
+        self.is_held = true;
+        Ok(false)
     }
 
     /// Reads and handles nothing until `wait` completes.
@@ -550,7 +597,9 @@ impl<S: Service> Connection<S> {
     /// counts in the memory budget.
     async fn flush_slowly(&mut self, cancelled: &mut Cancellation) -> Result<(), End> {
         let _held = self.bounds.memory.charge_answer(self.out.memory());
-        let mut reader = SlowReader::new(self.bounds.limits.frame, Instant::now(), self.out.unsent());
+        self.settle();
+        let began = Instant::now();
+        let mut reader = SlowReader::new(self.bounds.limits.frame, began, self.out.unsent());
         loop {
             let mut stalled = false;
             tokio::select! {
@@ -559,6 +608,8 @@ impl<S: Service> Connection<S> {
                 () = &mut *cancelled => return Err(End::Refused("the node is stopping".to_owned())),
                 () = tokio::time::sleep_until(reader.next_check().min(self.deadline())) => {
                     stalled = reader.has_stalled(Instant::now(), self.out.unsent());
+                    self.offer_buffer(began.elapsed());
+                    self.check_place(&Context::from_waker(Waker::noop()))?;
                 }
             }
             let is_idle = Instant::now() >= self.deadline();
@@ -581,12 +632,8 @@ impl<S: Service> Connection<S> {
 
     /// Waits for bytes from the peer, for the answer of the first parked request, for memory, or for the timer.
     async fn wait(&mut self, mut idle: Pin<&mut Sleep>) -> Result<Wake, End> {
-        self.rest_if_muted();
         poll_fn(|cx| {
-            if self.slow.as_ref().is_some_and(|place| place.must_close(cx)) {
-                let reason = "other requests need the memory that this slow request holds";
-                return Poll::Ready(Err(End::Refused(reason.to_owned())));
-            }
+            self.check_place(cx)?;
             if let Poll::Ready(wake) = self.poll_parked(cx) {
                 return Poll::Ready(wake);
             }
@@ -622,19 +669,14 @@ impl<S: Service> Connection<S> {
                     self.take_ready();
                     wake = Poll::Ready(Ok(Wake::Ready));
                 }
-                // The answers before this one must be sent first.
-                Poll::Ready(None) if wake.is_ready() => {
-                    *answer = Box::pin(std::future::ready(None));
-                    break;
-                }
-                Poll::Ready(None) => {
-                    return Poll::Ready(Err(End::Refused("the request could not be answered".to_owned())));
-                }
+                Poll::Ready(None) => self.parked[0] = Parked::End(UNANSWERED.to_owned()),
                 Poll::Pending => break,
             }
         }
         if wake.is_ready() {
             self.last_active = Instant::now();
+        } else if let Some(Parked::End(reason)) = self.parked.front_mut() {
+            return Poll::Ready(Err(End::Refused(std::mem::take(reason))));
         }
         wake
     }
@@ -650,8 +692,11 @@ impl<S: Service> Connection<S> {
             return Poll::Pending;
         }
         if self.read.room().is_none() {
-            self.is_starved = true;
             self.memory.stand(self.read.wants(), cx);
+            if !std::mem::replace(&mut self.is_starved, true) {
+                // The wait begins now, and needs its timer.
+                return Poll::Ready(Ok(Wake::Memory));
+            }
         }
         // Try again: memory may have become free before the connection was in the queue.
         let Some(room) = self.read.room() else { return Poll::Pending };

@@ -11,6 +11,7 @@ mod clock;
 mod connection;
 pub mod http;
 mod listener;
+mod log_pause;
 mod login;
 mod names;
 mod outbox;

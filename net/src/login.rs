@@ -20,6 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
+use crate::log_pause::LogPause;
 use crate::outbox::Outbox;
 use crate::service::{ConnectionInfo, Reception, RequestOutcome, Service};
 use crate::tls::TlsListener;
@@ -62,6 +63,8 @@ impl SaslListener {
 pub(crate) enum Refused {
     /// It has not proved who it is.
     Unproven(String),
+    /// The client does not follow the rules of a login, and the log has just had such a line. These clients come back at once.
+    Repeated,
     /// The connection ended.
     Lost(io::Error),
 }
@@ -129,7 +132,10 @@ impl<'a> Entrance<'a> {
         let (answer, reason) = match exchange {
             Ok(Ok(Exchanged::LoggedIn(session))) => return Ok(Some(session)),
             Ok(Ok(Exchanged::Refused(answer, reason))) => (answer, reason),
-            Ok(Ok(Exchanged::Closed(reason))) => return Err(Refused::Unproven(reason)),
+            Ok(Ok(Exchanged::Closed(reason))) => {
+                static PAUSE: LogPause = LogPause::new();
+                return Err(if PAUSE.is_over() { Refused::Unproven(reason) } else { Refused::Repeated });
+            }
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => return Err(Refused::Unproven("the client did not log in in time".to_owned())),
         };
@@ -245,6 +251,10 @@ impl<S: Reception> Service for Expiring<S> {
 
     fn call(&self, own: &mut Self::ConnectionState, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
         if own.login.is_none() {
+            // A session that began now could be over before the connection is served again.
+            if let Some(until) = self.service.muted_until(&own.state) {
+                return RequestOutcome::Early(Box::pin(tokio::time::sleep_until(until)));
+            }
             let now_ms = now_ms();
             if frame.starts_with(&ApiKey::SASL_HANDSHAKE.to_be_bytes()) {
                 own.login = Login::again(&self.sasl.rules, &mut own.session, now_ms);

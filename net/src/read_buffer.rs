@@ -44,6 +44,11 @@ impl ReadBuffer {
         self.start == self.end
     }
 
+    /// The number of unread bytes.
+    pub(crate) fn len(&self) -> usize {
+        self.end - self.start
+    }
+
     /// Looks at the next frame, but does not take it. `limit` is `socket.request.max.bytes`.
     pub(crate) fn front(&self, limit: usize) -> Front {
         let unread = &self.data[self.start..self.end];

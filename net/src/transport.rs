@@ -53,6 +53,13 @@ impl Transport {
         }
     }
 
+    /// Frees the memory that the received bytes do not need.
+    pub(crate) fn settle(&mut self) {
+        if let Self::Tls(stream) = self {
+            stream.settle();
+        }
+    }
+
     pub(crate) fn socket(&self) -> &TcpStream {
         match self {
             Self::Plain(socket) => socket,

@@ -24,7 +24,7 @@ const SOON: Duration = Duration::from_secs(20);
 const A_WHILE: Duration = Duration::from_millis(100);
 
 /// A service for tests. A frame with `l` gets a large answer. A frame with `d` needs as much memory as the number
-/// after it says. Other frames are sent back.
+/// after it says. One with `w` waits for ever, and only another of its kind may overtake it. Other frames are sent back.
 struct Echo {
     memory: Arc<MemoryBudget>,
 }
@@ -50,6 +50,9 @@ impl Service for Echo {
     type ConnectionState = ();
 
     fn call(&self, _session: &mut (), frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+        if frame.starts_with(b"w") {
+            return RequestOutcome::Pending(Box::pin(std::future::pending()));
+        }
         let needs = match frame {
             [b'd', rest @ ..] => std::str::from_utf8(rest).unwrap().parse().unwrap(),
             _ => 0,
@@ -64,6 +67,10 @@ impl Service for Echo {
         }
         out.end_frame(mark);
         RequestOutcome::Answered
+    }
+
+    fn may_overtake(&self, frame: &[u8]) -> bool {
+        frame.starts_with(b"w")
     }
 }
 
@@ -347,6 +354,26 @@ async fn who_sends_slowly_makes_room_for_others() {
     let (is_served, ends) = timeout(Duration::from_secs(10), both).await.unwrap();
     assert!(is_served);
     assert_eq!(ends, [true, false], "the larger one is closed, and only that");
+}
+
+/// The other connection has no buffer yet, so it has no request that is watched.
+#[tokio::test]
+async fn a_request_behind_one_that_waits_for_ever_makes_room_for_others() {
+    let server = serve(1, ConnectionLimits::default(), quotas(100), 4 << 20).await;
+    let mut held = server.connect(0).await;
+    let requests = [frame(b"w"), frame(&vec![b'x'; 6 << 20])].concat();
+    timeout(SOON, held.write_all(&requests)).await.unwrap().unwrap();
+    let read = async {
+        while server.bounds.memory.used() < 6 << 20 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(SOON, read).await.unwrap();
+    // The reserve for first buffers is used up too.
+    let _others: Vec<_> =
+        std::iter::from_fn(|| server.bounds.memory.try_charge(4096, Purpose::FirstBuffer)).collect();
+    server.served(0).await;
+    assert!(is_closed(&mut held).await);
 }
 
 #[tokio::test]

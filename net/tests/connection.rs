@@ -221,6 +221,13 @@ async fn what_came_before_a_bad_request_is_answered() {
     stream.write_all(&[frame(b"e1"), frame(b"x"), frame(b"e2")].concat()).await.unwrap();
     assert_eq!(read_frame(&mut stream).await.unwrap(), b"e1");
     assert_eq!(read_frame(&mut stream).await, None);
+    for bad in [frame(b"x"), 1001i32.to_be_bytes().to_vec()] {
+        let (mut stream, _tasks) = start(limits.clone()).await;
+        stream.write_all(&[frame(b"s1"), frame(b"e2"), bad, frame(b"e3")].concat()).await.unwrap();
+        assert_eq!(read_frame(&mut stream).await.unwrap(), b"s1", "it was parked");
+        assert_eq!(read_frame(&mut stream).await.unwrap(), b"e2");
+        assert_eq!(read_frame(&mut stream).await, None);
+    }
     for size in [1001i32, -1, i32::MAX] {
         let (mut stream, _tasks) = start(limits.clone()).await;
         stream.write_all(&size.to_be_bytes()).await.unwrap();

@@ -53,7 +53,7 @@ impl Provider {
     }
 }
 
-/// Replaces the placeholders in all values, and removes the keys of the providers.
+/// Replaces the placeholders in all values, and removes the keys that name the providers.
 ///
 /// # Errors
 ///
@@ -68,11 +68,24 @@ pub(crate) fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), S
         .filter(|name| !name.is_empty())
         .map(|name| (name, provider(name)))
         .collect();
-    properties.retain(|key, _| !providers.keys().any(|name| key.starts_with(&format!("{KEY}.{name}."))));
+    // Their parameters limit what others may read. They stay, to be named among the keys without an effect.
+    providers.keys().for_each(|name| drop(properties.remove(&format!("{KEY}.{name}.class"))));
     for (key, value) in properties {
+        if names_another(value, &providers) {
+            tracing::warn!(
+                "{key} has a placeholder whose provider is not in {KEY}. The placeholder itself is the value"
+            );
+        }
         *value = resolved(value, &providers).map_err(|why| format!("{key}: {why}"))?;
     }
     Ok(())
+}
+
+/// Whether the value looks as if it wanted a provider that is not listed. It may be a password that only looks so.
+fn names_another(value: &str, providers: &BTreeMap<&str, Option<Provider>>) -> bool {
+    let mut names =
+        value.split("${").skip(1).filter_map(|after| Some(after.split_once('}')?.0.split_once(':')?.0));
+    names.any(|name| !providers.contains_key(name))
 }
 
 /// What a provider returns is not searched for placeholders again.
@@ -134,6 +147,8 @@ mod tests {
 
     #[test]
     fn a_placeholder_does_not_become_a_password() {
+        let listed = BTreeMap::from([("env", Some(Provider::Environment))]);
+        assert!(names_another("a ${envv:S}", &listed) && !names_another("${env:S} ${unit} a:b}", &listed));
         assert_eq!(
             value("${env:NO_SUCH}").unwrap_err(),
             "a: ${env:NO_SUCH} has no value: there is no such variable"

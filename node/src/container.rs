@@ -31,7 +31,6 @@ use self::translate::{Surroundings, Translation, translate};
 use self::variables::Pairs;
 use crate::cli::{ContainerCommand, LogOptions};
 use crate::health;
-use crate::own_keys::OwnKeys;
 use crate::properties::process_environment;
 use crate::start::{self, StartError};
 use crate::telemetry;
@@ -200,7 +199,7 @@ fn read(file: &Path) -> Result<Pairs, ContainerError> {
 
 /// Checks the properties.
 fn config(mut properties: Pairs) -> Result<NodeConfig, ContainerError> {
-    OwnKeys::take(&mut properties, None).map_err(StartError::from)?;
+    crate::start::prepare(&mut properties, None)?;
     let fixed = StaticConfig::new(properties).map_err(StartError::from)?;
     Ok(NodeConfig::new(fixed).map_err(StartError::from)?)
 }

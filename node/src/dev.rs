@@ -28,7 +28,6 @@ use crate::dev_dir::TemporaryDir;
 use crate::format;
 use crate::log_dirs;
 use crate::node::{self, Shared, Siblings};
-use crate::own_keys::OwnKeys;
 use crate::properties;
 use crate::start::{self, StartError, configure};
 use crate::telemetry;
@@ -207,7 +206,7 @@ struct Member {
 fn node_of(options: &DevOptions, place: &Place, member: &Member, shared: Shared) -> Result<(), StartError> {
     let data = place.of_node(member.id).display().to_string();
     let mut properties = properties_of(member, &data, given(options)?);
-    let own = OwnKeys::take(&mut properties, options.metrics.as_deref())?;
+    let own = crate::start::prepare(&mut properties, options.metrics.as_deref())?;
     let mut config = configure(properties)?;
     keep_whole(&mut config, &data);
     let durable = place.is_kept(&config);

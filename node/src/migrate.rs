@@ -72,7 +72,8 @@ pub(crate) fn run(options: &MigrateOptions) -> ExitCode {
 }
 
 fn read_config(file: &Path) -> Result<NodeConfig, MigrateError> {
-    let properties = properties::load(Some(file), properties::process_environment(), &[])?;
+    let mut properties = properties::load(Some(file), properties::process_environment(), &[])?;
+    crate::config_providers::resolve(&mut properties).map_err(ConfigError::Invalid)?;
     Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }
 

@@ -73,7 +73,7 @@ fn start(options: &StartOptions) -> Result<u8, StartError> {
         // The file may be the user's own.
         OwnKeys::set_for_container(&mut properties, health::IN_CONTAINER);
     }
-    let own = OwnKeys::take(&mut properties, options.metrics.as_deref())?;
+    let own = prepare(&mut properties, options.metrics.as_deref())?;
     let config = match options.sources {
         Sources::All | Sources::File => configure(properties)?,
         Sources::Container => check(properties)?,
@@ -84,7 +84,7 @@ fn start(options: &StartOptions) -> Result<u8, StartError> {
 /// Runs a node of a container with properties that `container` has made. Their warnings are in the log already.
 pub(crate) fn run_translated(mut properties: BTreeMap<String, String>) -> ExitCode {
     let serving = || {
-        let own = OwnKeys::take(&mut properties, None)?;
+        let own = prepare(&mut properties, None)?;
         serve(check(properties)?, &own)
     };
     serving().map_or_else(|e| fail(&e), ExitCode::from)
@@ -110,13 +110,25 @@ pub(crate) fn join(config: &mut NodeConfig) -> Result<(OpenDirs, Cluster), Start
     }
 }
 
+/// Leaves only Kafka's keys in the properties, with their real values: replaces the placeholders, and takes our own keys out.
+///
+/// # Errors
+///
+/// A placeholder has no value, or one of our keys is invalid.
+pub(crate) fn prepare(
+    properties: &mut BTreeMap<String, String>,
+    metrics: Option<&str>,
+) -> Result<OwnKeys, StartError> {
+    config_providers::resolve(properties).map_err(ConfigError::Invalid)?;
+    Ok(OwnKeys::take(properties, metrics)?)
+}
+
 /// Checks the properties.
 ///
 /// # Errors
 ///
 /// The properties are invalid, or ask for a feature that does not exist yet. No file was written.
-pub(crate) fn check(mut properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
-    config_providers::resolve(&mut properties).map_err(ConfigError::Invalid)?;
+pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
     let config = NodeConfig::new(StaticConfig::new(properties)?)?;
     refuse_unsupported(&config)?;
     for warning in &config.warnings {

@@ -11,7 +11,6 @@ use storage::dirs::MetaProperties;
 use crate::cli::{Sources, StorageCommand};
 use crate::format::{self, FormatError, directories};
 use crate::node;
-use crate::own_keys::OwnKeys;
 use crate::properties;
 use crate::start::StartError;
 
@@ -45,7 +44,7 @@ pub(crate) fn run(sources: Sources, command: &StorageCommand) -> ExitCode {
 
 fn read_config(file: &Path, sources: Sources) -> Result<NodeConfig, StartError> {
     let mut properties = properties::load(Some(file), properties::environment_for(sources), &[])?;
-    OwnKeys::take(&mut properties, None)?;
+    crate::start::prepare(&mut properties, None)?;
     Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }
 

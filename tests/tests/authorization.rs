@@ -12,11 +12,12 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::setup;
-use minikafka_tests::wire::{Wire, batch, produce_request};
+use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::acl::{ANY, CLUSTER, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use protocol::messages::create_acls_request::AclCreation;
 use protocol::messages::delete_acls_request::DeleteAclsFilter;
+use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::*;
 use protocol::request::{RequestHeader, parse_response_header};
@@ -254,6 +255,28 @@ fn a_false_follower_has_the_quotas_of_its_client() {
     let mut client = Wire::connect(&node.bootstrap()).expect("a connection");
     client.call(12, &FetchRequest::default().with_replica_id(BrokerId(1))).expect("an answer");
     assert!(client.call(9, &request).expect("an answer").throttle_time_ms > 0);
+}
+
+#[test]
+fn a_fetch_that_waits_loses_its_right_with_the_acl() {
+    let (node, mut admin) = guarded_node(&[]);
+    assert_eq!(admin.create_topic("t", 1).expect("an answer").code(), 0);
+    create(&mut admin, vec![acl("Topic t literal Read", CLIENT, Permission::Allow)]);
+    let partition = FetchPartition::default().with_partition_max_bytes(1000);
+    let topic = FetchTopic::default().with_topic(name("t")).with_partitions(vec![partition]);
+    let fetch = FetchRequest::default().with_replica_id(BrokerId(-1)).with_topics(vec![topic]);
+    let connect = || Wire::connect(&node.bootstrap()).expect("a connection");
+    let code = || connect().call(12, &fetch).expect("an answer").responses[0].partitions[0].error_code;
+    retry(code);
+
+    let mut client = connect();
+    let waiting = client.send(12, &fetch.clone().with_min_bytes(1).with_max_wait_ms(60_000)).expect("sent");
+    assert!(!client.is_answered(Duration::from_millis(200)).expect("an open connection"));
+    clear(&mut admin);
+    retry(|| i16::from(code() == 0));
+    assert_eq!(admin.produce("t", 0, batch(&["secret"])).expect("an answer").0.code(), 0);
+    let answer = client.receive::<FetchRequest>(12, waiting).expect("an answer");
+    assert_eq!(answer.responses[0].partitions[0].error_code, 29, "{answer:?}");
 }
 
 /// The controller listener is open while the log is read. At its beginning there is no ACL, so everybody could do everything.

@@ -3,10 +3,11 @@
 
 use std::time::{Duration, Instant};
 
+use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use protocol::messages::create_topics_request::CreatableTopic;
+use protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::{
     AlterClientQuotasRequest, ApiVersionsRequest, BrokerId, CreateTopicsRequest, FetchRequest,
@@ -158,6 +159,28 @@ fn opening_fetch(partitions: i32) -> FetchRequest {
     let topic =
         FetchTopic::default().with_topic(name("t")).with_partitions((0..partitions).map(partition).collect());
     FetchRequest::default().with_replica_id(BrokerId(-1)).with_session_epoch(0).with_topics(vec![topic])
+}
+
+/// Two replicas make the answer to the Produce wait, and the Fetch before it keeps that answer from being looked at.
+#[test]
+fn a_producer_pays_although_it_leaves_before_its_answer() {
+    let cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], Mode::KRAFT, &[]);
+    let connect = || Wire::connect(&cluster.nodes[0].bootstrap()).expect("a connection");
+    let mut wire = connect();
+    set(&mut wire, "producer_byte_rate", 10_000.0);
+    let replicas = CreatableReplicaAssignment::default().with_broker_ids(vec![BrokerId(1), BrokerId(2)]);
+    let topic = CreatableTopic::default().with_name(name("t")).with_assignments(vec![replicas]);
+    let topic = topic.with_num_partitions(-1).with_replication_factor(-1);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+    assert_eq!(wire.call(7, &request).expect("an answer").topics[0].error_code, 0);
+    let fetch = |min_bytes| opening_fetch(1).with_min_bytes(min_bytes).with_max_wait_ms(60_000);
+
+    let mut leaving = connect();
+    leaving.send(12, &fetch(i32::MAX)).expect("sent");
+    leaving.send(9, &produce_request("t", 0, batch(&[vec![b'x'; 500_000]])).with_acks(-1)).expect("sent");
+    wire.call(12, &fetch(1)).expect("the records are there");
+    let answer = wire.call(9, &produce_request("t", 0, batch(&["small"]))).expect("an answer");
+    assert!(answer.throttle_time_ms > 10_000, "{answer:?}");
 }
 
 #[test]

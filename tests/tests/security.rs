@@ -549,7 +549,7 @@ fn large_fetches_in_tls_have_every_byte() {
         ["security.protocol=SASL_SSL", "sasl.mechanism=PLAIN", "sasl.username=ann", &password, &authority];
     let kcat = |words: &[&str]| {
         let mut kcat = Command::new("kcat");
-        kcat.args(["-b", &bootstrap, "-t", "large", "-m", "60"]).args(words);
+        kcat.args(["-b", &bootstrap, "-t", "large", "-p", "0", "-m", "60"]).args(words);
         let out = kcat.args(settings.iter().flat_map(|setting| ["-X", setting])).output().expect("kcat runs");
         assert!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
         out.stdout

@@ -91,7 +91,11 @@ fn rdkafka(shell: &Shell) -> Result<(), Failed> {
     let path = path.and_then(|path| Path::new(path).parent());
     let sources = path.ok_or_else(|| Failed("cargo does not know where rdkafka is".to_owned()))?;
     let dir = folder(shell, "rdkafka");
-    unless_stamped(&dir, &[], &sources.display().to_string(), || copy_writable(shell, sources, &dir))?;
+    unless_stamped(&dir, &[], &sources.display().to_string(), || {
+        copy_writable(shell, sources, &dir)?;
+        // Otherwise cargo takes the copy for a member of our workspace.
+        shell.run_in(&dir, &[], "sh", &["-c", "printf '\\n[workspace]\\n' >> Cargo.toml"])
+    })?;
     let target = folder(shell, "rdkafka-target").display().to_string();
     let env = [("CARGO_TARGET_DIR", target.as_str()), ("CARGO_PROFILE_DEV_DEBUG", "0")];
     shell.run_in(&dir, &env, "cargo", &["test", "-q", "--tests", "--no-run"])

@@ -15,12 +15,13 @@ pub(crate) mod answer;
 pub(crate) mod read;
 mod rights;
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use metadata::authorizer::Access;
 use net::{Outbox, RequestOutcome};
 use protocol::messages::FetchRequest;
 use protocol::{Decodable, ErrorCode, Principal, StrBytes};
@@ -106,15 +107,11 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
             return RequestOutcome::Answered;
         }
     };
-    let forbidden = match ctx.authorizer {
-        None => Vec::new(),
-        Some(_) => {
-            let access = ctx.access(connection, header.api_key);
-            let image = ctx.metadata.image();
-            rights::forbidden(&image, &access, limits.follower.is_some(), &mut session.partitions)
-        }
-    };
-    let fetch = Fetch {
+    let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
+    let forbidden = access.as_ref().map_or_else(Vec::new, |access| {
+        rights::forbidden(&ctx.metadata.image(), access, limits.follower.is_some(), &mut session.partitions)
+    });
+    let mut fetch = Fetch {
         ctx: ctx.clone(),
         version,
         correlation_id: header.correlation_id,
@@ -137,7 +134,10 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         session.lock().park(&wait);
     }
     RequestOutcome::Pending(Box::pin(async move {
-        let results = fetch.wait(&wait, deadline).await;
+        let mut results = fetch.wait(&wait, deadline).await;
+        if let Some(access) = access.and_then(|access| fetch.ctx.changed_access(&access)) {
+            fetch.check_again(&access, &mut results);
+        }
         let mut out = Outbox::new();
         fetch.answer(results, &mut out);
         drop(charge);
@@ -176,6 +176,15 @@ impl Fetch {
                 return read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
             }
         }
+    }
+
+    /// Drops the results of partitions whose right was taken away during the wait.
+    fn check_again(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
+        let (image, is_follower) = (self.ctx.metadata.image(), self.limits.follower.is_some());
+        let lost = rights::forbidden(&image, access, is_follower, &mut self.session.partitions);
+        let keys: HashSet<_> = lost.iter().map(|partition| &partition.key).collect();
+        results.retain(|result| !keys.contains(&result.key));
+        self.forbidden.extend(lost);
     }
 
     fn answer(&self, mut results: Vec<ReadResult>, out: &mut Outbox) {

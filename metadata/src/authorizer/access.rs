@@ -95,6 +95,12 @@ impl Access {
         Self { is_own: true, ..Self::new(None, requester, api_key) }
     }
 
+    /// The access of the same request under these ACLs. `None` if they are those that it has.
+    pub fn under(&self, authorizer: Arc<Authorizer>) -> Option<Self> {
+        let is_other = !Arc::ptr_eq(self.authorizer.as_ref()?, &authorizer);
+        is_other.then(|| Self::new(Some(authorizer), self.requester.clone(), self.api_key))
+    }
+
     /// The client that asks. `None` if this node itself asks.
     pub fn requester(&self) -> Option<&Requester> {
         Some(&self.requester).filter(|_| !self.is_own)

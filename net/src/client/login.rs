@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
 use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use protocol::request::parse_response_header;
 use protocol::{Encodable, ErrorCode, Request, StrBytes, guard};
@@ -22,6 +21,7 @@ use tokio::time::Instant;
 use super::issued::TokenIssuer;
 use super::outgoing::Frame;
 use super::{Awaited, ClientError, ClientLimits, Outgoing, Queued, RequestWriter, Waiting};
+use crate::log_pause::LogPause;
 use crate::login::{nonce, now_ms};
 use crate::tls::{Lookup, TlsClient, TlsSettings};
 use crate::transport::Transport;
@@ -34,9 +34,6 @@ const ANSWER_BYTES: usize = 1024 * 1024;
 /// Part of the session after which the connection logs in again. Java's clients choose between 85 and 95 %.
 const RENEWAL: f64 = 0.85;
 
-/// The shortest time between two lines of the log about refused connections.
-const WARNING_PAUSE: Duration = Duration::from_secs(10);
-
 /// How an outgoing connection is protected, and as whom it logs in. `Debug` shows no secret.
 #[derive(Clone, Debug, Default)]
 pub struct ClientSecurity {
@@ -44,7 +41,7 @@ pub struct ClientSecurity {
     /// The text says why this side cannot log in.
     sasl: Option<Arc<Result<Login, String>>>,
     /// When the log last had a line about a refused connection.
-    warned: Arc<Mutex<Option<Instant>>>,
+    warned: Arc<LogPause>,
 }
 
 impl ClientSecurity {
@@ -82,12 +79,7 @@ impl ClientSecurity {
 impl ClientSecurity {
     /// Logs why a peer has refused this side. Such a connection is often tried again at once, so most lines are left out.
     pub(super) fn warn(&self, host: &str, port: u16, error: &ClientError) {
-        if !matches!(error, ClientError::Authentication(_) | ClientError::Tls(_)) {
-            return;
-        }
-        let mut warned = self.warned.lock();
-        if warned.is_none_or(|before| before.elapsed() >= WARNING_PAUSE) {
-            *warned = Some(Instant::now());
+        if matches!(error, ClientError::Authentication(_) | ClientError::Tls(_)) && self.warned.is_over() {
             tracing::warn!("Connection to {host}:{port} failed authentication due to: {error}");
         }
     }

@@ -28,6 +28,8 @@ pub(super) enum Watched {
     Memory,
     /// Answers that take memory, because a request before them is parked.
     Answers,
+    /// The turn of a request that is read, in whole or in part. It may wait for ever, unless others need its memory.
+    Turn,
 }
 
 /// What the memory budget lacks.
@@ -73,14 +75,18 @@ impl Patience {
         self.received += bytes;
     }
 
+    pub(super) fn waited(&self, now: Instant) -> Duration {
+        now.duration_since(self.since)
+    }
+
     /// The time between two checks.
     pub(super) fn period(&self) -> Duration {
-        self.limit / if self.watched == Watched::Frame { LOOKS } else { STALL }
+        self.limit / if matches!(self.watched, Watched::Frame | Watched::Turn) { LOOKS } else { STALL }
     }
 
     /// Returns the reason to end the connection, if it has waited too long.
     pub(super) fn check(&mut self, now: Instant, shortage: Shortage) -> Result<(), &'static str> {
-        let waited = now.duration_since(self.since);
+        let waited = self.waited(now);
         let for_frame = if shortage.is_exhausted { self.limit / PRESSURE } else { self.limit };
         match self.watched {
             Watched::Frame if waited >= for_frame => {
@@ -152,6 +158,7 @@ mod tests {
         assert_eq!(end_ms(Watched::Memory, EXHAUSTED, 1), Some(30_000));
         assert_eq!(end_ms(Watched::Answers, plenty, 0), None);
         assert_eq!(end_ms(Watched::Answers, CLOGGED, 0), Some(200));
+        assert_eq!(end_ms(Watched::Turn, EXHAUSTED, 0), None);
         assert_eq!(end_ms(Watched::Nothing, CLOGGED, 0), None);
     }
 

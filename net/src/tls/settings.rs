@@ -359,8 +359,8 @@ pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
 /// Loads a key, and checks that the certificate is for it.
 fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
     let unusable = |error: Error| format!("the key of the key store cannot be used: {error}");
-    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 8192 bits, EC with the curve \
-                   P-256, P-384 or P-521, or Ed25519";
+    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 8192 bits (not RSASSA-PSS), \
+                   EC with the curve P-256, P-384 or P-521, or Ed25519";
     let key = provider.key_provider.load_private_key(entry.key).map_err(|_| unknown)?;
     let own = CertifiedKey::new(entry.chain, key);
     match own.cert.first().and_then(|certificate| OldCertificate::parse(certificate)) {

@@ -163,6 +163,15 @@ impl TlsStream {
         read.map_ok(|()| self.unread.len())
     }
 
+    /// Gives a buffer of the pool back, and keeps a copy of the bytes that are not taken yet.
+    pub(crate) fn settle(&mut self) {
+        if self.received.len() > 2 * self.unread.len() {
+            let kept = self.received[self.unread.clone()].to_vec();
+            self.unread = 0..kept.len();
+            pool::put(std::mem::replace(&mut self.received, kept));
+        }
+    }
+
     /// Gives the buffer back if all its bytes are taken.
     fn release(&mut self) {
         if self.unread.is_empty() {

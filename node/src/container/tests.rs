@@ -94,7 +94,7 @@ fn the_compose_files_that_people_use() {
 
 /// The node accepts the properties.
 fn starts(mut properties: Pairs, what: &str) {
-    crate::own_keys::OwnKeys::take(&mut properties, None).unwrap();
+    crate::start::prepare(&mut properties, None).unwrap();
     if let Err(e) = check(properties) {
         panic!("{what}: {e}");
     }

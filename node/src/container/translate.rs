@@ -13,6 +13,7 @@ use metadata::config::{ConfigError, StaticConfig};
 
 use super::bitnami;
 use super::variables::{Family, Meaning, Pairs, Rank, meaning};
+use crate::config_providers;
 use crate::own_keys::{self, OwnKeys};
 
 /// What a container has besides its variables.
@@ -204,6 +205,7 @@ fn single_node(properties: &mut Pairs) {
 /// The keys that have no effect.
 fn without_effect(properties: &Pairs) -> Result<Vec<String>, ConfigError> {
     let mut kafkas = properties.clone();
+    config_providers::resolve(&mut kafkas).map_err(ConfigError::Invalid)?;
     own_keys::KEYS.iter().for_each(|(key, ..)| drop(kafkas.remove(*key)));
     let config = StaticConfig::new(kafkas)?;
     Ok(config.unused().chain(config.unknown()).map(str::to_owned).collect())

@@ -99,15 +99,17 @@ impl Key {
             return None;
         }
         let bytes = |name: &str| URL_SAFE_NO_PAD.decode(key[name].as_str()?.trim_end_matches('=')).ok();
-        let point = || Some([vec![4], bytes("x")?, bytes("y")?].concat());
-        // Issuers that are written in Java often put a zero before a number, for its sign. The library refuses such a key.
+        // Some issuers put a zero before a number, for its sign. Others leave out the zeros that a coordinate begins with.
         let number =
             |name: &str| Some(bytes(name)?.into_iter().skip_while(|byte| *byte == 0).collect::<Vec<u8>>());
+        let padded =
+            |digits: Vec<u8>, len: usize| Some([vec![0; len.checked_sub(digits.len())?], digits].concat());
+        let point = |len| Some([vec![4], padded(number("x")?, len)?, padded(number("y")?, len)?].concat());
         let material = match (key["kty"].as_str()?, key["crv"].as_str()) {
             ("RSA", _) => Material::Rsa { n: number("n")?, e: number("e")? },
-            ("EC", Some("P-256")) => Material::P256(point()?),
-            ("EC", Some("P-384")) => Material::P384(point()?),
-            ("EC", Some("P-521")) => Material::P521(point()?),
+            ("EC", Some("P-256")) => Material::P256(point(32)?),
+            ("EC", Some("P-384")) => Material::P384(point(48)?),
+            ("EC", Some("P-521")) => Material::P521(point(66)?),
             ("OKP", Some("Ed25519")) => Material::Ed25519(bytes("x")?),
             _ => return None,
         };
@@ -198,5 +200,10 @@ mod tests {
         let key = Key::parse(&json!({ "kty": "RSA", "n": "AP8A", "e": "AAEAAQ" })).unwrap();
         let Material::Rsa { n, e } = key.material else { panic!("another kind of key") };
         assert_eq!((n, e), (vec![255, 0], vec![1, 0, 1]));
+        let (long, short) =
+            (URL_SAFE_NO_PAD.encode([&[0][..], &[255; 32]].concat()), URL_SAFE_NO_PAD.encode([7; 31]));
+        let key = Key::parse(&json!({ "kty": "EC", "crv": "P-256", "x": long, "y": short })).unwrap();
+        let Material::P256(point) = key.material else { panic!("another kind of key") };
+        assert_eq!(point, [&[4][..], &[255; 32], &[0], &[7; 31]].concat());
     }
 }
