@@ -20,8 +20,6 @@ pub(super) use self::keys::{SendingSecret, count_records};
 
 /// With the value `off`, the process encrypts whatever the kernel can do.
 const SWITCH: &str = "MINIKAFKA_KERNEL_TLS";
-/// The most bytes that one key encrypts. RFC 8446 allows five times as many for AES-GCM.
-const KEY_BYTES: u64 = 1 << 36;
 
 /// The type and the content of the records that carry no answers.
 type Record = (u8, &'static [u8]);
@@ -53,8 +51,6 @@ fn probe() -> io::Result<()> {
 /// The sending side of a connection whose key the kernel has.
 pub(super) struct KernelSender {
     secret: SendingSecret,
-    /// The bytes that the present key may still encrypt. At 0, a new key comes before the next answer.
-    allowance: u64,
 }
 
 impl KernelSender {
@@ -62,28 +58,14 @@ impl KernelSender {
     pub(super) fn start(socket: &TcpStream, secret: SendingSecret, records: u64) -> io::Result<Self> {
         system::attach(socket.as_fd())?;
         system::set_key(socket.as_fd(), &secret.for_kernel(records)?)?;
-        Ok(Self { secret, allowance: KEY_BYTES })
+        Ok(Self { secret })
     }
 
-    /// Notes that the socket has taken so many bytes.
-    pub(super) fn count(&mut self, bytes: usize) {
-        self.allowance = self.allowance.saturating_sub(bytes as u64);
-    }
-
-    /// Notes that the peer asks for a new key.
-    pub(super) fn retire_key(&mut self) {
-        self.allowance = 0;
-    }
-
-    /// Changes the key if that is due. `WouldBlock` if the socket does not take the announcement now.
+    /// Announces a new key, and sets it. `WouldBlock` if the socket does not take the announcement now: then nothing has changed.
     pub(super) fn try_update_key(&mut self, socket: &TcpStream) -> io::Result<()> {
-        if self.allowance == 0 {
-            try_send(socket, KEY_UPDATE)?;
-            self.secret = self.secret.next();
-            system::set_key(socket.as_fd(), &self.secret.for_kernel(0)?)?;
-            self.allowance = KEY_BYTES;
-        }
-        Ok(())
+        try_send(socket, KEY_UPDATE)?;
+        self.secret = self.secret.next();
+        system::set_key(socket.as_fd(), &self.secret.for_kernel(0)?)
     }
 }
 

@@ -14,8 +14,8 @@ use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
-use rustls::Connection;
 use rustls::pki_types::CertificateDer;
+use rustls::{Connection, ProtocolVersion};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -24,6 +24,9 @@ use crate::pool;
 
 /// The most bytes of a peer until the handshake is complete. rustls would keep 64 KiB for anybody. Java allows 32 KiB for each message.
 const HANDSHAKE_BYTES: usize = 40 * 1024;
+/// The most bytes that one key of TLS 1.3 encrypts. From twice as many on, Java asks for a new key after each record, and rustls
+/// closes a connection that asks so often.
+const KEY_BYTES: u64 = 1 << 36;
 
 pub(crate) struct TlsStream {
     socket: TcpStream,
@@ -33,13 +36,23 @@ pub(crate) struct TlsStream {
     unread: Range<usize>,
     /// What is left of [`HANDSHAKE_BYTES`].
     allowance: usize,
+    /// What is left of [`KEY_BYTES`]. At 0, a new key comes before the next bytes.
+    key_bytes: u64,
     /// `None` while rustls encrypts.
     kernel: Option<KernelSender>,
 }
 
 impl TlsStream {
     pub(crate) fn new(socket: TcpStream, tls: Connection) -> Self {
-        Self { socket, tls, received: Vec::new(), unread: 0..0, allowance: HANDSHAKE_BYTES, kernel: None }
+        Self {
+            socket,
+            tls,
+            received: Vec::new(),
+            unread: 0..0,
+            allowance: HANDSHAKE_BYTES,
+            key_bytes: KEY_BYTES,
+            kernel: None,
+        }
     }
 
     /// Exchanges keys and certificates with the peer. If `log` learns the secret meanwhile, the kernel encrypts from then on.
@@ -71,11 +84,9 @@ impl TlsStream {
         self.kernel.is_some()
     }
 
-    /// Notes that the kernel has encrypted so many bytes.
+    /// Notes that so many bytes were encrypted.
     pub(crate) fn count(&mut self, bytes: usize) {
-        if let Some(kernel) = &mut self.kernel {
-            kernel.count(bytes);
-        }
+        self.key_bytes = self.key_bytes.saturating_sub(bytes as u64);
     }
 
     pub(crate) fn socket(&self) -> &TcpStream {
@@ -89,7 +100,11 @@ impl TlsStream {
 
     /// Encrypts as many bytes as the buffer for the socket takes, and returns their number.
     pub(crate) fn encrypt(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.tls.writer().write(bytes)
+        if self.key_bytes == 0 && self.tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
+            self.tls.refresh_traffic_keys().map_err(io::Error::other)?;
+            self.key_bytes = KEY_BYTES;
+        }
+        self.tls.writer().write(bytes).inspect(|taken| self.count(*taken))
     }
 
     /// Sends what has to come before the next bytes. False if the socket takes no more now.
@@ -104,9 +119,13 @@ impl TlsStream {
     fn send_due(&mut self) -> io::Result<()> {
         if let Some(kernel) = &mut self.kernel {
             if take_key_request(&mut self.tls)? {
-                kernel.retire_key();
+                self.key_bytes = 0;
             }
-            return kernel.try_update_key(&self.socket);
+            if self.key_bytes == 0 {
+                kernel.try_update_key(&self.socket)?;
+                self.key_bytes = KEY_BYTES;
+            }
+            return Ok(());
         }
         while self.tls.wants_write() {
             self.tls.write_tls(&mut Wire(&self.socket))?;
@@ -272,5 +291,34 @@ impl Write for Wire<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::tls::tests::pair;
+
+    #[tokio::test]
+    async fn a_key_that_is_used_up_is_replaced() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (client, server) = pair(TLS13_AES_128_GCM_SHA256, Arc::new(rustls::NoKeyLog));
+        let mut client = TlsStream::new(socket, client);
+        let mut server = TlsStream::new(listener.accept().await.unwrap().0, server);
+        tokio::try_join!(client.handshake(None), server.handshake(None)).unwrap();
+        server.count(KEY_BYTES as usize - 1);
+        for byte in [1, 2] {
+            server.write_all(&[byte]).await.unwrap();
+            assert_eq!(client.read_u8().await.unwrap(), byte);
+        }
+        let (records, _) = server.tls.dangerous_extract_secrets().unwrap().tx;
+        assert_eq!(records, 1, "only the second byte has the new key");
     }
 }
