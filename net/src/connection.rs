@@ -35,6 +35,7 @@ use crate::budget::{Charge, MemoryBudget, MemoryWait, Purpose};
 use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
+use crate::pool::BUFFER_BYTES;
 use crate::quotas::{Admission, ConnectionQuotas};
 use crate::read_buffer::{Front, ReadBuffer, STASH_BYTES};
 use crate::service::{ConnectionInfo, PendingAnswer, Reception, RequestOutcome, Service};
@@ -208,6 +209,7 @@ async fn serve<S: Service, R>(
         patience: Patience::new(bounds.limits.frame, Instant::now()),
         pace: Pace::new(),
         slow: None,
+        burdened: None,
         takes_http: hall.site.is_some(),
         bounds,
     };
@@ -216,7 +218,8 @@ async fn serve<S: Service, R>(
 
 enum Parked {
     Answered(Outbox, #[expect(dead_code, reason = "given back on drop")] Charge),
-    Pending(PendingAnswer),
+    /// With the memory that the request keeps.
+    Pending(PendingAnswer, usize),
     /// The connection ends for this reason, once the answers before it are sent.
     End(String),
 }
@@ -264,6 +267,8 @@ struct Connection<S: Service> {
     /// The pace of the first frame in the buffer, and the connection's place in the list of slow ones.
     pace: Pace,
     slow: Option<HolderPlace>,
+    /// Since when the connection has had a [burden](Self::burden) without a break, and its place in that list for it.
+    burdened: Option<(Instant, Option<HolderPlace>)>,
     /// Whether there is a page for browsers.
     takes_http: bool,
     bounds: Arc<Bounds>,
@@ -345,27 +350,38 @@ impl<S: Service> Connection<S> {
                 }
                 Wake::Timer if self.is_half_closed => return Ok(()),
                 Wake::Timer => {
-                    let (now, deadline) = (Instant::now(), self.deadline());
-                    self.check_patience(now)?;
-                    match self.patience.watched() {
-                        // The connection has no memory to read into, so the peer may not be the slow one.
-                        Watched::Frame if self.is_starved => {}
-                        Watched::Frame => self.look_at_pace(now),
-                        Watched::Memory => self.ask_for_room(),
-                        Watched::Answers | Watched::Turn => self.offer_buffer(self.patience.waited(now)),
-                        Watched::Nothing => {}
-                    }
-                    if now >= deadline && self.parked.is_empty() {
-                        return Ok(());
-                    }
-                    let next = match self.patience.watched() {
-                        Watched::Nothing => deadline.max(now + Duration::from_secs(1)),
-                        _ => now + self.patience.period(),
-                    };
+                    let Some(next) = self.check(Instant::now())? else { return Ok(()) };
                     idle.as_mut().reset(next);
                 }
             }
         }
+    }
+
+    /// Applies the rules about time. Returns the time of the next check, or `None` if nobody needs the connection any more.
+    fn check(&mut self, now: Instant) -> Result<Option<Instant>, End> {
+        self.check_patience(now)?;
+        self.offer_burden(now);
+        match self.patience.watched() {
+            // The connection has no memory to read into, so the peer may not be the slow one.
+            Watched::Frame if self.is_starved => {}
+            Watched::Frame => self.look_at_pace(now),
+            Watched::Memory => self.ask_for_room(),
+            Watched::Answers | Watched::Turn if self.patience.is_long(now) && self.is_abandoned() => {
+                return Ok(None);
+            }
+            Watched::Answers | Watched::Turn | Watched::Nothing => {}
+        }
+        let deadline = self.deadline();
+        let next = match self.patience.watched() {
+            Watched::Nothing => deadline.max(now + Duration::from_secs(1)),
+            _ => self.patience.next_check(now),
+        };
+        Ok((now < deadline || !self.parked.is_empty()).then_some(next))
+    }
+
+    /// Whether the peer has left. A muted one has not: its wait has an end, and its requests without answers are still served.
+    fn is_abandoned(&self) -> bool {
+        self.stream.has_peer_closed() && self.service.muted_until(&self.session).is_none()
     }
 
     /// Whether the unread bytes are an HTTP request.
@@ -391,13 +407,17 @@ impl<S: Service> Connection<S> {
 
     /// Notes what the connection now waits for. If that is new, returns the time of the first check.
     fn watch(&mut self) -> Option<Instant> {
+        let is_burdened = self.burden() > 0;
+        if is_burdened != self.burdened.is_some() {
+            self.burdened = is_burdened.then(|| (Instant::now(), None));
+        }
         let watched = if self.is_starved || self.is_frame_starved {
             Watched::Memory
         } else if self.parked_bytes >= FLUSH_BYTES {
             Watched::Answers
         } else if !self.read.is_empty() && self.has_room() && !self.is_half_closed {
             Watched::Frame
-        } else if !self.has_room() && self.read.len() > STASH_BYTES {
+        } else if !self.has_room() || is_burdened {
             Watched::Turn
         } else {
             Watched::Nothing
@@ -420,26 +440,37 @@ impl<S: Service> Connection<S> {
     fn look_at_pace(&mut self, now: Instant) {
         let (bytes, missing) = self.read.held_and_missing();
         let Some(left) = self.pace.look(now, self.patience.period(), missing) else { return };
-        self.list(Holding { bytes, left });
+        HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left });
     }
 
-    /// Lists a connection whose buffer waits for something else than its peer's bytes. That will likely take as long again.
-    fn offer_buffer(&mut self, waited: Duration) {
-        if self.read.len() > STASH_BYTES {
-            self.list(Holding { bytes: self.read.held_and_missing().0, left: waited });
+    /// The memory that waits for something else than the bytes of the peer: parked requests, and those that are read and wait for
+    /// their turn. 0 if closing the connection would hardly help others.
+    fn burden(&self) -> usize {
+        let kept = |parked: &Parked| if let Parked::Pending(_, kept) = parked { *kept } else { 0 };
+        let parked: usize = self.parked.iter().map(kept).sum();
+        let is_stuck = self.read.len() > STASH_BYTES && (!self.has_room() || !self.out.is_empty());
+        match is_stuck {
+            true => parked + self.read.held_and_missing().0,
+            false if parked >= BUFFER_BYTES => parked,
+            false => 0,
         }
     }
 
-    fn list(&mut self, holding: Holding) {
-        match &mut self.slow {
-            Some(place) => place.update(holding),
-            None => self.slow = Some(HolderPlace::new(&self.bounds.memory, holding)),
+    /// Lists the connection for its burden. That will likely stay as long again.
+    fn offer_burden(&mut self, now: Instant) {
+        match self.burden() {
+            0 => self.burdened = None,
+            bytes => {
+                let (since, place) = self.burdened.get_or_insert((now, None));
+                HolderPlace::set(place, &self.bounds.memory, Holding { bytes, left: now - *since });
+            }
         }
     }
 
-    /// Returns an error, which ends the connection, if others need its buffer.
+    /// Returns an error, which ends the connection, if others need its memory.
     fn check_place(&self, cx: &Context<'_>) -> Result<(), End> {
-        match self.slow.as_ref().is_some_and(|place| place.must_close(cx)) {
+        let mut places = self.slow.iter().chain(self.burdened.iter().flat_map(|(_, place)| place));
+        match places.any(|place| place.must_close(cx)) {
             true => {
                 Err(End::Refused("other requests need the memory that this slow request holds".to_owned()))
             }
@@ -487,6 +518,7 @@ impl<S: Service> Connection<S> {
                 }
             };
             let frame = self.read.take_frame(size);
+            let kept = self.service.kept_bytes(frame);
             let outcome = if self.parked.is_empty() {
                 self.service.call(&mut self.session, frame, &mut self.out)
             } else if !self.service.may_overtake(frame) {
@@ -519,13 +551,13 @@ impl<S: Service> Connection<S> {
                     self.hold(wait);
                     return Ok(false);
                 }
-                RequestOutcome::Pending(answer) => self.parked.push_back(Parked::Pending(answer)),
+                RequestOutcome::Pending(answer) => self.parked.push_back(Parked::Pending(answer, kept)),
                 RequestOutcome::Exclusive(answer) => {
-                    self.parked.push_back(Parked::Pending(answer));
+                    self.parked.push_back(Parked::Pending(answer, kept));
                     self.is_held = true;
                 }
                 RequestOutcome::Last(answer) => {
-                    self.parked.push_back(Parked::Pending(answer));
+                    self.parked.push_back(Parked::Pending(answer, kept));
                     return self.refuse(UNANSWERED.to_owned());
                 }
                 RequestOutcome::Close(reason) => return self.refuse(reason),
@@ -549,10 +581,11 @@ impl<S: Service> Connection<S> {
 
     /// Reads and handles nothing until `wait` completes.
     fn hold(&mut self, wait: impl Future<Output = ()> + Send + 'static) {
-        self.parked.push_back(Parked::Pending(Box::pin(async move {
+        let nothing = Box::pin(async move {
             wait.await;
             Some(Outbox::new())
-        })));
+        });
+        self.parked.push_back(Parked::Pending(nothing, 0));
         self.is_held = true;
     }
 
@@ -598,8 +631,7 @@ impl<S: Service> Connection<S> {
     async fn flush_slowly(&mut self, cancelled: &mut Cancellation) -> Result<(), End> {
         let _held = self.bounds.memory.charge_answer(self.out.memory());
         self.settle();
-        let began = Instant::now();
-        let mut reader = SlowReader::new(self.bounds.limits.frame, began, self.out.unsent());
+        let mut reader = SlowReader::new(self.bounds.limits.frame, Instant::now(), self.out.unsent());
         loop {
             let mut stalled = false;
             tokio::select! {
@@ -608,7 +640,7 @@ impl<S: Service> Connection<S> {
                 () = &mut *cancelled => return Err(End::Refused("the node is stopping".to_owned())),
                 () = tokio::time::sleep_until(reader.next_check().min(self.deadline())) => {
                     stalled = reader.has_stalled(Instant::now(), self.out.unsent());
-                    self.offer_buffer(began.elapsed());
+                    self.offer_burden(Instant::now());
                     self.check_place(&Context::from_waker(Waker::noop()))?;
                 }
             }
@@ -638,6 +670,10 @@ impl<S: Service> Connection<S> {
                 return Poll::Ready(wake);
             }
             if self.is_frame_starved {
+                // The timer comes first, because the queue can wake this task without an end.
+                if idle.as_mut().poll(cx).is_ready() {
+                    return Poll::Ready(Ok(Wake::Timer));
+                }
                 // True if the connection was not in the queue, or was woken. It must try again, since
                 // memory may have become free.
                 if self.memory.stand(Purpose::Decoding, cx) {
@@ -659,7 +695,7 @@ impl<S: Service> Connection<S> {
     fn poll_parked(&mut self, cx: &mut Context<'_>) -> Poll<Result<Wake, End>> {
         let mut wake = Poll::Pending;
         while self.out.len() < FLUSH_BYTES
-            && let Some(Parked::Pending(answer)) = self.parked.front_mut()
+            && let Some(Parked::Pending(answer, _)) = self.parked.front_mut()
         {
             match answer.as_mut().poll(cx) {
                 Poll::Ready(Some(out)) => {

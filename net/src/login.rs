@@ -302,6 +302,10 @@ impl<S: Reception> Service for Expiring<S> {
         self.service.may_overtake(frame)
     }
 
+    fn kept_bytes(&self, frame: &[u8]) -> usize {
+        self.service.kept_bytes(frame)
+    }
+
     fn is_turn_over(&self, own: &Self::ConnectionState) -> bool {
         self.service.is_turn_over(&own.state)
     }

@@ -53,6 +53,11 @@ pub trait Service: Send + Sync + 'static {
         true
     }
 
+    /// About how much memory the request in this frame keeps while it is pending.
+    fn kept_bytes(&self, frame: &[u8]) -> usize {
+        frame.len()
+    }
+
     /// Whether the last request was so much work that its answer should be sent before the next request is handled.
     fn is_turn_over(&self, _session: &Self::ConnectionState) -> bool {
         false

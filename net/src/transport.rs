@@ -8,8 +8,8 @@ pub(crate) mod kernel;
 mod stream;
 
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
@@ -67,6 +67,13 @@ impl Transport {
         }
     }
 
+    /// Whether the end of the peer's bytes has arrived, although there may be bytes before it. This needs no system call.
+    pub(crate) fn has_peer_closed(&self) -> bool {
+        let ready =
+            pin!(self.socket().ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop()));
+        matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+    }
+
     /// Waits until the socket takes bytes.
     pub(crate) async fn writable(&self) -> io::Result<()> {
         self.socket().ready(Interest::WRITABLE).await.map(drop)
@@ -111,8 +118,7 @@ impl AsyncWrite for Transport {
 
 #[cfg(test)]
 mod tests {
-    use std::future::{Future, poll_fn};
-    use std::pin::pin;
+    use std::future::poll_fn;
 
     use tokio::io::AsyncWriteExt;
     use tokio::net::TcpListener;

@@ -51,7 +51,13 @@ impl Service for Echo {
 
     fn call(&self, _session: &mut (), frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
         if frame.starts_with(b"w") {
-            return RequestOutcome::Pending(Box::pin(std::future::pending()));
+            let Some(charge) = self.memory.try_charge(frame.len(), Purpose::Decoding) else {
+                return RequestOutcome::Starved;
+            };
+            return RequestOutcome::Pending(Box::pin(async move {
+                let _kept = charge;
+                std::future::pending().await
+            }));
         }
         let needs = match frame {
             [b'd', rest @ ..] => std::str::from_utf8(rest).unwrap().parse().unwrap(),
@@ -356,24 +362,38 @@ async fn who_sends_slowly_makes_room_for_others() {
     assert_eq!(ends, [true, false], "the larger one is closed, and only that");
 }
 
-/// The other connection has no buffer yet, so it has no request that is watched.
-#[tokio::test]
-async fn a_request_behind_one_that_waits_for_ever_makes_room_for_others() {
+/// Sends requests that keep 6 MiB. Then another connection comes, and finds no memory for its first buffer.
+async fn makes_room_for_others(requests: &[Vec<u8>]) {
     let server = serve(1, ConnectionLimits::default(), quotas(100), 4 << 20).await;
     let mut held = server.connect(0).await;
-    let requests = [frame(b"w"), frame(&vec![b'x'; 6 << 20])].concat();
-    timeout(SOON, held.write_all(&requests)).await.unwrap().unwrap();
+    timeout(SOON, held.write_all(&requests.concat())).await.unwrap().unwrap();
     let read = async {
         while server.bounds.memory.used() < 6 << 20 {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
     timeout(SOON, read).await.unwrap();
-    // The reserve for first buffers is used up too.
-    let _others: Vec<_> =
-        std::iter::from_fn(|| server.bounds.memory.try_charge(4096, Purpose::FirstBuffer)).collect();
     server.served(0).await;
     assert!(is_closed(&mut held).await);
+}
+
+#[tokio::test]
+async fn requests_that_wait_for_ever_make_room_for_others() {
+    let large = |letter| frame(&vec![letter; 6 << 20]);
+    let (behind, parked) = ([frame(b"w"), large(b'x')], [frame(b"w"), large(b'w')]);
+    tokio::join!(makes_room_for_others(&behind), makes_room_for_others(&parked));
+}
+
+#[tokio::test]
+async fn a_connection_that_reads_nothing_ends_after_its_peer() {
+    let server = serve(1, impatient(Duration::from_millis(300)), quotas(100), PLENTY).await;
+    let mut staying = server.served(0).await;
+    staying.write_all(&[frame(b"w"), frame(b"e")].concat()).await.unwrap();
+    for next in [frame(b"e"), (-1i32).to_be_bytes().to_vec()] {
+        server.served(0).await.write_all(&[frame(b"w"), next].concat()).await.unwrap();
+    }
+    server.wait_for_connections(1).await;
+    assert!(timeout(A_WHILE, staying.read_u8()).await.is_err(), "it is still open");
 }
 
 #[tokio::test]

@@ -114,7 +114,15 @@ pub(crate) struct HolderPlace {
 }
 
 impl HolderPlace {
-    pub(crate) fn new(budget: &Arc<MemoryBudget>, holding: Holding) -> Self {
+    /// Takes a place, or updates the one that is there.
+    pub(crate) fn set(place: &mut Option<Self>, budget: &Arc<MemoryBudget>, holding: Holding) {
+        match place {
+            Some(place) => place.update(holding),
+            None => *place = Some(Self::new(budget, holding)),
+        }
+    }
+
+    fn new(budget: &Arc<MemoryBudget>, holding: Holding) -> Self {
         let mut holders = budget.holders.lock();
         let id = holders.next;
         holders.next += 1;
@@ -127,7 +135,7 @@ impl HolderPlace {
         self.left
     }
 
-    pub(crate) fn update(&mut self, holding: Holding) {
+    fn update(&mut self, holding: Holding) {
         self.left = holding.left;
         if let Some(listed) = self.budget.holders.lock().listed.get_mut(&self.id) {
             listed.holding = holding;

@@ -28,7 +28,8 @@ pub(super) enum Watched {
     Memory,
     /// Answers that take memory, because a request before them is parked.
     Answers,
-    /// The turn of a request that is read, in whole or in part. It may wait for ever, unless others need its memory.
+    /// Parked requests that keep much memory, or keep the connection from reading. They may wait for ever, unless others need
+    /// that memory or the peer has left.
     Turn,
 }
 
@@ -75,18 +76,27 @@ impl Patience {
         self.received += bytes;
     }
 
-    pub(super) fn waited(&self, now: Instant) -> Duration {
-        now.duration_since(self.since)
-    }
-
     /// The time between two checks.
     pub(super) fn period(&self) -> Duration {
         self.limit / if matches!(self.watched, Watched::Frame | Watched::Turn) { LOOKS } else { STALL }
     }
 
+    /// Whether the wait has taken the whole time limit.
+    pub(super) fn is_long(&self, now: Instant) -> bool {
+        now.duration_since(self.since) >= self.limit
+    }
+
+    /// The time of the check after this one. A turn can take days, so its checks become rare.
+    pub(super) fn next_check(&self, now: Instant) -> Instant {
+        match self.watched {
+            Watched::Turn => now + now.duration_since(self.since).clamp(self.period(), self.limit),
+            _ => now + self.period(),
+        }
+    }
+
     /// Returns the reason to end the connection, if it has waited too long.
     pub(super) fn check(&mut self, now: Instant, shortage: Shortage) -> Result<(), &'static str> {
-        let waited = self.waited(now);
+        let waited = now.duration_since(self.since);
         let for_frame = if shortage.is_exhausted { self.limit / PRESSURE } else { self.limit };
         match self.watched {
             Watched::Frame if waited >= for_frame => {
