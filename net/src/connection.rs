@@ -379,7 +379,7 @@ impl<S: Service> Connection<S> {
         Ok((now < deadline || !self.parked.is_empty()).then_some(next))
     }
 
-    /// Whether the peer has left. A muted one has not: its wait has an end, and its requests without answers are still served.
+    /// Whether the peer has left. A muted connection stays all the same: it may still have records with `acks=0` to write.
     fn is_abandoned(&self) -> bool {
         self.stream.has_peer_closed() && self.service.muted_until(&self.session).is_none()
     }
@@ -443,8 +443,7 @@ impl<S: Service> Connection<S> {
         HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left });
     }
 
-    /// The memory that waits for something else than the bytes of the peer: parked requests, and those that are read and wait for
-    /// their turn. 0 if closing the connection would hardly help others.
+    /// The memory of the parked requests, and of the read ones that wait for their turn. 0 if it is too little to help others.
     fn burden(&self) -> usize {
         let kept = |parked: &Parked| if let Parked::Pending(_, kept) = parked { *kept } else { 0 };
         let parked: usize = self.parked.iter().map(kept).sum();
@@ -456,7 +455,7 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Lists the connection for its burden. That will likely stay as long again.
+    /// Lists the connection among those that can be closed for memory. The age of the burden is the guess for its remaining time.
     fn offer_burden(&mut self, now: Instant) {
         match self.burden() {
             0 => self.burdened = None,

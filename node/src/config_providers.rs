@@ -68,7 +68,7 @@ pub(crate) fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), S
         .filter(|name| !name.is_empty())
         .map(|name| (name, provider(name)))
         .collect();
-    // Their parameters limit what others may read. They stay, to be named among the keys without an effect.
+    // The parameters of the providers have no effect. Their keys stay, so that the log says so.
     providers.keys().for_each(|name| drop(properties.remove(&format!("{KEY}.{name}.class"))));
     for (key, value) in properties {
         if names_another(value, &providers) {

@@ -223,6 +223,24 @@ fn is_foreign_class(properties: &StaticConfig, name: &str, class: &str) -> bool 
 mod tests {
     use super::*;
 
+    fn message(change: &[(&str, &str)], without: &[&str]) -> String {
+        let good = [
+            ("process.roles", "broker,controller"),
+            ("node.id", "1"),
+            ("controller.listener.names", "CONTROLLER"),
+            ("listeners", "PLAINTEXT://127.0.0.1:29800,CONTROLLER://127.0.0.1:29801"),
+            ("controller.quorum.voters", "1@127.0.0.1:29801"),
+            ("log.dirs", "good"),
+        ];
+        let mut properties: BTreeMap<String, String> = good
+            .iter()
+            .chain(change)
+            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
+            .collect();
+        properties.retain(|name, _| !without.contains(&name.as_str()));
+        configure(properties).map_or_else(|e| e.to_string(), |_| "good".to_owned())
+    }
+
     #[test]
     fn old_keys_have_successors() {
         let keys = ["port", "host.name", "x"].map(|key| (key.to_owned(), "1".to_owned()));
@@ -233,5 +251,43 @@ mod tests {
         );
         let other = BTreeMap::from([("x".to_owned(), "1".to_owned())]);
         assert!(without_effect(&StaticConfig::new(other).unwrap()).unwrap().ends_with("unknown to Kafka: x"));
+    }
+
+    #[test]
+    fn asks_for_what_there_is() {
+        assert_eq!(message(&[("some.key", "x")], &[]), "good");
+        let zookeeper = [("zookeeper.connect", "z:1"), ("listeners", "PLAINTEXT://:1")];
+        assert_eq!(message(&zookeeper, &["process.roles", "controller.listener.names"]), "good");
+        assert_eq!(message(&[("zookeeper.connect", "z:1")], &[]), "good");
+        assert!(message(&[], &["process.roles"]).contains("\"process.roles\""));
+        let handler = "listener.name.x.plain.sasl.server.callback.handler.class";
+        assert!(message(&[(handler, "org.example.Users")], &[]).contains(handler));
+        assert!(message(&[("authorizer.class.name", "a.B")], &[]).starts_with("authorizer.class.name"));
+        for key in
+            ["create.topic.policy.class.name", "alter.config.policy.class.name", "principal.builder.class"]
+        {
+            let refused = message(&[(key, "org.example.Policy")], &[]);
+            let kafkas = format!(
+                "Invalid value org.example.Policy for configuration {key}: Class org.example.Policy could not be found."
+            );
+            assert!(refused.starts_with(&kafkas), "{refused}");
+        }
+        let default = "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder";
+        assert_eq!(message(&[("principal.builder.class", default)], &[]), "good");
+        let refused = message(&[("replica.selector.class", "org.example.Near")], &[]);
+        assert!(refused.starts_with("replica.selector.class: org.example.Near is unknown"), "{refused}");
+        assert_eq!(message(&[("replica.selector.class", RACK_AWARE_SELECTOR)], &[]), "good");
+        let assignors = |list| message(&[("group.consumer.assignors", list)], &[]);
+        assert!(assignors("range,org.example.Near").contains("org.example.Near is unknown"));
+        assert_eq!(assignors("uniform, org.apache.kafka.coordinator.group.assignor.RangeAssignor"), "good");
+        let voters = "1@127.0.0.1:29801,2@127.0.0.1:29802";
+        assert_eq!(message(&[("controller.quorum.voters", voters)], &[]), "good");
+    }
+
+    #[test]
+    fn lines_of_a_private_key_are_not_shown() {
+        let keys = ["MIIEvQIBADANBgkqhkiG9w0B", "some.key"].map(|key| (key.to_owned(), String::new()));
+        let warning = without_effect(&StaticConfig::new(BTreeMap::from(keys)).unwrap()).unwrap();
+        assert!(warning.contains("some.key") && !warning.contains("MIIE"), "{warning}");
     }
 }

@@ -1,7 +1,7 @@
 //! Lists connections that hold memory for slow requests, and decides which of them are closed
 //! when others need the memory.
 //!
-//! A connection is listed only after it has waited for its peer for a second, so quick ones pay nothing for this. The
+//! A connection is listed only after it has waited for its peer or for its turn, so quick ones pay nothing for this. The
 //! cost of a connection is the memory that it holds, times the time that its request still needs at its pace. So a
 //! large request that is almost complete costs little. A stalled request costs most, even if most of it has arrived.
 
