@@ -3,7 +3,8 @@
 //! One member decides for all of them, with a strategy that every member knows. The names and the rules are those of
 //! Apache Kafka, so that members in other languages can be in the same group.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::iter::successors;
 
 use crate::partition::TopicPartition;
 
@@ -128,9 +129,6 @@ fn round_robin(members: &[&Member], counts: &BTreeMap<String, i32>, assignment: 
 
 /// Members keep what they have. Then the others get what is free, and at last the fullest ones give something away.
 fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>, assignment: &mut Assignment) {
-    let readers = |partition: &TopicPartition| {
-        members.iter().copied().filter(|member| member.topics.contains(&partition.topic)).collect::<Vec<_>>()
-    };
     let owners = owners(members);
     let mut free = Vec::new();
     for partition in all(counts) {
@@ -140,16 +138,14 @@ fn sticky(members: &[&Member], counts: &BTreeMap<String, i32>, assignment: &mut 
         }
     }
     for partition in free {
-        let least = readers(&partition).into_iter().min_by_key(|member| assignment[&member.id].len());
-        if let Some(least) = least {
+        let readers = members.iter().filter(|member| member.topics.contains(&partition.topic));
+        if let Some(least) = readers.min_by_key(|member| assignment[&member.id].len()) {
             give(assignment, least, partition);
         }
     }
-    // Each move makes the difference between two members smaller, so this ends.
-    while let Some((from, to, partition)) = unfair(&readers, assignment) {
-        assignment.entry(from).or_default().remove(&partition);
-        assignment.entry(to).or_default().insert(partition);
-    }
+    // What nobody reads moves first, because nobody has to stop for that. If this can be fair, nothing else moves.
+    balance(members, assignment, |partition| !owners.contains_key(partition));
+    balance(members, assignment, |_| true);
 }
 
 /// Who reads each partition. If two members say so, the one with the newer assignment is right.
@@ -166,25 +162,60 @@ fn owners<'a>(members: &[&'a Member]) -> HashMap<&'a TopicPartition, &'a Member>
     owners
 }
 
-/// A partition whose reader has at least two more than another member that could read it.
-fn unfair<'a>(
-    readers: &impl Fn(&TopicPartition) -> Vec<&'a Member>,
+/// A partition that one member gives to another.
+struct Move<'a> {
+    partition: TopicPartition,
+    from: &'a Member,
+    to: &'a Member,
+}
+
+/// Makes the assignment as fair as it can be if only some partitions may move.
+///
+/// The second step of a cooperative change needs this: it can reach what the first step has planned, so it takes
+/// nothing away. Single moves are not enough, as a member in between may have to pass a partition on.
+fn balance(members: &[&Member], assignment: &mut Assignment, may_move: impl Fn(&TopicPartition) -> bool) {
+    // Each chain makes the difference between its two ends smaller and leaves the others as full as they are, so this ends.
+    while let Some(chain) = fairer(members, assignment, &may_move) {
+        for Move { partition, from, to } in chain {
+            assignment.entry(from.id.clone()).or_default().remove(&partition);
+            give(assignment, to, partition);
+        }
+    }
+}
+
+/// A shortest chain of moves from a member to one that has at least two partitions less.
+fn fairer<'a>(
+    members: &[&'a Member],
     assignment: &Assignment,
-) -> Option<(String, String, TopicPartition)> {
-    let mut fullest: Vec<(&String, &BTreeSet<TopicPartition>)> = assignment.iter().collect();
-    fullest.sort_by_key(|(_, partitions)| std::cmp::Reverse(partitions.len()));
-    fullest.into_iter().find_map(|(from, partitions)| {
-        let mut seen = BTreeSet::new();
-        partitions.iter().rev().find_map(|partition| {
+    may_move: impl Fn(&TopicPartition) -> bool,
+) -> Option<Vec<Move<'a>>> {
+    let load = |member: &Member| assignment[&member.id].len();
+    let mut emptiest = members.to_vec();
+    emptiest.sort_by_key(|member| load(member));
+    // The searches share these: what did not help a fuller member does not help the next one.
+    let (mut seen_members, mut seen_topics) = (HashSet::new(), HashSet::new());
+    for &giver in emptiest.iter().rev() {
+        let mut reached_by = HashMap::new();
+        let mut next = VecDeque::from_iter(seen_members.insert(&giver.id).then_some(giver));
+        while let Some(from) = next.pop_front() {
+            let movable = assignment[&from.id].iter().rev().filter(|partition| may_move(partition));
             // All partitions of a topic have the same readers.
-            if !seen.insert(&partition.topic) {
-                return None;
+            for partition in movable.filter(|partition| seen_topics.insert(&partition.topic)) {
+                let readers = emptiest.iter().filter(|member| member.topics.contains(&partition.topic));
+                for &to in readers.filter(|member| seen_members.insert(&member.id)) {
+                    let last = Move { partition: partition.clone(), from, to };
+                    if load(to) + 1 < load(giver) {
+                        return Some(
+                            successors(Some(last), |step| reached_by.remove(&step.from.id)).collect(),
+                        );
+                    }
+                    reached_by.insert(&to.id, last);
+                    next.push_back(to);
+                }
             }
-            let to = readers(partition).into_iter().min_by_key(|member| assignment[&member.id].len())?;
-            let is_unfair = assignment[&to.id].len() + 1 < partitions.len();
-            is_unfair.then(|| (from.clone(), to.id.clone(), partition.clone()))
-        })
-    })
+        }
+    }
+    None
 }
 
 #[cfg(test)]
@@ -232,6 +263,26 @@ mod tests {
         old.owned = first["a"].iter().cloned().collect();
         let second = assign(Assignor::CooperativeSticky, &[old, member("b", &["t"])], &counts);
         assert_eq!((&second["a"], second["b"].len()), (&first["a"], 2));
+    }
+
+    #[test]
+    fn the_second_step_takes_nothing_away_when_subscriptions_differ() {
+        let counts = counts(&[("t0", 4), ("t1", 4), ("t2", 1)]);
+        let mut members = [
+            member("a", &["t0", "t1"]),
+            member("b", &["t0", "t1", "t2"]),
+            member("c", &["t1", "t2"]),
+            member("d", &["t1"]),
+        ];
+        members[1].owned =
+            [("t1", 1), ("t2", 0), ("t1", 0)].map(|(topic, index)| TopicPartition::new(topic, index)).into();
+        let first = assign(Assignor::CooperativeSticky, &members, &counts);
+        for member in &mut members {
+            member.owned = first[&member.id].iter().cloned().collect();
+        }
+        let second = assign(Assignor::CooperativeSticky, &members, &counts);
+        assert!(first.iter().all(|(id, kept)| kept.is_subset(&second[id])), "{first:?} {second:?}");
+        assert_eq!(second.values().flatten().count(), 9);
     }
 
     proptest! {
