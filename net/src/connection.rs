@@ -35,7 +35,6 @@ use crate::budget::{Charge, MemoryBudget, MemoryWait, Purpose};
 use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
-use crate::pool::BUFFER_BYTES;
 use crate::quotas::{Admission, ConnectionQuotas};
 use crate::read_buffer::{Front, ReadBuffer, STASH_BYTES};
 use crate::service::{ConnectionInfo, PendingAnswer, Reception, RequestOutcome, Service};
@@ -443,16 +442,11 @@ impl<S: Service> Connection<S> {
         HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left });
     }
 
-    /// The memory of the parked requests, and of the read ones that wait for their turn. 0 if it is too little to help others.
+    /// The memory that others could have if this connection ended.
     fn burden(&self) -> usize {
         let kept = |parked: &Parked| if let Parked::Pending(_, kept) = parked { *kept } else { 0 };
-        let parked: usize = self.parked.iter().map(kept).sum();
         let is_stuck = self.read.len() > STASH_BYTES && (!self.has_room() || !self.out.is_empty());
-        match is_stuck {
-            true => parked + self.read.held_and_missing().0,
-            false if parked >= BUFFER_BYTES => parked,
-            false => 0,
-        }
+        patience::burden(self.parked.iter().map(kept).sum(), is_stuck.then(|| self.read.held_and_missing().0))
     }
 
     /// Lists the connection among those that can be closed for memory. The age of the burden is the guess for its remaining time.

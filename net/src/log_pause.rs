@@ -1,8 +1,9 @@
 //! Keeps a peer that comes back at once from filling the log.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// The shortest time between two lines of one kind.
 const PAUSE: Duration = Duration::from_secs(10);
@@ -17,12 +18,24 @@ impl LogPause {
     }
 
     /// Whether a line may be written now. If so, the next pause begins.
-    pub(crate) fn is_over(&self) -> bool {
+    pub(crate) fn is_over(&self, now: Instant) -> bool {
         let mut last = self.0.lock();
-        let is_over = last.is_none_or(|last| last.elapsed() >= PAUSE);
+        let is_over = last.is_none_or(|last| now.duration_since(last) >= PAUSE);
         if is_over {
-            *last = Some(Instant::now());
+            *last = Some(now);
         }
         is_over
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_is_held_back_does_not_make_the_pause_longer() {
+        let (pause, start) = (LogPause::new(), Instant::now());
+        let written = (0..25).filter(|second| pause.is_over(start + Duration::from_secs(*second)));
+        assert_eq!(written.collect::<Vec<_>>(), [0, 10, 20]);
     }
 }

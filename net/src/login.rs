@@ -134,7 +134,11 @@ impl<'a> Entrance<'a> {
             Ok(Ok(Exchanged::Refused(answer, reason))) => (answer, reason),
             Ok(Ok(Exchanged::Closed(reason))) => {
                 static PAUSE: LogPause = LogPause::new();
-                return Err(if PAUSE.is_over() { Refused::Unproven(reason) } else { Refused::Repeated });
+                return Err(if PAUSE.is_over(Instant::now()) {
+                    Refused::Unproven(reason)
+                } else {
+                    Refused::Repeated
+                });
             }
             Ok(Err(error)) => return Err(error.into()),
             Err(_) => return Err(Refused::Unproven("the client did not log in in time".to_owned())),

@@ -79,7 +79,9 @@ impl ClientSecurity {
 impl ClientSecurity {
     /// Logs why a peer has refused this side. Such a connection is often tried again at once, so most lines are left out.
     pub(super) fn warn(&self, host: &str, port: u16, error: &ClientError) {
-        if matches!(error, ClientError::Authentication(_) | ClientError::Tls(_)) && self.warned.is_over() {
+        if matches!(error, ClientError::Authentication(_) | ClientError::Tls(_))
+            && self.warned.is_over(Instant::now())
+        {
             tracing::warn!("Connection to {host}:{port} failed authentication due to: {error}");
         }
     }

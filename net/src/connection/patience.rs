@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::pool::BUFFER_BYTES;
+
 /// While memory is short, the time limit is divided by this number.
 const PRESSURE: u32 = 6;
 /// For two checks, the time limit is divided by this number. If answers take too much memory, a peer that reads nothing for
@@ -115,6 +117,16 @@ impl Patience {
     }
 }
 
+/// The memory for which a connection may be closed: that of its `parked` requests, and the buffer of read ones that are `stuck`
+/// behind them. 0 if it is too little to help others, as with a consumer's fetch.
+pub(super) fn burden(parked: usize, stuck: Option<usize>) -> usize {
+    match stuck {
+        Some(buffer) => parked + buffer,
+        None if parked >= BUFFER_BYTES => parked,
+        None => 0,
+    }
+}
+
 /// Watches a peer that reads more slowly than the node sends.
 #[derive(Debug)]
 pub(super) struct SlowReader {
@@ -170,6 +182,13 @@ mod tests {
         assert_eq!(end_ms(Watched::Answers, CLOGGED, 0), Some(200));
         assert_eq!(end_ms(Watched::Turn, EXHAUSTED, 0), None);
         assert_eq!(end_ms(Watched::Nothing, CLOGGED, 0), None);
+    }
+
+    #[test]
+    fn small_parked_requests_alone_are_no_burden() {
+        assert_eq!(burden(BUFFER_BYTES - 1, None), 0);
+        assert_eq!(burden(BUFFER_BYTES, None), BUFFER_BYTES);
+        assert_eq!(burden(100, Some(BUFFER_BYTES)), BUFFER_BYTES + 100);
     }
 
     #[test]

@@ -180,6 +180,11 @@ impl SignedTokens {
 
 #[cfg(test)]
 mod tests {
+    use aws_lc_rs::rand::SystemRandom;
+    use aws_lc_rs::signature::{
+        ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, ECDSA_P521_SHA512_FIXED_SIGNING,
+        EcdsaKeyPair, KeyPair,
+    };
     use serde_json::json;
 
     use super::*;
@@ -193,6 +198,29 @@ mod tests {
         };
         assert!(counts("use", json!("sig")) && counts("key_ops", json!(["sign", "verify"])));
         assert!(!counts("use", json!("enc")) && !counts("key_ops", json!(["encrypt"])));
+    }
+
+    #[test]
+    fn each_curve_has_its_algorithm() {
+        let curves = [
+            ("P-256", "ES256", &ECDSA_P256_SHA256_FIXED_SIGNING),
+            ("P-384", "ES384", &ECDSA_P384_SHA384_FIXED_SIGNING),
+            ("P-521", "ES512", &ECDSA_P521_SHA512_FIXED_SIGNING),
+        ];
+        for (curve, algorithm, signing) in curves {
+            let pair = EcdsaKeyPair::generate(signing).unwrap();
+            let point = &pair.public_key().as_ref()[1..];
+            let [x, y] =
+                <[_; 2]>::from(point.split_at(point.len() / 2)).map(|half| URL_SAFE_NO_PAD.encode(half));
+            let keys =
+                KeySet(vec![Key::parse(&json!({ "kty": "EC", "crv": curve, "x": x, "y": y })).unwrap()]);
+            let signature = pair.sign(&SystemRandom::new(), b"token").unwrap();
+            for (_, named, _) in curves {
+                let is_signed = keys.is_signed(None, named, b"token", signature.as_ref());
+                assert_eq!(is_signed, named == algorithm, "{curve} as {named}");
+            }
+            assert!(!keys.is_signed(None, algorithm, b"other", signature.as_ref()), "{curve}");
+        }
     }
 
     #[test]
