@@ -18,6 +18,10 @@ const APACHE: usize = 4;
 const ROLES: [Role; 4] = [Role::Controller, Role::Broker, Role::Broker, Role::Broker];
 const TARGETS: [Target; 4] = [Target::Ours, Target::Ours, Target::Ours, Target::Apache];
 
+/// The number and size of the records that only a leader gets. Together they exceed `replica.fetch.max.bytes`.
+const LOST: usize = 4;
+const LOST_BYTES: usize = 300_000;
+
 minikafka_tests::in_both_modes!(each_follows_the_other, each_cuts_off_what_the_other_does_not_have);
 
 fn cluster(mode: Mode) -> Cluster {
@@ -107,13 +111,14 @@ fn each_cuts_off_what_the_other_does_not_have(mode: Mode) {
         cluster.wait_identical(&[leader, follower], topic, 0);
         cluster.node(follower).freeze();
         let mut wire = cluster.wire(leader);
-        // A frozen follower may still receive the answer to its last fetch. Records after that
-        // exist only on the leader.
-        (0..200).for_each(|_| produce_unreplicated(&mut wire, topic, "lost"));
+        // A frozen follower may still receive the answer to its last fetch, which cannot hold all of these records. They are
+        // few, because the follower must be back before its session ends.
+        let value = "lost".to_owned() + &".".repeat(LOST_BYTES);
+        (0..LOST).for_each(|_| produce_unreplicated(&mut wire, topic, &value));
         cluster.node_mut(leader).kill();
         cluster.node(follower).thaw();
         let lost = |log: &[u8]| log.windows(4).filter(|window| window == b"lost").count();
-        assert_eq!(lost(&cluster.log_bytes(leader, topic, 0)), 200);
+        assert_eq!(lost(&cluster.log_bytes(leader, topic, 0)), LOST);
         cluster.wait_partition(follower, topic, 0, |view| view.leader == Some(follower));
         for n in 0..8 {
             cluster.produce(topic, 0, &format!("new {n}"));
@@ -121,7 +126,7 @@ fn each_cuts_off_what_the_other_does_not_have(mode: Mode) {
         cluster.node_mut(leader).start();
         cluster.wait_partition(follower, topic, 0, |view| view.isr.len() == 2);
         let log = cluster.wait_identical(&[leader, follower], topic, 0);
-        assert!(lost(&log) < 200, "{topic}: what only the old leader had is still there");
+        assert!(lost(&log) < LOST, "{topic}: what only the old leader had is still there");
     }
 }
 

@@ -119,7 +119,10 @@ fn test(shell: &Shell) -> Result<(), Failed> {
         release.join().unwrap_or_else(|_| Err(Failed("the release build panicked".to_owned())))
     })?;
     let image = docker::run(shell, docker::Extent::Quick);
-    shell.run("cargo", &["test", "--workspace", "--no-fail-fast"])?;
+    // Most tests wait for the timers of their nodes, so a small machine runs more of them than it has processors.
+    let threads =
+        format!("--test-threads={}", std::thread::available_parallelism().map_or(1, usize::from).max(4));
+    shell.run("cargo", &["test", "--workspace", "--no-fail-fast", "--", &threads])?;
     image
 }
 
