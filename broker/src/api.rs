@@ -463,13 +463,13 @@ pub(crate) fn dispatch(
         return ctx
             .heavy
             .run(|| api.answer(ctx, connection, &header, frame, out))
-            .unwrap_or(RequestOutcome::Starved);
+            .unwrap_or(RequestOutcome::Busy);
     }
     if connection.produced.unpacking.is_heavy() {
         return ctx
             .unpackers
             .run(|| api.answer(ctx, connection, &header, frame, out))
-            .unwrap_or(RequestOutcome::Starved);
+            .unwrap_or(RequestOutcome::Busy);
     }
     api.answer(ctx, connection, &header, frame, out)
 }
@@ -496,6 +496,7 @@ impl Api {
                 ));
             }
         };
+        connection.kept_bytes = 0;
         let request = Request { ctx, connection, header, frame, decoded_bytes };
         match self.handler {
             Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),

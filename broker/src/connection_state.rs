@@ -23,6 +23,8 @@ pub(crate) struct ConnectionState {
     /// The address of this broker for this client, if it is not the advertised one.
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
+    /// The memory that the last request keeps while it waits. A Produce keeps none: its records are in the log.
+    pub(crate) kept_bytes: usize,
     /// Whether requests wait because of a client quota.
     pub(crate) muting: Arc<Muting>,
     /// The share session that the client has opened. It ends with the connection.
@@ -49,6 +51,7 @@ impl ConnectionState {
             principal: info.principal.clone(),
             reached: reached.map(Arc::new),
             produced: Produced::default(),
+            kept_bytes: 0,
             muting: Arc::default(),
             share_session: None,
             _open: Some(open),
@@ -63,6 +66,7 @@ impl ConnectionState {
             principal: self.principal.clone(),
             reached: self.reached.clone(),
             produced: Produced::default(),
+            kept_bytes: 0,
             muting: Arc::default(),
             share_session: None,
             _open: None,

@@ -3,7 +3,7 @@
 //! The table of APIs ([`crate::api`]) marks these requests.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use net::MemoryBudget;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -11,24 +11,18 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 /// The places for heavy requests.
 pub(crate) struct Heavy {
     free: AtomicUsize,
-    /// Whether a request has found no free place. Only then the end of a turn wakes the queue. A request that lacks memory
-    /// would wake itself otherwise, again and again.
-    is_wanted: AtomicBool,
-    /// Requests that find no free place wait in the queue of this budget.
+    /// Requests that find no free place wait in a queue of this budget.
     memory: Arc<MemoryBudget>,
 }
 
 impl Heavy {
     pub(crate) fn new(places: usize, memory: Arc<MemoryBudget>) -> Self {
-        Self { free: AtomicUsize::new(places), is_wanted: AtomicBool::new(false), memory }
+        Self { free: AtomicUsize::new(places), memory }
     }
 
     /// Calls `f` while another thread serves the other connections. `None` if there is no free place.
     pub(crate) fn run<T>(&self, f: impl FnOnce() -> T) -> Option<T> {
-        if self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1)).is_err() {
-            self.is_wanted.store(true, Ordering::SeqCst);
-            return None;
-        }
+        self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1)).ok()?;
         let _turn = Turn(self);
         Some(aside(f))
     }
@@ -47,9 +41,7 @@ struct Turn<'a>(&'a Heavy);
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
         self.0.free.fetch_add(1, Ordering::SeqCst);
-        if self.0.is_wanted.swap(false, Ordering::SeqCst) {
-            self.0.memory.wake();
-        }
+        self.0.memory.place_is_free();
     }
 }
 

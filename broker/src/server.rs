@@ -80,9 +80,8 @@ impl Service for BrokerService {
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
     }
 
-    /// The records of a Produce that waits are in the log.
-    fn kept_bytes(&self, frame: &[u8]) -> usize {
-        if frame.starts_with(&ApiKey::PRODUCE.to_be_bytes()) { 0 } else { frame.len() }
+    fn kept_bytes(&self, connection: &ConnectionState) -> usize {
+        connection.kept_bytes
     }
 
     fn is_turn_over(&self, connection: &ConnectionState) -> bool {

@@ -41,6 +41,25 @@ pub enum Purpose {
     Decoding,
 }
 
+/// What a task waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lack {
+    Memory(Purpose),
+    /// A place for a request with much work. The end of such a request wakes only these tasks: those that lack memory would
+    /// wake each other with their tries.
+    Place,
+}
+
+impl Lack {
+    /// The index of its queue.
+    fn line(self) -> usize {
+        match self {
+            Self::Place => 0,
+            Self::Memory(purpose) => 1 + purpose as usize,
+        }
+    }
+}
+
 /// The memory budget of all requests in flight: `queued.max.request.bytes`.
 pub struct MemoryBudget {
     limit: usize,
@@ -56,12 +75,12 @@ pub struct MemoryBudget {
     pub(crate) holders: Mutex<Holders>,
 }
 
-/// Tasks that wait for memory, with one queue for each purpose. Free memory that is of no use for one
+/// Tasks that wait, with one queue for each [`Lack`]. Free memory that is of no use for one
 /// purpose may be enough for another.
 #[derive(Default)]
 struct Waiters {
     next: u64,
-    lines: [BTreeMap<u64, Waker>; 3],
+    lines: [BTreeMap<u64, Waker>; 4],
 }
 
 impl Waiters {
@@ -154,19 +173,22 @@ impl MemoryBudget {
         }
     }
 
-    /// Wakes waiting tasks although no memory became free. Needed when they also wait for
-    /// something else that is free now.
-    pub fn wake(&self) {
-        self.release(0, false);
+    /// Wakes the connections whose request was [`Busy`](crate::RequestOutcome::Busy).
+    pub fn place_is_free(&self) {
+        if self.waiting.load(Ordering::SeqCst) > 0 {
+            let mut waiters = self.waiters.lock();
+            std::mem::take(&mut waiters.lines[Lack::Place.line()]).into_values().for_each(Waker::wake);
+            self.waiting.store(waiters.len(), Ordering::SeqCst);
+        }
     }
 
-    /// Wakes the first tasks of each queue, as many as may find enough memory.
+    /// Wakes the first tasks of each queue for memory, as many as may find enough memory.
     #[cold]
     fn wake_some(&self, used: usize) {
         let mut waiters = self.waiters.lock();
         // At least one task of each queue is woken, because it may take the overdraft.
         let count = 1 + self.limit.saturating_sub(used) / SMALL_BYTES;
-        for line in &mut waiters.lines {
+        for line in &mut waiters.lines[Lack::Place.line() + 1..] {
             for _ in 0..count {
                 let Some((_, waker)) = line.pop_first() else { break };
                 waker.wake();
@@ -237,12 +259,12 @@ impl MemoryWait {
         Self { budget: budget.clone(), place: None }
     }
 
-    /// Joins the queue, to be woken when memory becomes free.
+    /// Joins the queue, to be woken when what the task lacks becomes free.
     ///
     /// Returns true if the task was not in the queue: it is new, or it was woken. It must then
     /// try again before it sleeps.
-    pub(crate) fn stand(&mut self, purpose: Purpose, cx: &Context<'_>) -> bool {
-        let line = purpose as usize;
+    pub(crate) fn stand(&mut self, lack: Lack, cx: &Context<'_>) -> bool {
+        let line = lack.line();
         if self.place.is_some_and(|(other, _)| other != line) {
             self.leave();
         }
@@ -323,14 +345,28 @@ mod tests {
     }
 
     #[test]
+    fn a_free_place_wakes_nobody_who_lacks_memory() {
+        let budget = MemoryBudget::new(1000);
+        let cx = Context::from_waker(Waker::noop());
+        let mut waits =
+            [Lack::Place, Lack::Memory(Purpose::Decoding)].map(|lack| (MemoryWait::new(&budget), lack));
+        let mut woken = || waits.each_mut().map(|(wait, lack)| wait.stand(*lack, &cx));
+        assert_eq!(woken(), [true, true], "both are new");
+        budget.place_is_free();
+        assert_eq!(woken(), [true, false]);
+        drop(budget.try_charge(1, Purpose::Decoding));
+        assert_eq!(woken(), [false, true]);
+    }
+
+    #[test]
     fn who_waits_is_counted_until_it_leaves() {
         let budget = MemoryBudget::new(1000);
         let cx = Context::from_waker(Waker::noop());
         let mut one = MemoryWait::new(&budget);
         let mut other = MemoryWait::new(&budget);
-        assert!(one.stand(Purpose::Growth, &cx));
-        assert!(!one.stand(Purpose::Growth, &cx));
-        assert!(other.stand(Purpose::FirstBuffer, &cx));
+        assert!(one.stand(Lack::Memory(Purpose::Growth), &cx));
+        assert!(!one.stand(Lack::Memory(Purpose::Growth), &cx));
+        assert!(other.stand(Lack::Memory(Purpose::FirstBuffer), &cx));
         assert_eq!(budget.waiting.load(Ordering::SeqCst), 2);
         drop(one);
         assert_eq!(budget.waiting.load(Ordering::SeqCst), 1);

@@ -30,8 +30,8 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::patience::{Patience, Shortage, SlowReader, Watched};
-use crate::budget::holders::{HolderPlace, Holding, Pace};
-use crate::budget::{Charge, MemoryBudget, MemoryWait, Purpose};
+use crate::budget::holders::{Delay, HolderPlace, Holding, Pace};
+use crate::budget::{Charge, Lack, MemoryBudget, MemoryWait, Purpose};
 use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
@@ -204,7 +204,7 @@ async fn serve<S: Service, R>(
         admission,
         memory: MemoryWait::new(&bounds.memory),
         is_starved: false,
-        is_frame_starved: false,
+        frame_lacks: None,
         patience: Patience::new(bounds.limits.frame, Instant::now()),
         pace: Pace::new(),
         slow: None,
@@ -260,8 +260,8 @@ struct Connection<S: Service> {
     memory: MemoryWait,
     /// There was no memory for a read.
     is_starved: bool,
-    /// There was no memory for the first frame in the buffer.
-    is_frame_starved: bool,
+    /// Why the first frame in the buffer could not be handled.
+    frame_lacks: Option<Lack>,
     patience: Patience,
     /// The pace of the first frame in the buffer, and the connection's place in the list of slow ones.
     pace: Pace,
@@ -365,8 +365,9 @@ impl<S: Service> Connection<S> {
             Watched::Frame if self.is_starved => {}
             Watched::Frame => self.look_at_pace(now),
             Watched::Memory => self.ask_for_room(),
-            Watched::Answers | Watched::Turn if self.patience.is_long(now) && self.is_abandoned() => {
-                return Ok(None);
+            // Not earlier, because records with `acks=0` may wait for their turn, and their producer has done all that it must.
+            Watched::Answers | Watched::Turn if now >= self.deadline() && self.is_abandoned() => {
+                return Err(End::Refused("the peer has left, and its requests still wait".to_owned()));
             }
             Watched::Answers | Watched::Turn | Watched::Nothing => {}
         }
@@ -378,7 +379,7 @@ impl<S: Service> Connection<S> {
         Ok((now < deadline || !self.parked.is_empty()).then_some(next))
     }
 
-    /// Whether the peer has left. A muted connection stays all the same: it may still have records with `acks=0` to write.
+    /// Whether the peer has left. A muted connection stays all the same, because its wait has an end.
     fn is_abandoned(&self) -> bool {
         self.stream.has_peer_closed() && self.service.muted_until(&self.session).is_none()
     }
@@ -410,7 +411,7 @@ impl<S: Service> Connection<S> {
         if is_burdened != self.burdened.is_some() {
             self.burdened = is_burdened.then(|| (Instant::now(), None));
         }
-        let watched = if self.is_starved || self.is_frame_starved {
+        let watched = if self.is_starved || self.frame_lacks.is_some() {
             Watched::Memory
         } else if self.parked_bytes >= FLUSH_BYTES {
             Watched::Answers
@@ -439,7 +440,7 @@ impl<S: Service> Connection<S> {
     fn look_at_pace(&mut self, now: Instant) {
         let (bytes, missing) = self.read.held_and_missing();
         let Some(left) = self.pace.look(now, self.patience.period(), missing) else { return };
-        HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left });
+        HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left, delay: Delay::Sending });
     }
 
     /// The memory that others could have if this connection ended.
@@ -455,7 +456,11 @@ impl<S: Service> Connection<S> {
             0 => self.burdened = None,
             bytes => {
                 let (since, place) = self.burdened.get_or_insert((now, None));
-                HolderPlace::set(place, &self.bounds.memory, Holding { bytes, left: now - *since });
+                HolderPlace::set(
+                    place,
+                    &self.bounds.memory,
+                    Holding { bytes, left: now - *since, delay: Delay::Waiting },
+                );
             }
         }
     }
@@ -511,7 +516,6 @@ impl<S: Service> Connection<S> {
                 }
             };
             let frame = self.read.take_frame(size);
-            let kept = self.service.kept_bytes(frame);
             let outcome = if self.parked.is_empty() {
                 self.service.call(&mut self.session, frame, &mut self.out)
             } else if !self.service.may_overtake(frame) {
@@ -527,15 +531,19 @@ impl<S: Service> Connection<S> {
                 }
                 outcome
             };
-            self.is_frame_starved = matches!(outcome, RequestOutcome::Starved);
-            if !self.is_frame_starved {
+            self.frame_lacks = match outcome {
+                RequestOutcome::Starved => Some(Lack::Memory(Purpose::Decoding)),
+                RequestOutcome::Busy => Some(Lack::Place),
+                _ => None,
+            };
+            if self.frame_lacks.is_none() {
                 self.patience.end();
                 self.slow = None;
                 self.memory.leave();
             }
             match outcome {
                 RequestOutcome::Answered | RequestOutcome::Unanswered => {}
-                RequestOutcome::Starved => {
+                RequestOutcome::Starved | RequestOutcome::Busy => {
                     self.read.put_back(size);
                     return Ok(false);
                 }
@@ -544,13 +552,13 @@ impl<S: Service> Connection<S> {
                     self.hold(wait);
                     return Ok(false);
                 }
-                RequestOutcome::Pending(answer) => self.parked.push_back(Parked::Pending(answer, kept)),
+                RequestOutcome::Pending(answer) => self.park(answer),
                 RequestOutcome::Exclusive(answer) => {
-                    self.parked.push_back(Parked::Pending(answer, kept));
+                    self.park(answer);
                     self.is_held = true;
                 }
                 RequestOutcome::Last(answer) => {
-                    self.parked.push_back(Parked::Pending(answer, kept));
+                    self.park(answer);
                     return self.refuse(UNANSWERED.to_owned());
                 }
                 RequestOutcome::Close(reason) => return self.refuse(reason),
@@ -560,6 +568,11 @@ impl<S: Service> Connection<S> {
             }
         }
         Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial))
+    }
+
+    /// Parks the request that was just handled.
+    fn park(&mut self, answer: PendingAnswer) {
+        self.parked.push_back(Parked::Pending(answer, self.service.kept_bytes(&self.session)));
     }
 
     /// Ends the connection after the answers of the parked requests: they have had their effect. No frame is left for this turn.
@@ -587,7 +600,7 @@ impl<S: Service> Connection<S> {
     fn rest_if_muted(&mut self) {
         let Some(until) = self.service.muted_until(&self.session) else { return };
         self.read.settle();
-        let is_waiting = self.is_held || self.is_half_closed || self.is_starved || self.is_frame_starved;
+        let is_waiting = self.is_held || self.is_half_closed || self.is_starved || self.frame_lacks.is_some();
         if !is_waiting && !self.read.is_empty() {
             // It is not the peer that is slow.
             self.patience.end();
@@ -662,14 +675,14 @@ impl<S: Service> Connection<S> {
             if let Poll::Ready(wake) = self.poll_parked(cx) {
                 return Poll::Ready(wake);
             }
-            if self.is_frame_starved {
-                // The timer comes first, because the queue can wake this task without an end.
+            if let Some(lack) = self.frame_lacks {
+                // The timer comes first, because a busy queue can wake this task again and again.
                 if idle.as_mut().poll(cx).is_ready() {
                     return Poll::Ready(Ok(Wake::Timer));
                 }
                 // True if the connection was not in the queue, or was woken. It must try again, since
                 // memory may have become free.
-                if self.memory.stand(Purpose::Decoding, cx) {
+                if self.memory.stand(lack, cx) {
                     return Poll::Ready(Ok(Wake::Memory));
                 }
             } else if self.has_room()
@@ -721,7 +734,7 @@ impl<S: Service> Connection<S> {
             return Poll::Pending;
         }
         if self.read.room().is_none() {
-            self.memory.stand(self.read.wants(), cx);
+            self.memory.stand(Lack::Memory(self.read.wants()), cx);
             if !std::mem::replace(&mut self.is_starved, true) {
                 // The wait begins now, and needs its timer.
                 return Poll::Ready(Ok(Wake::Memory));

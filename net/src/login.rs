@@ -209,7 +209,7 @@ async fn ask<S: Service>(service: &S, state: &mut S::ConnectionState, frame: &mu
                 wait.await;
                 continue;
             }
-            RequestOutcome::Starved => {
+            RequestOutcome::Starved | RequestOutcome::Busy => {
                 tokio::time::sleep(Duration::from_millis(10)).await;
                 continue;
             }
@@ -306,8 +306,8 @@ impl<S: Reception> Service for Expiring<S> {
         self.service.may_overtake(frame)
     }
 
-    fn kept_bytes(&self, frame: &[u8]) -> usize {
-        self.service.kept_bytes(frame)
+    fn kept_bytes(&self, own: &Self::ConnectionState) -> usize {
+        self.service.kept_bytes(&own.state)
     }
 
     fn is_turn_over(&self, own: &Self::ConnectionState) -> bool {

@@ -24,6 +24,9 @@ pub enum RequestOutcome {
     /// There is no memory for the request now, and nothing was changed. The connection passes
     /// the same frame again later.
     Starved,
+    /// There is no free place for a request with much work, and nothing was changed. The connection passes the same frame
+    /// again after [`MemoryBudget::place_is_free`](crate::MemoryBudget::place_is_free).
+    Busy,
     /// The request must wait until this completes, and nothing was changed. The connection then passes the same
     /// frame again.
     Early(Pin<Box<dyn Future<Output = ()> + Send>>),
@@ -53,9 +56,9 @@ pub trait Service: Send + Sync + 'static {
         true
     }
 
-    /// About how much memory the request in this frame keeps while it is pending.
-    fn kept_bytes(&self, frame: &[u8]) -> usize {
-        frame.len()
+    /// The memory that the last request keeps while it is pending. If others need that memory, the connection may be closed.
+    fn kept_bytes(&self, _session: &Self::ConnectionState) -> usize {
+        0
     }
 
     /// Whether the last request was so much work that its answer should be sent before the next request is handled.

@@ -30,9 +30,11 @@ struct Echo {
 }
 
 impl Reception for Echo {
-    fn open(&self, _info: &ConnectionInfo) {}
+    fn open(&self, _info: &ConnectionInfo) -> usize {
+        0
+    }
 
-    fn logged_in(&self, _session: &mut (), _principal: &Arc<Principal>) {}
+    fn logged_in(&self, _kept: &mut usize, _principal: &Arc<Principal>) {}
 
     fn credentials(&self) -> &dyn Credentials {
         self
@@ -47,13 +49,15 @@ impl Credentials for Echo {
 }
 
 impl Service for Echo {
-    type ConnectionState = ();
+    /// The memory that the last request keeps.
+    type ConnectionState = usize;
 
-    fn call(&self, _session: &mut (), frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+    fn call(&self, kept: &mut usize, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
         if frame.starts_with(b"w") {
             let Some(charge) = self.memory.try_charge(frame.len(), Purpose::Decoding) else {
                 return RequestOutcome::Starved;
             };
+            *kept = frame.len();
             return RequestOutcome::Pending(Box::pin(async move {
                 let _kept = charge;
                 std::future::pending().await
@@ -77,6 +81,10 @@ impl Service for Echo {
 
     fn may_overtake(&self, frame: &[u8]) -> bool {
         frame.starts_with(b"w")
+    }
+
+    fn kept_bytes(&self, kept: &usize) -> usize {
+        *kept
     }
 }
 
@@ -385,14 +393,17 @@ async fn requests_that_wait_for_ever_make_room_for_others() {
 }
 
 #[tokio::test]
-async fn a_connection_that_reads_nothing_ends_after_its_peer() {
-    let server = serve(1, impatient(Duration::from_millis(300)), quotas(100), PLENTY).await;
+async fn a_connection_that_reads_nothing_ends_after_its_peer_and_the_idle_time() {
+    let limits = ConnectionLimits { idle: Duration::from_secs(2), ..impatient(Duration::from_millis(300)) };
+    let server = serve(1, limits.clone(), quotas(100), PLENTY).await;
+    let start = Instant::now();
     let mut staying = server.served(0).await;
     staying.write_all(&[frame(b"w"), frame(b"e")].concat()).await.unwrap();
     for next in [frame(b"e"), (-1i32).to_be_bytes().to_vec()] {
         server.served(0).await.write_all(&[frame(b"w"), next].concat()).await.unwrap();
     }
     server.wait_for_connections(1).await;
+    assert!(start.elapsed() >= limits.idle, "records with acks=0 could have waited for their turn");
     assert!(timeout(A_WHILE, staying.read_u8()).await.is_err(), "it is still open");
 }
 

@@ -39,12 +39,14 @@ pub(crate) struct ControllerConnectionState {
     broker: Option<BrokerConnection>,
     /// Who sends the requests.
     requester: Requester,
+    /// The memory that the last request keeps until its answer.
+    kept_bytes: usize,
 }
 
 impl Reception for ControllerService {
     fn open(&self, info: &ConnectionInfo) -> ControllerConnectionState {
         let requester = Requester { principal: info.principal.clone(), host: info.peer.ip() };
-        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester }
+        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester, kept_bytes: 0 }
     }
 
     fn logged_in(&self, state: &mut ControllerConnectionState, principal: &Arc<Principal>) {
@@ -91,7 +93,8 @@ impl Service for ControllerService {
         let body = &frame[header.body_start..];
         // A malformed request counts as 0 bytes here. The handler refuses it.
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
-        let Some(charge) = self.memory.try_charge(frame.len() + decoded, Purpose::Decoding) else {
+        state.kept_bytes = frame.len() + decoded;
+        let Some(charge) = self.memory.try_charge(state.kept_bytes, Purpose::Decoding) else {
             return RequestOutcome::Starved;
         };
         state.broker = self.handle.note_heartbeat(&header, body, state.broker.take());
@@ -114,6 +117,10 @@ impl Service for ControllerService {
                 }
             }
         }))
+    }
+
+    fn kept_bytes(&self, state: &ControllerConnectionState) -> usize {
+        state.kept_bytes
     }
 }
 

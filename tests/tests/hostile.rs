@@ -190,6 +190,25 @@ fn large_frames_that_are_sent() {
 }
 
 #[test]
+fn small_fetches_that_wait_and_keep_much() {
+    let _alone = alone();
+    let node = Node::fresh(Target::Ours, &[("queued.max.request.bytes", "16000000")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    assert_eq!(wire.create_topic("many", 1).expect("an answer"), ErrorCode::NONE);
+    // Each topic without a name takes 3 bytes in the frame, and about 100 in memory.
+    let mut fetch = fetch_of_many(1, -1).with_min_bytes(i32::MAX).with_max_wait_ms(i32::MAX);
+    fetch.topics.resize(20_000, fetch_request::FetchTopic::default());
+    let bytes = encoded(12, &fetch);
+    let mut held: Vec<TcpStream> = (0..12).map(|_| connect(&node.bootstrap())).collect();
+    held.iter_mut().for_each(|stream| stream.write_all(&bytes).expect("the node reads"));
+    // The fetches want more than there is. The last ones get their memory only if the first ones are closed.
+    let closed = |line: &str| line.contains("other requests need the memory").then_some(());
+    node.output().wait(0, Duration::from_secs(25), closed).expect("a parked fetch gives way");
+    let (error, _) = wire.produce("many", 0, batch(&[vec![0; 900_000]])).expect("an answer");
+    assert_eq!(error, ErrorCode::NONE);
+}
+
+#[test]
 fn bytes_that_come_one_by_one() {
     let _alone = alone();
     let node = Node::fresh(Target::Ours, &[]);

@@ -86,13 +86,13 @@ pub(crate) struct Request<'a> {
 
 impl Request<'_> {
     /// Charges the memory for a copy of the frame and for the decoded request. `None` if there is not enough.
-    pub(crate) fn charge(&self) -> Option<Charge> {
-        let memory = self.frame.len().saturating_add(self.decoded_bytes);
-        self.ctx.bounds.memory.try_charge(memory, Purpose::Decoding)
+    pub(crate) fn charge(&mut self) -> Option<Charge> {
+        self.connection.kept_bytes = self.frame.len().saturating_add(self.decoded_bytes);
+        self.ctx.bounds.memory.try_charge(self.connection.kept_bytes, Purpose::Decoding)
     }
 
     /// Copies the request, so that the response may come later.
-    pub(super) fn into_call(self) -> Option<Call> {
+    pub(super) fn into_call(mut self) -> Option<Call> {
         let charge = self.charge()?;
         let Request { ctx, connection, header, frame, .. } = self;
         Some(Call {

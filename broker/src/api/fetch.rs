@@ -65,7 +65,7 @@ struct Fetch {
 }
 
 /// Handles a Fetch request. The response comes at once, or when there is enough data.
-pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Some(charge) = request.charge() else { return RequestOutcome::Starved };
     let Request { ctx, connection, header, frame, .. } = request;
     let mut body = Bytes::copy_from_slice(&frame[header.body_start..]);

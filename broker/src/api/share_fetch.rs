@@ -53,7 +53,7 @@ struct ShareFetch {
 }
 
 /// Handles a ShareFetch request.
-pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Some(charge) = request.charge() else { return RequestOutcome::Starved };
     let Request { ctx, connection, header, frame, .. } = request;
     let mut body = Bytes::copy_from_slice(&frame[header.body_start..]);

@@ -19,11 +19,21 @@ const STALLED: Duration = Duration::from_secs(24 * 60 * 60);
 /// A request that will be complete within this time is never closed.
 const SOON: Duration = Duration::from_secs(1);
 
+/// Why a request takes long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Delay {
+    /// The peer sends it slowly.
+    Sending,
+    /// It is parked, or waits for its turn. Honest clients have such requests all the time.
+    Waiting,
+}
+
 /// The memory that a request holds, and the time that it still needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Holding {
     pub(crate) bytes: usize,
     pub(crate) left: Duration,
+    pub(crate) delay: Delay,
 }
 
 impl Holding {
@@ -89,11 +99,16 @@ struct Listed {
 
 impl Holders {
     /// Closes the most expensive connections, until `bytes` are on their way back. The memory is for a connection
-    /// whose own request takes `own`. Requests that will be complete before that are spared.
+    /// whose own request takes `own`. Requests that will be complete before that are spared. So are waiting
+    /// requests, unless they hold that many bytes together: the memory is elsewhere then.
     pub(crate) fn make_room(&mut self, bytes: usize, own: Duration) {
         let mut freed: usize = self.listed.values().filter(|l| l.must_close).map(|l| l.holding.bytes).sum();
         let is_slow = |l: &&mut Listed| !l.must_close && l.holding.left > own.max(SOON);
         let mut slow: Vec<_> = self.listed.values_mut().filter(is_slow).collect();
+        let is_waiting = |listed: &Listed| listed.holding.delay == Delay::Waiting;
+        if slow.iter().filter(|l| is_waiting(l)).map(|l| l.holding.bytes).sum::<usize>() < bytes {
+            slow.retain(|listed| !is_waiting(listed));
+        }
         slow.sort_by_key(|listed| std::cmp::Reverse(listed.holding.cost()));
         for listed in slow {
             if freed >= bytes {
@@ -167,7 +182,9 @@ mod tests {
     fn the_slowest_and_largest_go_first_and_no_more_than_needed() {
         let budget = MemoryBudget::new(1000);
         let cx = Context::from_waker(Waker::noop());
-        let list = |bytes, seconds| HolderPlace::new(&budget, Holding { bytes, left: SECOND * seconds });
+        let list = |bytes, seconds| {
+            HolderPlace::new(&budget, Holding { bytes, left: SECOND * seconds, delay: Delay::Sending })
+        };
         let places = [list(400, 1), list(10, 600), list(300, 100), list(200, 100), list(100, 20)];
         let gone = || places.iter().map(|place| place.must_close(&cx)).collect::<Vec<_>>();
         budget.holders.lock().make_room(300, Duration::ZERO);
@@ -178,6 +195,19 @@ mod tests {
         assert_eq!(gone(), [false, true, true, true, false], "a request that is complete earlier is spared");
         budget.holders.lock().make_room(1000, Duration::ZERO);
         assert_eq!(gone(), [false, true, true, true, true], "an almost complete request is spared");
+    }
+
+    #[test]
+    fn waiting_requests_go_only_if_they_have_the_memory() {
+        let budget = MemoryBudget::new(1000);
+        let cx = Context::from_waker(Waker::noop());
+        let list = |bytes, delay| HolderPlace::new(&budget, Holding { bytes, left: SECOND * 60, delay });
+        let (small, sender) = (list(10, Delay::Waiting), list(5, Delay::Sending));
+        budget.holders.lock().make_room(300, Duration::ZERO);
+        assert_eq!([&small, &sender].map(|place| place.must_close(&cx)), [false, true]);
+        let large = list(300, Delay::Waiting);
+        budget.holders.lock().make_room(300, Duration::ZERO);
+        assert_eq!([&small, &large].map(|place| place.must_close(&cx)), [false, true]);
     }
 
     #[test]

@@ -83,11 +83,6 @@ impl Patience {
         self.limit / if matches!(self.watched, Watched::Frame | Watched::Turn) { LOOKS } else { STALL }
     }
 
-    /// Whether the wait has taken the whole time limit.
-    pub(super) fn is_long(&self, now: Instant) -> bool {
-        now.duration_since(self.since) >= self.limit
-    }
-
     /// The time of the check after this one. A turn can take days, so its checks become rare.
     pub(super) fn next_check(&self, now: Instant) -> Instant {
         match self.watched {

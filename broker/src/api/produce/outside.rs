@@ -60,7 +60,7 @@ pub(super) fn wait(
             RequestOutcome::Pending(answer)
             | RequestOutcome::Exclusive(answer)
             | RequestOutcome::Last(answer) => answer.await,
-            RequestOutcome::Starved | RequestOutcome::Early(_) => None,
+            RequestOutcome::Starved | RequestOutcome::Busy | RequestOutcome::Early(_) => None,
             RequestOutcome::Close(reason) => {
                 tracing::info!("a connection is closed: {reason}");
                 None
