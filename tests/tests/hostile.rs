@@ -192,7 +192,8 @@ fn large_frames_that_are_sent() {
 #[test]
 fn small_fetches_that_wait_and_keep_much() {
     let _alone = alone();
-    let node = Node::fresh(Target::Ours, &[("queued.max.request.bytes", "16000000")]);
+    let limits = [("socket.request.max.bytes", "2000000"), ("queued.max.request.bytes", "16000000")];
+    let node = Node::fresh(Target::Ours, &limits);
     let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
     assert_eq!(wire.create_topic("many", 1).expect("an answer"), ErrorCode::NONE);
     // Each topic without a name takes 3 bytes in the frame, and about 100 in memory.
