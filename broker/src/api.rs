@@ -62,7 +62,7 @@ use std::iter::once;
 use std::sync::Arc;
 
 use ::metadata::authorizer::Checked;
-use net::{Outbox, RequestOutcome};
+use net::{Kept, Outbox, RequestOutcome};
 use protocol::guard;
 use protocol::messages::{
     AddRaftVoterResponse, AllocateProducerIdsResponse, AlterClientQuotasResponse,
@@ -496,7 +496,7 @@ impl Api {
                 ));
             }
         };
-        connection.kept_bytes = 0;
+        connection.kept = Kept::default();
         let request = Request { ctx, connection, header, frame, decoded_bytes };
         match self.handler {
             Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use net::ConnectionInfo;
+use net::{ConnectionInfo, Kept};
 use protocol::Principal;
 
 use crate::client_quotas::Muting;
@@ -24,7 +24,7 @@ pub(crate) struct ConnectionState {
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
     /// The memory that the last request keeps while it waits. A Produce keeps none: its records are in the log.
-    pub(crate) kept_bytes: usize,
+    pub(crate) kept: Kept,
     /// Whether requests wait because of a client quota.
     pub(crate) muting: Arc<Muting>,
     /// The share session that the client has opened. It ends with the connection.
@@ -51,7 +51,7 @@ impl ConnectionState {
             principal: info.principal.clone(),
             reached: reached.map(Arc::new),
             produced: Produced::default(),
-            kept_bytes: 0,
+            kept: Kept::default(),
             muting: Arc::default(),
             share_session: None,
             _open: Some(open),
@@ -66,7 +66,7 @@ impl ConnectionState {
             principal: self.principal.clone(),
             reached: self.reached.clone(),
             produced: Produced::default(),
-            kept_bytes: 0,
+            kept: Kept::default(),
             muting: Arc::default(),
             share_session: None,
             _open: None,

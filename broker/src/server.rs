@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use net::{ConnectionInfo, Outbox, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, Kept, Outbox, Reception, RequestOutcome, Service};
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
 use protocol::scram::{ScramMechanism, TokenLogin};
@@ -80,8 +80,8 @@ impl Service for BrokerService {
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
     }
 
-    fn kept_bytes(&self, connection: &ConnectionState) -> usize {
-        connection.kept_bytes
+    fn kept(&self, connection: &ConnectionState) -> Kept {
+        connection.kept
     }
 
     fn is_turn_over(&self, connection: &ConnectionState) -> bool {

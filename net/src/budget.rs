@@ -6,8 +6,8 @@
 //!
 //! - A quarter of the budget is reserved for first buffers, so that large requests never block small ones.
 //! - If all requests wait for more memory, one of them may exceed the limit (an overdraft). So requests end one
-//!   by one and do not wait for each other forever. There is one overdraft for buffers, and one for decoding,
-//!   which always ends by itself.
+//!   by one and do not wait for each other forever. There is one overdraft for buffers, and one for decoding.
+//!   A request that is parked with it is closed when others need it ([`holders`]).
 //! - Answers already exist, so they are charged even above the limit, and are counted separately. Small requests
 //!   are read until answers alone take the whole budget. Once answers take half of it, connections whose peers do
 //!   not read are soon closed.
@@ -206,7 +206,26 @@ pub struct Charge {
     is_answer: bool,
 }
 
+/// The memory that pending requests keep.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Kept {
+    pub(crate) bytes: usize,
+    /// Whether that is the overdraft. Other requests may be unable to go on without it, however small it is.
+    pub(crate) is_overdraft: bool,
+}
+
+impl Kept {
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self { bytes: self.bytes + other.bytes, is_overdraft: self.is_overdraft || other.is_overdraft }
+    }
+}
+
 impl Charge {
+    /// What a request keeps that holds this charge while it is pending.
+    pub fn kept(&self) -> Kept {
+        Kept { bytes: self.bytes, is_overdraft: self.overdraft.is_some() }
+    }
+
     /// Takes more bytes. Returns false if there are not enough.
     pub(crate) fn try_grow(&mut self, bytes: usize, purpose: Purpose) -> bool {
         if !self.budget.try_take(bytes, purpose) {

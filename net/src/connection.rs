@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::patience::{Patience, Shortage, SlowReader, Watched};
 use crate::budget::holders::{Delay, HolderPlace, Holding, Pace};
-use crate::budget::{Charge, Lack, MemoryBudget, MemoryWait, Purpose};
+use crate::budget::{Charge, Kept, Lack, MemoryBudget, MemoryWait, Purpose};
 use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
@@ -218,7 +218,7 @@ async fn serve<S: Service, R>(
 enum Parked {
     Answered(Outbox, #[expect(dead_code, reason = "given back on drop")] Charge),
     /// With the memory that the request keeps.
-    Pending(PendingAnswer, usize),
+    Pending(PendingAnswer, Kept),
     /// The connection ends for this reason, once the answers before it are sent.
     End(String),
 }
@@ -443,11 +443,18 @@ impl<S: Service> Connection<S> {
         HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left, delay: Delay::Sending });
     }
 
+    /// The memory that the parked requests keep.
+    fn kept(&self) -> Kept {
+        self.parked.iter().fold(Kept::default(), |all, parked| match parked {
+            Parked::Pending(_, kept) => all.and(*kept),
+            _ => all,
+        })
+    }
+
     /// The memory that others could have if this connection ended.
     fn burden(&self) -> usize {
-        let kept = |parked: &Parked| if let Parked::Pending(_, kept) = parked { *kept } else { 0 };
         let is_stuck = self.read.len() > STASH_BYTES && (!self.has_room() || !self.out.is_empty());
-        patience::burden(self.parked.iter().map(kept).sum(), is_stuck.then(|| self.read.held_and_missing().0))
+        patience::burden(self.kept(), is_stuck.then(|| self.read.held_and_missing().0))
     }
 
     /// Lists the connection among those that can be closed for memory. The age of the burden is the guess for its remaining time.
@@ -455,12 +462,9 @@ impl<S: Service> Connection<S> {
         match self.burden() {
             0 => self.burdened = None,
             bytes => {
+                let delay = if self.kept().is_overdraft { Delay::Overdrawn } else { Delay::Waiting };
                 let (since, place) = self.burdened.get_or_insert((now, None));
-                HolderPlace::set(
-                    place,
-                    &self.bounds.memory,
-                    Holding { bytes, left: now - *since, delay: Delay::Waiting },
-                );
+                HolderPlace::set(place, &self.bounds.memory, Holding { bytes, left: now - *since, delay });
             }
         }
     }
@@ -484,7 +488,7 @@ impl<S: Service> Connection<S> {
 
     /// Closes slower connections if this one waits because of a lack of memory.
     fn ask_for_room(&self) {
-        if self.is_starved || self.bounds.memory.is_exhausted() {
+        if self.is_starved || matches!(self.frame_lacks, Some(Lack::Memory(_))) {
             self.bounds.memory.make_room(self.slow.as_ref().map_or(Duration::ZERO, HolderPlace::left));
         }
     }
@@ -572,7 +576,7 @@ impl<S: Service> Connection<S> {
 
     /// Parks the request that was just handled.
     fn park(&mut self, answer: PendingAnswer) {
-        self.parked.push_back(Parked::Pending(answer, self.service.kept_bytes(&self.session)));
+        self.parked.push_back(Parked::Pending(answer, self.service.kept(&self.session)));
     }
 
     /// Ends the connection after the answers of the parked requests: they have had their effect. No frame is left for this turn.
@@ -591,7 +595,7 @@ impl<S: Service> Connection<S> {
             wait.await;
             Some(Outbox::new())
         });
-        self.parked.push_back(Parked::Pending(nothing, 0));
+        self.parked.push_back(Parked::Pending(nothing, Kept::default()));
         self.is_held = true;
     }
 

@@ -26,7 +26,7 @@ pub mod tasks;
 pub mod tls;
 mod transport;
 
-pub use budget::{Charge, MemoryBudget, Purpose};
+pub use budget::{Charge, Kept, MemoryBudget, Purpose};
 pub use clock::{Clock, steady_ms, wall_ms};
 pub use connection::{Bounds, ConnectionLimits};
 pub use listener::{BindError, Listener};

@@ -20,6 +20,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
+use crate::budget::Kept;
 use crate::log_pause::LogPause;
 use crate::outbox::Outbox;
 use crate::service::{ConnectionInfo, Reception, RequestOutcome, Service};
@@ -306,8 +307,8 @@ impl<S: Reception> Service for Expiring<S> {
         self.service.may_overtake(frame)
     }
 
-    fn kept_bytes(&self, own: &Self::ConnectionState) -> usize {
-        self.service.kept_bytes(&own.state)
+    fn kept(&self, own: &Self::ConnectionState) -> Kept {
+        self.service.kept(&own.state)
     }
 
     fn is_turn_over(&self, own: &Self::ConnectionState) -> bool {

@@ -10,6 +10,7 @@ use protocol::Principal;
 use security::sasl::server::Credentials;
 use tokio::time::Instant;
 
+use crate::budget::Kept;
 use crate::outbox::Outbox;
 
 /// An answer that is not ready yet. It becomes one whole frame, or `None` to close the connection.
@@ -57,8 +58,8 @@ pub trait Service: Send + Sync + 'static {
     }
 
     /// The memory that the last request keeps while it is pending. If others need that memory, the connection may be closed.
-    fn kept_bytes(&self, _session: &Self::ConnectionState) -> usize {
-        0
+    fn kept(&self, _session: &Self::ConnectionState) -> Kept {
+        Kept::default()
     }
 
     /// Whether the last request was so much work that its answer should be sent before the next request is handled.

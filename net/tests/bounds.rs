@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use minikafka_net::tasks::Tasks;
 use minikafka_net::{
-    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, Listener, ListenerQuota, MemoryBudget,
+    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, Kept, Listener, ListenerQuota, MemoryBudget,
     Outbox, Purpose, QuotaSettings, Reception, RequestOutcome, Service,
 };
 use protocol::Principal;
@@ -30,11 +30,11 @@ struct Echo {
 }
 
 impl Reception for Echo {
-    fn open(&self, _info: &ConnectionInfo) -> usize {
-        0
+    fn open(&self, _info: &ConnectionInfo) -> Kept {
+        Kept::default()
     }
 
-    fn logged_in(&self, _kept: &mut usize, _principal: &Arc<Principal>) {}
+    fn logged_in(&self, _kept: &mut Kept, _principal: &Arc<Principal>) {}
 
     fn credentials(&self) -> &dyn Credentials {
         self
@@ -50,14 +50,14 @@ impl Credentials for Echo {
 
 impl Service for Echo {
     /// The memory that the last request keeps.
-    type ConnectionState = usize;
+    type ConnectionState = Kept;
 
-    fn call(&self, kept: &mut usize, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+    fn call(&self, kept: &mut Kept, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
         if frame.starts_with(b"w") {
             let Some(charge) = self.memory.try_charge(frame.len(), Purpose::Decoding) else {
                 return RequestOutcome::Starved;
             };
-            *kept = frame.len();
+            *kept = charge.kept();
             return RequestOutcome::Pending(Box::pin(async move {
                 let _kept = charge;
                 std::future::pending().await
@@ -83,7 +83,7 @@ impl Service for Echo {
         frame.starts_with(b"w")
     }
 
-    fn kept_bytes(&self, kept: &usize) -> usize {
+    fn kept(&self, kept: &Kept) -> Kept {
         *kept
     }
 }
@@ -390,6 +390,27 @@ async fn requests_that_wait_for_ever_make_room_for_others() {
     let large = |letter| frame(&vec![letter; 6 << 20]);
     let (behind, parked) = ([frame(b"w"), large(b'x')], [frame(b"w"), large(b'w')]);
     tokio::join!(makes_room_for_others(&behind), makes_room_for_others(&parked));
+}
+
+#[tokio::test]
+async fn a_small_request_that_waits_gives_the_overdraft_to_others() {
+    let server = serve(1, ConnectionLimits::default(), quotas(100), 8 << 20).await;
+    let memory = &server.bounds.memory;
+    let squeeze = memory.try_charge(6 << 20, Purpose::Growth).unwrap();
+    let mut parked = server.connect(0).await;
+    parked.write_all(&frame(&vec![b'w'; 100_000])).await.unwrap();
+    let is_parked = async {
+        while memory.used() != (6 << 20) + 100_000 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(SOON, is_parked).await.unwrap();
+    drop(squeeze);
+    // Nearly all memory is free now, but this request needs more than all.
+    let mut large = server.connect(0).await;
+    large.write_all(&frame(b"d9000000")).await.unwrap();
+    assert_eq!(timeout(SOON, large.read_i32()).await.unwrap().unwrap(), 8);
+    assert!(is_closed(&mut parked).await);
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
 use net::tasks::Tasks;
-use net::{ConnectionInfo, MemoryBudget, Outbox, Purpose, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, Kept, MemoryBudget, Outbox, Purpose, Reception, RequestOutcome, Service};
 use protocol::Principal;
 use protocol::api_versions;
 use protocol::guard;
@@ -40,13 +40,18 @@ pub(crate) struct ControllerConnectionState {
     /// Who sends the requests.
     requester: Requester,
     /// The memory that the last request keeps until its answer.
-    kept_bytes: usize,
+    kept: Kept,
 }
 
 impl Reception for ControllerService {
     fn open(&self, info: &ConnectionInfo) -> ControllerConnectionState {
         let requester = Requester { principal: info.principal.clone(), host: info.peer.ip() };
-        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester, kept_bytes: 0 }
+        ControllerConnectionState {
+            listener: info.listener.clone(),
+            broker: None,
+            requester,
+            kept: Kept::default(),
+        }
     }
 
     fn logged_in(&self, state: &mut ControllerConnectionState, principal: &Arc<Principal>) {
@@ -93,10 +98,10 @@ impl Service for ControllerService {
         let body = &frame[header.body_start..];
         // A malformed request counts as 0 bytes here. The handler refuses it.
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
-        state.kept_bytes = frame.len() + decoded;
-        let Some(charge) = self.memory.try_charge(state.kept_bytes, Purpose::Decoding) else {
+        let Some(charge) = self.memory.try_charge(frame.len() + decoded, Purpose::Decoding) else {
             return RequestOutcome::Starved;
         };
+        state.kept = charge.kept();
         state.broker = self.handle.note_heartbeat(&header, body, state.broker.take());
         let body = Bytes::copy_from_slice(body);
         let (handle, listener) = (self.handle.clone(), state.listener.clone());
@@ -119,8 +124,8 @@ impl Service for ControllerService {
         }))
     }
 
-    fn kept_bytes(&self, state: &ControllerConnectionState) -> usize {
-        state.kept_bytes
+    fn kept(&self, state: &ControllerConnectionState) -> Kept {
+        state.kept
     }
 }
 

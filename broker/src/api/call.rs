@@ -87,8 +87,10 @@ pub(crate) struct Request<'a> {
 impl Request<'_> {
     /// Charges the memory for a copy of the frame and for the decoded request. `None` if there is not enough.
     pub(crate) fn charge(&mut self) -> Option<Charge> {
-        self.connection.kept_bytes = self.frame.len().saturating_add(self.decoded_bytes);
-        self.ctx.bounds.memory.try_charge(self.connection.kept_bytes, Purpose::Decoding)
+        let memory = self.frame.len().saturating_add(self.decoded_bytes);
+        let charge = self.ctx.bounds.memory.try_charge(memory, Purpose::Decoding)?;
+        self.connection.kept = charge.kept();
+        Some(charge)
     }
 
     /// Copies the request, so that the response may come later.

@@ -26,6 +26,8 @@ pub(crate) enum Delay {
     Sending,
     /// It is parked, or waits for its turn. Honest clients have such requests all the time.
     Waiting,
+    /// It is parked with the overdraft.
+    Overdrawn,
 }
 
 /// The memory that a request holds, and the time that it still needs.

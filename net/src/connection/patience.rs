@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::budget::Kept;
 use crate::pool::BUFFER_BYTES;
 
 /// While memory is short, the time limit is divided by this number.
@@ -114,10 +115,10 @@ impl Patience {
 
 /// The memory for which a connection may be closed: that of its `parked` requests, and the buffer of read ones that are `stuck`
 /// behind them. 0 if it is too little to help others, as with a consumer's fetch.
-pub(super) fn burden(parked: usize, stuck: Option<usize>) -> usize {
+pub(super) fn burden(parked: Kept, stuck: Option<usize>) -> usize {
     match stuck {
-        Some(buffer) => parked + buffer,
-        None if parked >= BUFFER_BYTES => parked,
+        Some(buffer) => parked.bytes + buffer,
+        None if parked.bytes >= BUFFER_BYTES || parked.is_overdraft => parked.bytes,
         None => 0,
     }
 }
@@ -181,9 +182,11 @@ mod tests {
 
     #[test]
     fn small_parked_requests_alone_are_no_burden() {
-        assert_eq!(burden(BUFFER_BYTES - 1, None), 0);
-        assert_eq!(burden(BUFFER_BYTES, None), BUFFER_BYTES);
-        assert_eq!(burden(100, Some(BUFFER_BYTES)), BUFFER_BYTES + 100);
+        let kept = |bytes| Kept { bytes, is_overdraft: false };
+        assert_eq!(burden(kept(BUFFER_BYTES - 1), None), 0);
+        assert_eq!(burden(kept(BUFFER_BYTES), None), BUFFER_BYTES);
+        assert_eq!(burden(kept(100), Some(BUFFER_BYTES)), BUFFER_BYTES + 100);
+        assert_eq!(burden(Kept { bytes: 100, is_overdraft: true }, None), 100);
     }
 
     #[test]
