@@ -45,8 +45,8 @@ pub enum Purpose {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
     Memory(Purpose),
-    /// A place for a request with much work. The end of such a request wakes only these tasks: those that lack memory would
-    /// wake each other with their tries.
+    /// A place for a request with much work. It has its own queue: tasks that lack memory take a place for each try,
+    /// and would wake each other in a shared one.
     Place,
 }
 
@@ -210,7 +210,7 @@ pub struct Charge {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Kept {
     pub(crate) bytes: usize,
-    /// Whether that is the overdraft. Other requests may be unable to go on without it, however small it is.
+    /// Whether they have the overdraft. Then they can block other requests, even with few bytes.
     pub(crate) is_overdraft: bool,
 }
 
@@ -221,7 +221,7 @@ impl Kept {
 }
 
 impl Charge {
-    /// What a request keeps that holds this charge while it is pending.
+    /// What a pending request keeps with this charge.
     pub fn kept(&self) -> Kept {
         Kept { bytes: self.bytes, is_overdraft: self.overdraft.is_some() }
     }

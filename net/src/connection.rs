@@ -281,7 +281,7 @@ enum Wake {
     EndOfStream,
     /// The answer of the first parked request is ready.
     Ready,
-    /// There may be memory now for the first frame in the buffer, or there is none for a read.
+    /// There may be memory or a place now for the first frame in the buffer, or there is none for a read.
     Memory,
     /// The timer has fired.
     Timer,
@@ -365,7 +365,7 @@ impl<S: Service> Connection<S> {
             Watched::Frame if self.is_starved => {}
             Watched::Frame => self.look_at_pace(now),
             Watched::Memory => self.ask_for_room(),
-            // Not earlier, because records with `acks=0` may wait for their turn, and their producer has done all that it must.
+            // Only after the idle time: a producer with `acks=0` may leave while its records wait for their turn.
             Watched::Answers | Watched::Turn if now >= self.deadline() && self.is_abandoned() => {
                 return Err(End::Refused("the peer has left, and its requests still wait".to_owned()));
             }

@@ -101,8 +101,8 @@ struct Listed {
 
 impl Holders {
     /// Closes the most expensive connections, until `bytes` are on their way back. The memory is for a connection
-    /// whose own request takes `own`. Requests that will be complete before that are spared. So are waiting
-    /// requests, unless they hold that many bytes together: the memory is elsewhere then.
+    /// whose own request takes `own`. Requests that will be complete before that are spared. Waiting
+    /// requests are closed only if they hold `bytes` together. Otherwise closing them does not help.
     pub(crate) fn make_room(&mut self, bytes: usize, own: Duration) {
         let mut freed: usize = self.listed.values().filter(|l| l.must_close).map(|l| l.holding.bytes).sum();
         let is_slow = |l: &&mut Listed| !l.must_close && l.holding.left > own.max(SOON);

@@ -27,7 +27,7 @@ pub(super) enum Watched {
     Nothing,
     /// The rest of a frame.
     Frame,
-    /// Memory for a frame.
+    /// Memory or a place for a frame.
     Memory,
     /// Answers that take memory, because a request before them is parked.
     Answers,
