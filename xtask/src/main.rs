@@ -25,6 +25,7 @@ use shell::{Failed, Shell};
 const USAGE: &str = "\
 cargo xtask setup                     download what the tests need into target/test-setup (only missing parts)
 cargo xtask tidy                      formatting, lints, sizes, layers, and the links of rustdoc
+cargo xtask run [ARGUMENTS]           run a node that is not optimised: after a change, it is built in seconds
 cargo xtask check [NAME...]           tidy without rustdoc, and every test that needs only Rust; with names, only those tests
 cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Apache Kafka, the image
 cargo xtask package                   write an archive with the static program to target/packages
@@ -55,6 +56,9 @@ fn main() -> ExitCode {
     let result = match words.as_slice() {
         ["setup"] => setup::run(&shell),
         ["tidy"] => tidy::run(&shell),
+        ["run", words @ ..] => {
+            test::Builder::new(&shell).unoptimised_node().and_then(|node| shell.run(&node, words))
+        }
         ["check", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Check, filters),
         ["test", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Test, filters),
         ["package"] => package::run(&shell),

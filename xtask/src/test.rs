@@ -27,7 +27,7 @@ use crate::{cross, docker, setup, tidy};
 /// How much runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// Format, lints, and the tests that need only Rust.
+    /// Format, lints, and the tests that need only Rust, with a node that is not optimised.
     Check,
     /// Everything that can be set up on this machine.
     Test,
@@ -82,15 +82,33 @@ pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), F
 /// A step that is no test. It has passed (`None`), has failed, or says why this machine cannot run it.
 type Step = (&'static str, Result<Option<String>, Failed>);
 
-/// Builds the node and the tests. The image is tested meanwhile: its fixed ports must not meet those of the tests.
+/// Builds the node and the tests.
 fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> Result<Vec<Test>, Failed> {
     let mut builder = Builder::new(shell);
+    let tests = match scope {
+        Scope::Check => builder.tests_with_unoptimised_node()?,
+        Scope::Test => build_for_release(shell, &mut builder, is_whole, steps)?,
+    };
+    let lints = match (builder.has_warned, builder.has_clippy) {
+        (true, _) => Err(Failed("the build has printed warnings".to_owned())),
+        (false, has_clippy) => Ok((!has_clippy).then(|| "it is not installed".to_owned())),
+    };
+    steps.push(("clippy", lints));
+    Ok(tests)
+}
+
+/// The tests of the release build. The image is tested while they are built: its fixed ports must not meet theirs.
+fn build_for_release(
+    shell: &Shell,
+    builder: &mut Builder<'_>,
+    has_image: bool,
+    steps: &mut Vec<Step>,
+) -> Result<Vec<Test>, Failed> {
     // Other systems have only the portable way.
-    let has_portable = scope == Scope::Test && cfg!(target_os = "linux");
+    let has_portable = cfg!(target_os = "linux");
     let portable = if has_portable { builder.portable()? } else { Vec::new() };
     let node = shell.build_node("release")?;
     let mut tests = thread::scope(|threads| {
-        let has_image = is_whole && scope == Scope::Test;
         let image = has_image.then(|| {
             threads.spawn(|| shell.in_background("image", |shell| docker::test_if_possible(shell, &node)))
         });
@@ -102,11 +120,6 @@ fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> 
         tests.extend(programs::with_portable_node(shell, &tests)?);
         tests.extend(portable);
     }
-    let lints = match (builder.has_warned, builder.has_clippy) {
-        (true, _) => Err(Failed("the build has printed warnings".to_owned())),
-        (false, has_clippy) => Ok((!has_clippy).then(|| "it is not installed".to_owned())),
-    };
-    steps.push(("clippy", lints));
     Ok(tests)
 }
 

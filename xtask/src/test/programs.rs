@@ -36,13 +36,15 @@ pub(super) struct Test {
     pub(super) program: Program,
     /// The name that the program knows.
     pub(super) name: String,
-    /// The node with the feature `portable`, if the test runs for that feature.
-    pub(super) portable: Option<PathBuf>,
+    /// The node under test, if it is not the release build.
+    pub(super) node: Option<PathBuf>,
+    /// Whether the test runs for the feature `portable`.
+    is_portable: bool,
 }
 
 impl fmt::Display for Test {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let feature = if self.portable.is_some() { " (portable)" } else { "" };
+        let feature = if self.is_portable { " (portable)" } else { "" };
         write!(f, "{} {}{feature}", self.program.name, self.name)
     }
 }
@@ -72,16 +74,46 @@ impl<'a> Builder<'a> {
         )
     }
 
-    /// Builds the tests that have the feature `portable`, and the node with it. That overwrites `release/minikafka`.
+    /// Builds the tests that have the feature `portable`, and the node with it.
     pub(super) fn portable(&mut self) -> Result<Vec<Test>, Failed> {
-        let mut words = vec!["build", "--features", "minikafka-node/portable", "--bin", "minikafka"];
+        let mut words = vec!["--features", "minikafka-node/portable"];
         words.extend(PORTABLE_PROGRAMS.iter().flat_map(|name| ["--test", name]));
-        let programs = self.compile(&words)?;
         let node = portable_node(self.shell);
-        let moved = fs::rename(self.shell.program("release/minikafka"), &node);
-        moved.map_err(|e| Failed(format!("{}: {e}", node.display())))?;
-        let tests = list(self.shell, &programs)?;
-        Ok(tests.into_iter().map(|test| Test { portable: Some(node.clone()), ..test }).collect())
+        let tests = list(self.shell, &self.compile_with_node(&words, &node)?)?;
+        Ok(tests
+            .into_iter()
+            .map(|test| Test { node: Some(node.clone()), is_portable: true, ..test })
+            .collect())
+    }
+
+    /// Builds all tests and examples, and a node for them that is not optimised. After a small change, that takes seconds.
+    pub(super) fn tests_with_unoptimised_node(&mut self) -> Result<Vec<Test>, Failed> {
+        let node = unoptimised_node(self.shell);
+        let tests = list(self.shell, &self.compile_with_node(&["--tests", "--examples"], &node)?)?;
+        Ok(tests.into_iter().map(|test| Test { node: Some(node.clone()), ..test }).collect())
+    }
+
+    /// Builds only the node of [`Self::tests_with_unoptimised_node`], and returns its path.
+    pub(crate) fn unoptimised_node(&mut self) -> Result<String, Failed> {
+        let node = unoptimised_node(self.shell);
+        // With any test, the dependencies have the features that they have for all tests. So nothing is compiled twice.
+        self.compile_with_node(&["--test", "protocol"], &node)?;
+        Ok(node.display().to_string())
+    }
+
+    /// Builds the node beside these targets. Cargo writes it to `release/minikafka`, where people expect the release build.
+    fn compile_with_node(&mut self, targets: &[&str], node: &Path) -> Result<Vec<Program>, Failed> {
+        let release = PathBuf::from(self.shell.program("release/minikafka"));
+        let saved = release.with_extension("saved");
+        let was_there = fs::rename(&release, &saved).is_ok();
+        let programs = self.compile(&[&["build", "--bin", "minikafka"], targets].concat());
+        // Cargo makes hard links, and a rename between two links of one file would leave both.
+        let _ = fs::remove_file(node);
+        let moved = fs::rename(&release, node);
+        let restored = if was_there { fs::rename(&saved, &release) } else { Ok(()) };
+        let programs = programs?;
+        moved.and(restored).map_err(|e| Failed(format!("{}: {e}", node.display())))?;
+        Ok(programs)
     }
 
     /// Builds all tests and examples.
@@ -120,7 +152,11 @@ pub(super) fn with_portable_node(shell: &Shell, tests: &[Test]) -> Result<Vec<Te
     for beginning in PORTABLE_TESTS {
         let chosen = tests.iter().filter(|test| test.to_string().starts_with(beginning));
         let before = again.len();
-        again.extend(chosen.map(|test| Test { portable: Some(portable_node(shell)), ..test.clone() }));
+        again.extend(chosen.map(|test| Test {
+            node: Some(portable_node(shell)),
+            is_portable: true,
+            ..test.clone()
+        }));
         if again.len() == before {
             return Err(Failed(format!("no test begins with {beginning:?}: mend `PORTABLE_TESTS`")));
         }
@@ -130,6 +166,10 @@ pub(super) fn with_portable_node(shell: &Shell, tests: &[Test]) -> Result<Vec<Te
 
 fn portable_node(shell: &Shell) -> PathBuf {
     shell.target().join("release/minikafka-portable")
+}
+
+fn unoptimised_node(shell: &Shell) -> PathBuf {
+    shell.target().join("release/minikafka-unoptimised")
 }
 
 /// The test program that a message of cargo announces.
@@ -153,7 +193,12 @@ fn list(shell: &Shell, programs: &[Program]) -> Result<Vec<Test>, Failed> {
         let all = shell.read(&executable, &["--list", "--format=terse"])?;
         let ignored = shell.read(&executable, &["--list", "--format=terse", "--ignored"])?;
         let wanted = all.lines().filter(|line| !ignored.lines().any(|other| other == *line));
-        let test = |name: &str| Test { program: program.clone(), name: name.to_owned(), portable: None };
+        let test = |name: &str| Test {
+            program: program.clone(),
+            name: name.to_owned(),
+            node: None,
+            is_portable: false,
+        };
         tests.extend(wanted.filter_map(|line| line.strip_suffix(": test")).map(test));
     }
     Ok(tests)

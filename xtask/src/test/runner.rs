@@ -87,7 +87,7 @@ impl Running {
         let file = File::create(&output)?;
         let mut command = Command::new(&test.program.executable);
         command.args([&test.name, "--exact", "--nocapture"]).current_dir(&test.program.dir).env(UNMET, unmet);
-        command.envs(test.portable.iter().map(|node| ("MINIKAFKA_BIN", node)));
+        command.envs(test.node.iter().map(|node| ("MINIKAFKA_BIN", node)));
         let child = command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file).spawn()?;
         Ok(Self { child, started: Instant::now(), output })
     }
