@@ -151,6 +151,10 @@ fn quotas(session: &mut ParitySession) {
         r.entries.as_ref().is_some_and(|entries| entries.iter().map(values).sum::<usize>() == 5)
     });
     describe(session, "after removal", &[("user", 0, Some("ann"))], true);
+    // This quota applies to the script itself. Each later Produce would mute its connection.
+    let own = vec![entry(&[("client-id", None)], &[("producer_byte_rate", None)])];
+    session
+        .until(1, &AlterClientQuotasRequest::default().with_entries(own), |r| r.entries[0].error_code == 0);
 }
 
 fn upsertion(name: &str, mechanism: i8, iterations: i32) -> ScramCredentialUpsertion {
