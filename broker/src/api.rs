@@ -460,16 +460,10 @@ pub(crate) fn dispatch(
         return RequestOutcome::Close(format!("unsupported request: API key {key} version {version}"));
     };
     if api.work.is_much(frame.len()) {
-        return ctx
-            .heavy
-            .run(|| api.answer(ctx, connection, &header, frame, out))
-            .unwrap_or(RequestOutcome::Busy);
+        return ctx.heavy.run(|| api.answer(ctx, connection, &header, frame, out));
     }
     if connection.produced.unpacking.is_heavy() {
-        return ctx
-            .unpackers
-            .run(|| api.answer(ctx, connection, &header, frame, out))
-            .unwrap_or(RequestOutcome::Busy);
+        return ctx.unpackers.run(|| api.answer(ctx, connection, &header, frame, out));
     }
     api.answer(ctx, connection, &header, frame, out)
 }
@@ -486,9 +480,10 @@ impl Api {
         let (key, version) = (header.api_key, header.api_version);
         let checked = match self.handler {
             Handler::InPlace(_) => Ok(0),
-            _ => guard::check(key, version, &frame[header.body_start..]).map(|checked| checked.decoded_bytes),
+            _ => guard::check(key, version, &frame[header.body_start..])
+                .map(|checked| checked.decoded_bytes.saturating_add(frame.len())),
         };
-        let decoded_bytes = match checked {
+        let kept_bytes = match checked {
             Ok(bytes) => bytes,
             Err(e) => {
                 return RequestOutcome::Close(format!(
@@ -496,13 +491,11 @@ impl Api {
                 ));
             }
         };
-        connection.kept = Kept::default();
-        let request = Request { ctx, connection, header, frame, decoded_bytes };
+        connection.kept = Kept::bytes(kept_bytes);
+        let request = Request { ctx, connection, header, frame };
         match self.handler {
             Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),
-            Handler::Decoded(answer) => {
-                request.into_call().map_or(RequestOutcome::Starved, |call| answer(call, out))
-            }
+            Handler::Decoded(answer) => answer(request.into_call(), out),
         }
     }
 }

@@ -7,7 +7,6 @@ use metadata::delta::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use metadata::quotas::connection_rates;
 use protocol::features::TRANSACTION_VERSION;
-use tokio::runtime::Handle;
 
 use crate::blocking::blocking;
 use crate::bounds;
@@ -77,9 +76,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         ctx.share_states.set_partitions(count);
     }
     ctx.transactions.set_version(image.features.level(TRANSACTION_VERSION));
-    let changes = ctx.replicas.apply(delta, &turn, |logs| {
-        Handle::current().block_on(ctx.bounds.quotas.keep_files(logs));
-    });
+    let changes = ctx.replicas.apply(delta, &turn);
     if turn.is_over() {
         return;
     }

@@ -15,7 +15,7 @@ use protocol::rate::Window;
 pub struct Capacity {
     /// The memory for requests in flight, in bytes. Used if `queued.max.request.bytes` is not set.
     pub request_bytes: usize,
-    /// The largest number of open files, for connections and logs together.
+    /// The largest number of open files for connections.
     pub files: usize,
 }
 
@@ -68,8 +68,7 @@ pub(crate) fn connection_quotas(
         }
     };
     QuotaSettings {
-        connections: count(settings.max_connections.into()),
-        files: capacity.files,
+        connections: count(settings.max_connections.into()).min(capacity.files),
         creation_rate: rate(settings.max_connection_creation_rate.into()),
         window: Window::new(settings.quota_window_num, settings.quota_window_size_seconds),
         per_ip: count(settings.max_connections_per_ip.into()),
@@ -119,7 +118,7 @@ mod tests {
         let names = ["INTERNAL".to_owned(), "EXTERNAL".to_owned()];
         let capacity = Capacity { files: 50, ..Capacity::default() };
         let quotas = connection_quotas(&Layers::of(&fixed), &names, Some("INTERNAL"), capacity);
-        assert_eq!((quotas.connections, quotas.files), (100, 50));
+        assert_eq!(quotas.connections, 50);
         assert_eq!((quotas.creation_rate, quotas.per_ip), (i32::MAX as u32, 3));
         let own = |name: &str| quotas.listeners[name];
         assert_eq!(own("EXTERNAL"), ListenerQuota { connections: 20, creation_rate: 5 });

@@ -23,7 +23,7 @@ pub(crate) struct ConnectionState {
     /// The address of this broker for this client, if it is not the advertised one.
     pub(crate) reached: Option<Arc<Reached>>,
     pub(crate) produced: Produced,
-    /// The memory that the last request keeps while it waits. A Produce keeps none: its records are in the log.
+    /// What the last request keeps if it waits. Most Produce requests keep nothing: their records are in the log.
     pub(crate) kept: Kept,
     /// Whether requests wait because of a client quota.
     pub(crate) muting: Arc<Muting>,

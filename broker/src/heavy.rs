@@ -5,26 +5,30 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use net::MemoryBudget;
+use net::RequestOutcome;
 use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Notify;
 
-/// The places for heavy requests.
+/// The places for heavy requests. No place is promised to a request that waits: its connection may be busy with a slow peer.
 pub(crate) struct Heavy {
     free: AtomicUsize,
-    /// Requests that find no free place wait in a queue of this budget.
-    memory: Arc<MemoryBudget>,
+    freed: Arc<Notify>,
 }
 
 impl Heavy {
-    pub(crate) fn new(places: usize, memory: Arc<MemoryBudget>) -> Self {
-        Self { free: AtomicUsize::new(places), memory }
+    pub(crate) fn new(places: usize) -> Self {
+        Self { free: AtomicUsize::new(places), freed: Arc::default() }
     }
 
-    /// Calls `f` while another thread serves the other connections. `None` if there is no free place.
-    pub(crate) fn run<T>(&self, f: impl FnOnce() -> T) -> Option<T> {
-        self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1)).ok()?;
+    /// Calls `answer` while another thread serves the other connections. If there is no free place, the request waits for one.
+    pub(crate) fn run(&self, answer: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
+        // It exists before the look at the places, so it misses no place that becomes free.
+        let freed = self.freed.clone().notified_owned();
+        if self.free.fetch_update(Ordering::SeqCst, Ordering::SeqCst, |free| free.checked_sub(1)).is_err() {
+            return RequestOutcome::Early(Box::pin(freed));
+        }
         let _turn = Turn(self);
-        Some(aside(f))
+        aside(answer)
     }
 }
 
@@ -41,19 +45,27 @@ struct Turn<'a>(&'a Heavy);
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
         self.0.free.fetch_add(1, Ordering::SeqCst);
-        self.0.memory.place_is_free();
+        self.0.freed.notify_waiters();
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::task::{Context, Waker};
+
     use super::*;
 
     #[test]
     fn as_many_at_a_time_as_there_are_places() {
-        let heavy = Heavy::new(2, MemoryBudget::new(1000));
-        let inner = heavy.run(|| heavy.run(|| heavy.run(|| ()).is_some()));
-        assert_eq!(inner, Some(Some(false)));
-        assert_eq!(heavy.run(|| 7), Some(7));
+        let (heavy, mut third) = (Heavy::new(2), None);
+        heavy.run(|| {
+            heavy.run(|| {
+                third = Some(heavy.run(|| RequestOutcome::Answered));
+                RequestOutcome::Answered
+            })
+        });
+        let Some(RequestOutcome::Early(mut wait)) = third else { panic!("there was a third place") };
+        assert!(wait.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready());
+        assert!(matches!(heavy.run(|| RequestOutcome::Answered), RequestOutcome::Answered));
     }
 }

@@ -80,8 +80,8 @@ impl Service for BrokerService {
         matches!(api_key, Some(ApiKey::PRODUCE | ApiKey::FETCH))
     }
 
-    fn kept(&self, connection: &ConnectionState) -> Kept {
-        connection.kept
+    fn kept(&self, connection: &mut ConnectionState) -> Kept {
+        std::mem::take(&mut connection.kept)
     }
 
     fn is_turn_over(&self, connection: &ConnectionState) -> bool {

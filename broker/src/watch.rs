@@ -64,10 +64,7 @@ pub(crate) fn call(
         RequestOutcome::Pending(answer) => RequestOutcome::Pending(Waiting::begin(ctx, watch, answer)),
         RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(Waiting::begin(ctx, watch, answer)),
         RequestOutcome::Last(answer) => RequestOutcome::Last(Waiting::begin(ctx, watch, answer)),
-        outcome @ (RequestOutcome::Close(_)
-        | RequestOutcome::Starved
-        | RequestOutcome::Busy
-        | RequestOutcome::Early(_)) => {
+        outcome @ (RequestOutcome::Close(_) | RequestOutcome::Early(_)) => {
             codes::end();
             outcome
         }

@@ -9,10 +9,11 @@
 //! and their answers wait for their turn. If it is [`RequestOutcome::Exclusive`], the requests after it wait,
 //! so that they see its effect.
 //!
-//! [`patience`] has the rules about slow peers.
+//! [`crate::budget`] has the rules about memory, and [`patience`] those about slow peers.
 //!
 //! Invariants: answers leave in the order of their requests. A connection that waits for its next request holds no
-//! buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits.
+//! buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits. A parked
+//! request hears that its peer has left before it is polled again.
 
 mod patience;
 
@@ -29,15 +30,15 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
-use self::patience::{Patience, Shortage, SlowReader, Watched};
-use crate::budget::holders::{Delay, HolderPlace, Holding, Pace};
-use crate::budget::{Charge, Kept, Lack, MemoryBudget, MemoryWait, Purpose};
+use self::patience::{Held, Missing, Patience};
+use crate::budget::{Account, MemoryBudget, OWN_BYTES, Pressure};
 use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
+use crate::pool::BUFFER_BYTES;
 use crate::quotas::{Admission, ConnectionQuotas};
-use crate::read_buffer::{Front, ReadBuffer, STASH_BYTES};
-use crate::service::{ConnectionInfo, PendingAnswer, Reception, RequestOutcome, Service};
+use crate::read_buffer::{Front, ReadBuffer};
+use crate::service::{ConnectionInfo, Kept, PendingAnswer, Reception, RequestOutcome, Service};
 use crate::site::{Site, Visit, is_http};
 use crate::transport::Transport;
 
@@ -110,7 +111,7 @@ pub(crate) async fn run<S: Reception>(
     let ended = match &hall.protection {
         Protection { tls: None, sasl: None } => {
             let state = hall.service.open(&info);
-            serve(Transport::Plain(socket), state, hall.service.clone(), admission, &hall).await
+            serve(Transport::Plain(socket), &info, state, hall.service.clone(), admission, &hall).await
         }
         // Boxed, because it is larger than a plain connection.
         _ => Box::pin(serve_protected(socket, info.clone(), admission, &hall)).await,
@@ -171,30 +172,33 @@ async fn serve_protected<S: Reception>(
     };
     if let Some(session) = &session {
         service.logged_in(&mut state, &session.principal);
+        info.principal = session.principal.clone();
     }
     match (session, &hall.protection.sasl) {
         (Some(session), Some(sasl)) if session.ends_ms.is_some() => {
             let expiring = Arc::new(Expiring { service: service.clone(), sasl: sasl.clone() });
             let state = ExpiringState { state, session, login: None };
-            serve(transport, state, expiring, admission, hall).await
+            serve(transport, &info, state, expiring, admission, hall).await
         }
-        _ => serve(transport, state, service.clone(), admission, hall).await,
+        _ => serve(transport, &info, state, service.clone(), admission, hall).await,
     }
 }
 
 async fn serve<S: Service, R>(
     stream: Transport,
+    info: &ConnectionInfo,
     session: S::ConnectionState,
     service: Arc<S>,
     admission: Admission,
     hall: &Hall<R>,
 ) -> Result<(), End> {
     let bounds = hall.bounds.clone();
+    let (frames, kept) = bounds.memory.open(info);
     let connection = Connection {
         stream,
         service,
         session,
-        read: ReadBuffer::new(&bounds.memory),
+        read: ReadBuffer::default(),
         out: Outbox::new(),
         parked: VecDeque::new(),
         parked_bytes: 0,
@@ -202,13 +206,12 @@ async fn serve<S: Service, R>(
         is_half_closed: false,
         last_active: Instant::now(),
         admission,
-        memory: MemoryWait::new(&bounds.memory),
-        is_starved: false,
-        frame_lacks: None,
-        patience: Patience::new(bounds.limits.frame, Instant::now()),
-        pace: Pace::new(),
-        slow: None,
-        burdened: None,
+        frames,
+        granted: 0,
+        kept,
+        is_admitted: false,
+        patience: Patience::new(bounds.limits.frame),
+        period: None,
         takes_http: hall.site.is_some(),
         bounds,
     };
@@ -216,8 +219,7 @@ async fn serve<S: Service, R>(
 }
 
 enum Parked {
-    Answered(Outbox, #[expect(dead_code, reason = "given back on drop")] Charge),
-    /// With the memory that the request keeps.
+    Answered(Outbox),
     Pending(PendingAnswer, Kept),
     /// The connection ends for this reason, once the answers before it are sent.
     End(String),
@@ -257,17 +259,17 @@ struct Connection<S: Service> {
     admission: Admission,
     /// Bytes of the parked answers.
     parked_bytes: usize,
-    memory: MemoryWait,
-    /// There was no memory for a read.
-    is_starved: bool,
-    /// Why the first frame in the buffer could not be handled.
-    frame_lacks: Option<Lack>,
+    /// The memory of the read buffer.
+    frames: Account,
+    /// The part of it that the first frame has asked for, although the buffer may not have grown so far yet.
+    granted: usize,
+    /// The memory of parked requests and unsent answers.
+    kept: Account,
+    /// The first frame has waited for room in `kept`, and has it now.
+    is_admitted: bool,
     patience: Patience,
-    /// The pace of the first frame in the buffer, and the connection's place in the list of slow ones.
-    pace: Pace,
-    slow: Option<HolderPlace>,
-    /// Since when the connection has had a [burden](Self::burden) without a break, and its place in that list for it.
-    burdened: Option<(Instant, Option<HolderPlace>)>,
+    /// The time between two checks, if the timer runs for more than the idle time.
+    period: Option<Duration>,
     /// Whether there is a page for browsers.
     takes_http: bool,
     bounds: Arc<Bounds>,
@@ -281,7 +283,7 @@ enum Wake {
     EndOfStream,
     /// The answer of the first parked request is ready.
     Ready,
-    /// There may be memory or a place now for the first frame in the buffer, or there is none for a read.
+    /// There is memory now to handle the first frame in the buffer.
     Memory,
     /// The timer has fired.
     Timer,
@@ -293,7 +295,12 @@ impl<S: Service> Connection<S> {
         loop {
             let handled = self.handle_frames();
             self.service.turn_ended(&mut self.session);
-            let more = match handled {
+            if self.frames.is_counted() && !self.frames.has_free_pass(0) {
+                // A peer that sends without a pause would keep its large buffer for ever.
+                self.read.settle();
+                self.account();
+            }
+            let mut more = match handled {
                 Ok(more) => more,
                 Err(_) if self.takes_http && self.is_http() => {
                     let Self { stream, read, admission, .. } = self;
@@ -313,6 +320,8 @@ impl<S: Service> Connection<S> {
             self.take_ready();
             if !self.out.is_empty() {
                 let began = (!self.out.labels().is_empty()).then(Instant::now);
+                // A frame that waits for memory loses its place during a slow send, and must ask again.
+                more |= self.kept.is_waiting();
                 self.flush(&mut cancelled).await?;
                 if let Some(began) = began {
                     self.service.sent(self.out.labels(), began.elapsed());
@@ -320,6 +329,7 @@ impl<S: Service> Connection<S> {
                 }
             }
             if more {
+                self.account();
                 tokio::task::yield_now().await;
                 continue;
             }
@@ -329,11 +339,6 @@ impl<S: Service> Connection<S> {
             self.rest_if_muted();
             if !self.has_room() {
                 self.settle();
-            }
-            if let Some(check) = self.watch()
-                && check < idle.deadline()
-            {
-                idle.as_mut().reset(check);
             }
             let wake = tokio::select! {
                 biased;
@@ -345,6 +350,7 @@ impl<S: Service> Connection<S> {
                 Wake::Ready | Wake::Memory => {}
                 Wake::EndOfStream => {
                     self.is_half_closed = true;
+                    self.tell_peer_left();
                     idle.as_mut().reset(Instant::now() + HALF_CLOSED);
                 }
                 Wake::Timer if self.is_half_closed => return Ok(()),
@@ -358,25 +364,28 @@ impl<S: Service> Connection<S> {
 
     /// Applies the rules about time. Returns the time of the next check, or `None` if nobody needs the connection any more.
     fn check(&mut self, now: Instant) -> Result<Option<Instant>, End> {
-        self.check_patience(now)?;
-        self.offer_burden(now);
-        match self.patience.watched() {
-            // The connection has no memory to read into, so the peer may not be the slow one.
-            Watched::Frame if self.is_starved => {}
-            Watched::Frame => self.look_at_pace(now),
-            Watched::Memory => self.ask_for_room(),
-            // Only after the idle time: a producer with `acks=0` may leave while its records wait for their turn.
-            Watched::Answers | Watched::Turn if now >= self.deadline() && self.is_abandoned() => {
-                return Err(End::Refused("the peer has left, and its requests still wait".to_owned()));
-            }
-            Watched::Answers | Watched::Turn | Watched::Nothing => {}
-        }
+        self.check_memory(now, 0.0)?;
         let deadline = self.deadline();
-        let next = match self.patience.watched() {
-            Watched::Nothing => deadline.max(now + Duration::from_secs(1)),
-            _ => self.patience.next_check(now),
-        };
+        // Only after the idle time: a producer with `acks=0` may leave while its records wait for their turn.
+        if now >= deadline && !self.parked.is_empty() && self.is_abandoned() {
+            return Err(End::Refused("the peer has left, and its requests still wait".to_owned()));
+        }
+        self.period = self.wanted_period();
+        let next = self.period.map_or(deadline.max(now + Duration::from_secs(1)), |period| now + period);
         Ok((now < deadline || !self.parked.is_empty()).then_some(next))
+    }
+
+    /// Gives back memory that others need. An error ends the connection. `sent` is the part of the outbox that has left.
+    fn check_memory(&mut self, now: Instant, sent: f64) -> Result<(), End> {
+        let held = |account: &Account, done| {
+            account.is_counted().then(|| Held { pressure: account.pressure(), done })
+        };
+        let come = self.read.len() as f64 / self.read.first_frame_bytes().max(self.read.len()).max(1) as f64;
+        let (frame, kept) = (held(&self.frames, come), held(&self.kept, sent));
+        let frame = self.patience.check_frame(now, self.missing(), frame);
+        frame.and(self.patience.check_kept(now, kept)).map_err(|reason| End::Refused(reason.to_owned()))?;
+        self.answer_early_if_pressed();
+        Ok(())
     }
 
     /// Whether the peer has left. A muted connection stays all the same, because its wait has an end.
@@ -405,99 +414,64 @@ impl<S: Service> Connection<S> {
         !self.is_held && self.parked.len() < self.bounds.limits.parked && self.parked_bytes < PARKED_BYTES
     }
 
-    /// Notes what the connection now waits for. If that is new, returns the time of the first check.
-    fn watch(&mut self) -> Option<Instant> {
-        let is_burdened = self.burden() > 0;
-        if is_burdened != self.burdened.is_some() {
-            self.burdened = is_burdened.then(|| (Instant::now(), None));
-        }
-        let watched = if self.is_starved || self.frame_lacks.is_some() {
-            Watched::Memory
-        } else if self.parked_bytes >= FLUSH_BYTES {
-            Watched::Answers
-        } else if !self.read.is_empty() && self.has_room() && !self.is_half_closed {
-            Watched::Frame
-        } else if !self.has_room() || is_burdened {
-            Watched::Turn
+    fn missing(&self) -> Missing {
+        if self.frames.is_waiting() || self.kept.is_waiting() {
+            Missing::Memory
+        } else if !self.read.is_empty() && self.has_room() && self.out.is_empty() && !self.is_half_closed {
+            Missing::Bytes
         } else {
-            Watched::Nothing
-        };
-        let before = self.patience.watched();
-        if watched == Watched::Nothing {
-            self.patience.end();
-            return None;
+            Missing::Nothing
         }
-        (watched != before).then(|| {
-            let now = Instant::now();
-            if watched == Watched::Frame {
-                self.pace.begin(now, before != Watched::Memory);
-            }
-            self.patience.begin(watched, now)
+    }
+
+    /// How often the rules about time must be applied in this state.
+    fn wanted_period(&self) -> Option<Duration> {
+        match self.missing() {
+            _ if self.frames.is_counted() || self.kept.is_counted() => Some(self.patience.short_period()),
+            Missing::Memory | Missing::Bytes => Some(self.patience.long_period()),
+            Missing::Nothing => None,
+        }
+    }
+
+    fn pending(&self) -> impl Iterator<Item = &Kept> {
+        self.parked.iter().filter_map(|parked| match parked {
+            Parked::Pending(_, kept) => Some(kept),
+            Parked::Answered(_) | Parked::End(_) => None,
         })
     }
 
-    /// Adds the connection to the list of slow ones, or updates its pace there.
-    fn look_at_pace(&mut self, now: Instant) {
-        let (bytes, missing) = self.read.held_and_missing();
-        let Some(left) = self.pace.look(now, self.patience.period(), missing) else { return };
-        HolderPlace::set(&mut self.slow, &self.bounds.memory, Holding { bytes, left, delay: Delay::Sending });
+    /// The memory of the parked requests, and of the answers behind them.
+    fn parked_memory(&self) -> usize {
+        self.parked_bytes + self.pending().map(|kept| kept.bytes).sum::<usize>()
     }
 
-    /// The memory that the parked requests keep.
-    fn kept(&self) -> Kept {
-        self.parked.iter().fold(Kept::default(), |all, parked| match parked {
-            Parked::Pending(_, kept) => all.and(*kept),
-            _ => all,
-        })
+    /// Tells the budget what the connection holds. Called before each pause.
+    fn account(&mut self) {
+        self.frames.set(self.read.memory().max(self.granted));
+        let unsent = if self.out.is_empty() { 0 } else { self.out.memory() };
+        self.kept.set(self.parked_memory() + unsent);
     }
 
-    /// The memory that others could have if this connection ended.
-    fn burden(&self) -> usize {
-        let is_stuck = self.read.len() > STASH_BYTES && (!self.has_room() || !self.out.is_empty());
-        patience::burden(self.kept(), is_stuck.then(|| self.read.held_and_missing().0))
-    }
-
-    /// Lists the connection among those that can be closed for memory. The age of the burden is the guess for its remaining time.
-    fn offer_burden(&mut self, now: Instant) {
-        match self.burden() {
-            0 => self.burdened = None,
-            bytes => {
-                let delay = if self.kept().is_overdraft { Delay::Overdrawn } else { Delay::Waiting };
-                let (since, place) = self.burdened.get_or_insert((now, None));
-                HolderPlace::set(place, &self.bounds.memory, Holding { bytes, left: now - *since, delay });
-            }
+    /// Ends the wait of parked fetches, if others need their memory.
+    fn answer_early_if_pressed(&mut self) {
+        if self.pending().any(Kept::can_be_answered_early) && self.kept.pressure() != Pressure::None {
+            self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.answer_now());
+            // Without a pause the client would send the same request again and again, as fast as it can.
+            self.hold(tokio::time::sleep(self.patience.short_period()));
         }
     }
 
-    /// Returns an error, which ends the connection, if others need its memory.
-    fn check_place(&self, cx: &Context<'_>) -> Result<(), End> {
-        let mut places = self.slow.iter().chain(self.burdened.iter().flat_map(|(_, place)| place));
-        match places.any(|place| place.must_close(cx)) {
-            true => {
-                Err(End::Refused("other requests need the memory that this slow request holds".to_owned()))
-            }
-            false => Ok(()),
-        }
+    fn tell_peer_left(&self) {
+        self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.peer_left());
     }
 
     /// Frees the memory that the unread bytes do not need. Called when the connection reads nothing for some time.
     fn settle(&mut self) {
         self.read.settle();
         self.stream.settle();
-    }
-
-    /// Closes slower connections if this one waits because of a lack of memory.
-    fn ask_for_room(&self) {
-        if self.is_starved || matches!(self.frame_lacks, Some(Lack::Memory(_))) {
-            self.bounds.memory.make_room(self.slow.as_ref().map_or(Duration::ZERO, HolderPlace::left));
+        if self.out.is_empty() && self.out.memory() > FLUSH_BYTES {
+            self.out.release();
         }
-    }
-
-    /// Returns an error, which ends the connection, if it has waited too long.
-    fn check_patience(&mut self, now: Instant) -> Result<(), End> {
-        let memory = &self.bounds.memory;
-        let shortage = Shortage { is_exhausted: memory.is_exhausted(), is_clogged: memory.is_clogged() };
-        self.patience.check(now, shortage).map_err(|reason| End::Refused(reason.to_owned()))
     }
 
     /// Handles the whole frames in the buffer. Returns true if frames are left when the turn ends. After the last
@@ -519,6 +493,10 @@ impl<S: Service> Connection<S> {
                         .refuse(format!("invalid receive size {size} (socket.request.max.bytes is {most})"));
                 }
             };
+            let is_admitted = std::mem::take(&mut self.is_admitted) || self.kept.has_free_pass(size);
+            if !is_admitted && !self.kept.ask(size, Waker::noop()) {
+                return Ok(false);
+            }
             let frame = self.read.take_frame(size);
             let outcome = if self.parked.is_empty() {
                 self.service.call(&mut self.session, frame, &mut self.out)
@@ -529,28 +507,15 @@ impl<S: Service> Connection<S> {
                 let mut out = Outbox::new();
                 let outcome = self.service.call(&mut self.session, frame, &mut out);
                 if matches!(outcome, RequestOutcome::Answered) {
-                    let charge = self.bounds.memory.charge_answer(out.memory());
                     self.parked_bytes += out.memory();
-                    self.parked.push_back(Parked::Answered(out, charge));
+                    self.parked.push_back(Parked::Answered(out));
                 }
                 outcome
             };
-            self.frame_lacks = match outcome {
-                RequestOutcome::Starved => Some(Lack::Memory(Purpose::Decoding)),
-                RequestOutcome::Busy => Some(Lack::Place),
-                _ => None,
-            };
-            if self.frame_lacks.is_none() {
-                self.patience.end();
-                self.slow = None;
-                self.memory.leave();
-            }
+            self.granted = 0;
+            self.patience.frame_moved_on();
             match outcome {
                 RequestOutcome::Answered | RequestOutcome::Unanswered => {}
-                RequestOutcome::Starved | RequestOutcome::Busy => {
-                    self.read.put_back(size);
-                    return Ok(false);
-                }
                 RequestOutcome::Early(wait) => {
                     self.read.put_back(size);
                     self.hold(wait);
@@ -567,6 +532,8 @@ impl<S: Service> Connection<S> {
                 }
                 RequestOutcome::Close(reason) => return self.refuse(reason),
             }
+            self.kept.set(self.parked_memory());
+            self.answer_early_if_pressed();
             if self.service.is_turn_over(&self.session) {
                 return Ok(!matches!(self.read.front(self.bounds.limits.request_bytes), Front::Partial));
             }
@@ -576,7 +543,7 @@ impl<S: Service> Connection<S> {
 
     /// Parks the request that was just handled.
     fn park(&mut self, answer: PendingAnswer) {
-        self.parked.push_back(Parked::Pending(answer, self.service.kept(&self.session)));
+        self.parked.push_back(Parked::Pending(answer, self.service.kept(&mut self.session)));
     }
 
     /// Ends the connection after the answers of the parked requests: they have had their effect. No frame is left for this turn.
@@ -604,19 +571,16 @@ impl<S: Service> Connection<S> {
     fn rest_if_muted(&mut self) {
         let Some(until) = self.service.muted_until(&self.session) else { return };
         self.read.settle();
-        let is_waiting = self.is_held || self.is_half_closed || self.is_starved || self.frame_lacks.is_some();
-        if !is_waiting && !self.read.is_empty() {
-            // It is not the peer that is slow.
-            self.patience.end();
-            self.slow = None;
+        if self.missing() == Missing::Bytes {
+            self.patience.frame_moved_on();
             self.hold(tokio::time::sleep_until(until));
         }
     }
 
     /// Moves ready answers from the front of the parked requests to the outbox.
     fn take_ready(&mut self) {
-        while matches!(self.parked.front(), Some(Parked::Answered(..))) {
-            if let Some(Parked::Answered(out, _)) = self.parked.pop_front() {
+        while matches!(self.parked.front(), Some(Parked::Answered(_))) {
+            if let Some(Parked::Answered(out)) = self.parked.pop_front() {
                 self.parked_bytes -= out.memory();
                 self.out.append(out);
             }
@@ -625,75 +589,86 @@ impl<S: Service> Connection<S> {
 
     /// Sends the outbox as fast as the peer reads it. A peer that reads nothing counts as idle.
     async fn flush(&mut self, cancelled: &mut Cancellation) -> Result<(), End> {
-        loop {
-            match self.out.try_send(&mut self.stream)? {
-                Sent::All => return Ok(()),
-                Sent::Step => tokio::task::yield_now().await,
-                Sent::Blocked => break,
-            }
+        match self.out.try_send(&mut self.stream)? {
+            Sent::All => Ok(()),
+            // Boxed, because most connections never need this future.
+            sent => Box::pin(self.flush_slowly(sent, cancelled)).await,
         }
-        // Boxed, because most connections never need this future.
-        Box::pin(self.flush_slowly(cancelled)).await
     }
 
-    /// Sends the outbox to a peer that reads more slowly than the node sends. The rest of the answers
-    /// counts in the memory budget.
-    async fn flush_slowly(&mut self, cancelled: &mut Cancellation) -> Result<(), End> {
-        let _held = self.bounds.memory.charge_answer(self.out.memory());
-        self.settle();
-        let mut reader = SlowReader::new(self.bounds.limits.frame, Instant::now(), self.out.unsent());
-        loop {
-            let mut stalled = false;
-            tokio::select! {
-                biased;
-                ready = self.stream.writable() => ready?,
-                () = &mut *cancelled => return Err(End::Refused("the node is stopping".to_owned())),
-                () = tokio::time::sleep_until(reader.next_check().min(self.deadline())) => {
-                    stalled = reader.has_stalled(Instant::now(), self.out.unsent());
-                    self.offer_burden(Instant::now());
-                    self.check_place(&Context::from_waker(Waker::noop()))?;
-                }
-            }
-            let is_idle = Instant::now() >= self.deadline();
-            if is_idle || stalled && self.out.memory() >= FLUSH_BYTES && self.bounds.memory.is_clogged() {
-                return Err(End::Refused("the peer does not read its answers".to_owned()));
-            }
+    /// Sends the rest of the outbox, which counts in the memory budget meanwhile.
+    async fn flush_slowly(&mut self, mut sent: Sent, cancelled: &mut Cancellation) -> Result<(), End> {
+        let (all, mut next_check) = (self.out.unsent(), Instant::now() + self.patience.short_period());
+        while !matches!(sent, Sent::All) {
             let unsent = self.out.unsent();
-            loop {
-                match self.out.try_send(&mut self.stream)? {
-                    Sent::All => return Ok(()),
-                    Sent::Step => tokio::task::yield_now().await,
-                    Sent::Blocked => break,
+            if matches!(sent, Sent::Blocked) {
+                self.settle();
+                self.frames.stop_waiting();
+                self.kept.stop_waiting();
+                self.account();
+                tokio::select! {
+                    biased;
+                    ready = self.stream.writable() => ready?,
+                    () = &mut *cancelled => return Err(End::Refused("the node is stopping".to_owned())),
+                    () = tokio::time::sleep_until(next_check) => {}
+                }
+            } else {
+                self.account();
+                tokio::task::yield_now().await;
+            }
+            let now = Instant::now();
+            if now >= next_check {
+                next_check = now + self.patience.short_period();
+                self.check_memory(now, all.saturating_sub(unsent) as f64 / all.max(1) as f64)?;
+                if now >= self.deadline() {
+                    return Err(End::Refused("the peer does not read its answers".to_owned()));
                 }
             }
+            sent = self.out.try_send(&mut self.stream)?;
             if self.out.unsent() < unsent {
                 self.is_active();
             }
         }
+        self.patience.answered();
+        Ok(())
     }
 
     /// Waits for bytes from the peer, for the answer of the first parked request, for memory, or for the timer.
     async fn wait(&mut self, mut idle: Pin<&mut Sleep>) -> Result<Wake, End> {
         poll_fn(|cx| {
-            self.check_place(cx)?;
+            let is_reading = self.has_room() && !self.kept.is_waiting();
+            let has_left = self.is_half_closed || !is_reading && self.stream.poll_peer_closed(cx);
+            if !is_reading {
+                self.frames.stop_waiting();
+            }
+            if has_left {
+                self.tell_peer_left();
+            }
             if let Poll::Ready(wake) = self.poll_parked(cx) {
                 return Poll::Ready(wake);
             }
-            if let Some(lack) = self.frame_lacks {
-                // The timer comes first, because a busy queue can wake this task again and again.
-                if idle.as_mut().poll(cx).is_ready() {
-                    return Poll::Ready(Ok(Wake::Timer));
-                }
-                // True if the connection was not in the queue, or was woken. It must try again, since
-                // memory may have become free.
-                if self.memory.stand(lack, cx) {
+            // If the peer has left and nothing is behind the parked requests, a read finds the end.
+            let looks_for_end =
+                has_left && self.read.is_empty() && !self.pending().any(|kept| kept.has_records);
+            if self.kept.is_waiting() {
+                self.account();
+                self.is_admitted = self.kept.ask(self.read.first_frame_bytes().saturating_sub(4), cx.waker());
+                if self.is_admitted {
                     return Poll::Ready(Ok(Wake::Memory));
                 }
-            } else if self.has_room()
+            } else if (is_reading || looks_for_end)
                 && !self.is_half_closed
                 && let Poll::Ready(read) = self.poll_read(cx)
             {
                 return Poll::Ready(read.map_err(End::Io));
+            }
+            self.account();
+            if let Some(period) = self.wanted_period().filter(|_| !self.is_half_closed)
+                && self.period.is_none_or(|running| period < running)
+            {
+                self.period = Some(period);
+                let check = idle.deadline().min(Instant::now() + period);
+                idle.as_mut().reset(check);
             }
             idle.as_mut().poll(cx).map(|()| Ok(Wake::Timer))
         })
@@ -720,11 +695,32 @@ impl<S: Service> Connection<S> {
             }
         }
         if wake.is_ready() {
+            self.patience.answered();
             self.last_active = Instant::now();
         } else if let Some(Parked::End(reason)) = self.parked.front_mut() {
             return Poll::Ready(Err(End::Refused(std::mem::take(reason))));
         }
         wake
+    }
+
+    /// Gets space for more bytes. Returns false if the connection must wait for memory.
+    fn make_room(&mut self, cx: &Context<'_>) -> io::Result<bool> {
+        let frame = self.read.first_frame_bytes();
+        if self.read.memory() < BUFFER_BYTES && self.frames.has_free_pass(0) {
+            self.read.take_pooled();
+        } else if self.read.memory() < OWN_BYTES {
+            self.read.grow(OWN_BYTES)?;
+        } else {
+            if self.granted < frame {
+                if !self.frames.ask(frame, cx.waker()) {
+                    return Ok(false);
+                }
+                self.granted = frame;
+                self.patience.frame_moved_on();
+            }
+            self.read.grow(frame)?;
+        }
+        Ok(true)
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Wake>> {
@@ -737,27 +733,19 @@ impl<S: Service> Connection<S> {
             }
             return Poll::Pending;
         }
-        if self.read.room().is_none() {
-            self.memory.stand(Lack::Memory(self.read.wants()), cx);
-            if !std::mem::replace(&mut self.is_starved, true) {
-                // The wait begins now, and needs its timer.
-                return Poll::Ready(Ok(Wake::Memory));
-            }
+        if self.read.room().is_empty() && !self.make_room(cx)? {
+            return Poll::Pending;
         }
-        // Try again: memory may have become free before the connection was in the queue.
-        let Some(room) = self.read.room() else { return Poll::Pending };
-        self.is_starved = false;
-        self.memory.leave();
+        let room = self.read.room();
         // A buffer from the pool can be large. A muted connection reads so little that it gives the buffer back.
         let is_muted = self.service.muted_until(&self.session).is_some();
-        let most = if is_muted { room.len().min(STASH_BYTES) } else { room.len() };
+        let most = if is_muted { room.len().min(OWN_BYTES) } else { room.len() };
         let mut room = ReadBuf::new(&mut room[..most]);
         match Pin::new(&mut self.stream).poll_read(cx, &mut room) {
             Poll::Ready(Ok(())) => {
                 let bytes = room.filled().len();
                 self.read.filled(bytes);
                 self.patience.received(bytes);
-                self.pace.received(bytes);
                 Poll::Ready(Ok(if bytes == 0 { Wake::EndOfStream } else { Wake::Read }))
             }
             Poll::Ready(Err(e)) => Poll::Ready(Err(e)),

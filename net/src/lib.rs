@@ -27,7 +27,7 @@ pub mod tasks;
 pub mod tls;
 mod transport;
 
-pub use budget::{Charge, Kept, MemoryBudget, Purpose};
+pub use budget::MemoryBudget;
 pub use clock::{Clock, steady_ms, wall_ms};
 pub use connection::{Bounds, ConnectionLimits};
 pub use listener::{BindError, Listener};
@@ -35,6 +35,6 @@ pub use login::{Protection, SaslListener};
 pub use names::{addresses_to_bind, bind_first, canonical_host_name, default_gateway};
 pub use outbox::{FileRange, FileSource, FrameMark, Outbox, SENDFILE_MIN_BYTES};
 pub use quotas::{ConnectionQuotas, ListenerQuota, QuotaSettings};
-pub use service::{ConnectionInfo, PendingAnswer, Reception, RequestOutcome, Service};
+pub use service::{ConnectionInfo, EarlyAnswer, Kept, PendingAnswer, Reception, RequestOutcome, Service};
 pub use site::{Site, Visit};
 pub use spare_workers::SpareWorkers;

@@ -20,10 +20,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-use crate::budget::Kept;
 use crate::log_pause::LogPause;
 use crate::outbox::Outbox;
-use crate::service::{ConnectionInfo, Reception, RequestOutcome, Service};
+use crate::service::{ConnectionInfo, Kept, Reception, RequestOutcome, Service};
 use crate::tls::TlsListener;
 use crate::transport::{Transport, until_left};
 
@@ -210,10 +209,6 @@ async fn ask<S: Service>(service: &S, state: &mut S::ConnectionState, frame: &mu
                 wait.await;
                 continue;
             }
-            RequestOutcome::Starved | RequestOutcome::Busy => {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-                continue;
-            }
             RequestOutcome::Unanswered | RequestOutcome::Last(_) | RequestOutcome::Close(_) => return None,
         }
         return Some(std::mem::take(out.buffer()));
@@ -307,8 +302,8 @@ impl<S: Reception> Service for Expiring<S> {
         self.service.may_overtake(frame)
     }
 
-    fn kept(&self, own: &Self::ConnectionState) -> Kept {
-        self.service.kept(&own.state)
+    fn kept(&self, own: &mut Self::ConnectionState) -> Kept {
+        self.service.kept(&mut own.state)
     }
 
     fn is_turn_over(&self, own: &Self::ConnectionState) -> bool {

@@ -29,10 +29,10 @@ const KEEP_BYTES: usize = 256 * 1024;
 /// The size of a new buffer. Most answers fit into it, so it rarely has to grow.
 const FIRST_BYTES: usize = 256;
 
-/// An open file that is the source of an answer.
+/// A file that is the source of an answer.
 pub trait FileSource: Send + Sync {
-    /// The file. It is read by position, so many answers can share it.
-    fn file(&self) -> &File;
+    /// Calls `read` with the open file. It is read by position, so many answers can share it.
+    fn with_file(&self, read: &mut dyn FnMut(&File) -> io::Result<usize>) -> io::Result<usize>;
 
     /// Called when the kernel could not read the file. The disk has failed, not the connection. The
     /// connection is closed after this.
@@ -41,17 +41,17 @@ pub trait FileSource: Send + Sync {
 
 /// A plain file. Nothing needs to know about its failures.
 impl FileSource for File {
-    fn file(&self) -> &File {
-        self
+    fn with_file(&self, read: &mut dyn FnMut(&File) -> io::Result<usize>) -> io::Result<usize> {
+        read(self)
     }
 
     fn failed(&self, _error: &io::Error) {}
 }
 
-/// A range of an open file.
+/// A range of a file.
 #[derive(Clone)]
 pub struct FileRange {
-    /// The file. It stays open until the range is sent.
+    /// The file.
     pub file: Arc<dyn FileSource>,
     /// Position of the first byte.
     pub position: u64,
@@ -319,7 +319,9 @@ pub struct FrameMark {
 
 fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize> {
     let (len, failed) = (range.len.min(SENDFILE_STEP_BYTES), |error: &io::Error| range.file.failed(error));
-    let sent = platform::try_send_file(socket, range.file.file(), range.position, len, failed)?;
+    let sent = range
+        .file
+        .with_file(&mut |file| platform::try_send_file(socket, file, range.position, len, failed))?;
     if sent == 0 {
         // The size field is already sent, so the answer cannot become complete. The only correct way out
         // is to close the connection.
@@ -334,8 +336,10 @@ fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize>
 fn encrypt_file(stream: &mut TlsStream, range: &mut FileRange) -> io::Result<usize> {
     let mut bytes = [0; RECORD_BYTES];
     let wanted = range.len.min(RECORD_BYTES);
-    let read = platform::read_at(range.file.file(), &mut bytes[..wanted], range.position);
-    let read = read.inspect_err(|error| range.file.failed(error))?;
+    let read = range.file.with_file(&mut |file| {
+        platform::read_at(file, &mut bytes[..wanted], range.position)
+            .inspect_err(|error| range.file.failed(error))
+    })?;
     if read == 0 {
         return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a segment file ended inside an answer"));
     }

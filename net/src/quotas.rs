@@ -28,11 +28,6 @@ use addresses::{AddressLimits, AddressRates};
 
 use crate::names::resolve;
 
-/// This many connections are always allowed, however many files the logs need.
-const FEW_CONNECTIONS: usize = 16;
-/// How long a log waits for the files of connections that are being closed.
-const CLOSING: Duration = Duration::from_secs(1);
-
 /// The limits of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ListenerQuota {
@@ -45,10 +40,8 @@ pub struct ListenerQuota {
 /// The limits for all listeners of a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuotaSettings {
-    /// `max.connections`.
+    /// `max.connections`, or less if the process has too few files.
     pub connections: usize,
-    /// Number of files that connections and logs may have open together.
-    pub files: usize,
     /// `max.connection.creation.rate`, per second.
     pub creation_rate: u32,
     /// The window of all rates. Only that of the first settings counts.
@@ -67,7 +60,6 @@ impl Default for QuotaSettings {
     fn default() -> Self {
         Self {
             connections: usize::MAX,
-            files: usize::MAX,
             creation_rate: u32::MAX,
             window: Window::default(),
             per_ip: usize::MAX,
@@ -98,8 +90,6 @@ pub struct ConnectionQuotas {
 
 struct State {
     settings: QuotaSettings,
-    /// Number of files that logs have open or will soon open.
-    log_files: usize,
     rate: Rate,
     addresses: AddressRates,
     /// The number of the newest call of [`ConnectionQuotas::limit_addresses`].
@@ -136,7 +126,6 @@ impl ConnectionQuotas {
             rate: Rate::new(settings.window),
             addresses: AddressRates::new(settings.window),
             settings,
-            log_files: 0,
             limited: 0,
             listeners: HashMap::new(),
             ips: HashMap::new(),
@@ -184,27 +173,6 @@ impl ConnectionQuotas {
                 state.addresses.limits = found;
             }
         });
-    }
-
-    /// Reserves this number of files for logs. If there are too many connections then, those with the longest idle
-    /// time are closed. Waits for their end, but only for a short time.
-    pub async fn keep_files(&self, log_files: usize) {
-        if !self.state.lock().keep_files(log_files) {
-            return;
-        }
-        self.changed.notify_waiters();
-        let closed = async {
-            loop {
-                let mut changed = std::pin::pin!(self.changed.notified());
-                changed.as_mut().enable();
-                if self.state.lock().excess() == 0 {
-                    return;
-                }
-                changed.await;
-            }
-        };
-        // Connections on an exempt listener stay open, even if there are too many. So the wait has a time limit.
-        let _ = tokio::time::timeout(CLOSING, closed).await;
     }
 
     /// The current number of connections.
@@ -290,24 +258,11 @@ impl State {
     fn has_room(&mut self, listener: &Arc<str>) -> bool {
         let own = self.settings.listeners.get(&**listener).map_or(usize::MAX, |quota| quota.connections);
         self.counts(listener).count < own
-            && (self.is_exempt(listener) || self.connections.len() < self.limit())
-    }
-
-    /// Sets the number of files for logs. Returns true if it has changed.
-    fn keep_files(&mut self, log_files: usize) -> bool {
-        let is_news = std::mem::replace(&mut self.log_files, log_files) != log_files;
-        self.close_excess();
-        is_news
-    }
-
-    /// The total number of connections that are allowed.
-    fn limit(&self) -> usize {
-        let files = self.settings.files.saturating_sub(self.log_files).max(FEW_CONNECTIONS);
-        self.settings.connections.min(files)
+            && (self.is_exempt(listener) || self.connections.len() < self.settings.connections)
     }
 
     fn excess(&self) -> usize {
-        self.connections.len().saturating_sub(self.limit())
+        self.connections.len().saturating_sub(self.settings.connections)
     }
 
     /// Closes connections on listeners that are not exempt, until no more than the allowed number are open.

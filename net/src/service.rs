@@ -10,7 +10,6 @@ use protocol::Principal;
 use security::sasl::server::Credentials;
 use tokio::time::Instant;
 
-use crate::budget::Kept;
 use crate::outbox::Outbox;
 
 /// An answer that is not ready yet. It becomes one whole frame, or `None` to close the connection.
@@ -22,12 +21,6 @@ pub enum RequestOutcome {
     Answered,
     /// The request gets no answer (Produce with acks=0).
     Unanswered,
-    /// There is no memory for the request now, and nothing was changed. The connection passes
-    /// the same frame again later.
-    Starved,
-    /// There is no free place for a request with much work, and nothing was changed. The connection passes the same frame
-    /// again after [`MemoryBudget::place_is_free`](crate::MemoryBudget::place_is_free).
-    Busy,
     /// The request must wait until this completes, and nothing was changed. The connection then passes the same
     /// frame again.
     Early(Pin<Box<dyn Future<Output = ()> + Send>>),
@@ -39,6 +32,40 @@ pub enum RequestOutcome {
     Last(PendingAnswer),
     /// The connection must be closed. The text is the reason.
     Close(String),
+}
+
+/// The wait of a request that can end at any time, such as that of a fetch.
+pub trait EarlyAnswer: Send + Sync {
+    /// The request must be answered with what is there.
+    fn answer_now(&self);
+
+    /// Nobody will read the answer. The request must end, and take or count nothing more.
+    fn peer_left(&self);
+
+    /// Whether the wait was ended.
+    fn is_ended(&self) -> bool;
+}
+
+/// What a request keeps while it is parked.
+#[derive(Default)]
+pub struct Kept {
+    /// Its memory. If others need that, the request is answered early, or its connection is closed.
+    pub bytes: usize,
+    /// The way to end its wait, if there is one.
+    pub wait: Option<Arc<dyn EarlyAnswer>>,
+    /// Whether it has records that are not in the log yet. It then goes on after its peer has left.
+    pub has_records: bool,
+}
+
+impl Kept {
+    /// A request that keeps only memory.
+    pub fn bytes(bytes: usize) -> Self {
+        Self { bytes, ..Self::default() }
+    }
+
+    pub(crate) fn can_be_answered_early(&self) -> bool {
+        self.wait.as_ref().is_some_and(|wait| !wait.is_ended())
+    }
 }
 
 /// Handles the requests of one kind of listener.
@@ -57,8 +84,8 @@ pub trait Service: Send + Sync + 'static {
         true
     }
 
-    /// The memory that the last request keeps while it is pending. If others need that memory, the connection may be closed.
-    fn kept(&self, _session: &Self::ConnectionState) -> Kept {
+    /// What the last request keeps. Called once for each request that is parked.
+    fn kept(&self, _session: &mut Self::ConnectionState) -> Kept {
         Kept::default()
     }
 

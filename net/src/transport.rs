@@ -74,6 +74,11 @@ impl Transport {
         matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
     }
 
+    /// Like [`Self::has_peer_closed`]. If no bytes wait to be read, the task is woken when the end arrives.
+    pub(crate) fn poll_peer_closed(&self, cx: &mut Context<'_>) -> bool {
+        self.socket().poll_read_ready(cx).is_ready() && self.has_peer_closed()
+    }
+
     /// Waits until the socket takes bytes.
     pub(crate) async fn writable(&self) -> io::Result<()> {
         self.socket().ready(Interest::WRITABLE).await.map(drop)

@@ -14,7 +14,7 @@ use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
 use net::tasks::Tasks;
-use net::{ConnectionInfo, Kept, MemoryBudget, Outbox, Purpose, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, Kept, Outbox, Reception, RequestOutcome, Service};
 use protocol::Principal;
 use protocol::api_versions;
 use protocol::guard;
@@ -27,8 +27,6 @@ use security::sasl::server::Credentials;
 /// Serves the connections of the controller listeners.
 pub(crate) struct ControllerService {
     pub(crate) handle: ControllerHandle,
-    /// The memory budget of all requests in flight.
-    pub(crate) memory: Arc<MemoryBudget>,
 }
 
 /// The state of one connection.
@@ -40,18 +38,13 @@ pub(crate) struct ControllerConnectionState {
     /// Who sends the requests.
     requester: Requester,
     /// The memory that the last request keeps until its answer.
-    kept: Kept,
+    kept_bytes: usize,
 }
 
 impl Reception for ControllerService {
     fn open(&self, info: &ConnectionInfo) -> ControllerConnectionState {
         let requester = Requester { principal: info.principal.clone(), host: info.peer.ip() };
-        ControllerConnectionState {
-            listener: info.listener.clone(),
-            broker: None,
-            requester,
-            kept: Kept::default(),
-        }
+        ControllerConnectionState { listener: info.listener.clone(), broker: None, requester, kept_bytes: 0 }
     }
 
     fn logged_in(&self, state: &mut ControllerConnectionState, principal: &Arc<Principal>) {
@@ -98,10 +91,7 @@ impl Service for ControllerService {
         let body = &frame[header.body_start..];
         // A malformed request counts as 0 bytes here. The handler refuses it.
         let decoded = guard::check(header.api_key, header.api_version, body).map_or(0, |c| c.decoded_bytes);
-        let Some(charge) = self.memory.try_charge(frame.len() + decoded, Purpose::Decoding) else {
-            return RequestOutcome::Starved;
-        };
-        state.kept = charge.kept();
+        state.kept_bytes = frame.len() + decoded;
         state.broker = self.handle.note_heartbeat(&header, body, state.broker.take());
         let body = Bytes::copy_from_slice(body);
         let (handle, listener) = (self.handle.clone(), state.listener.clone());
@@ -109,7 +99,6 @@ impl Service for ControllerService {
         let principal = requester.principal.clone();
         RequestOutcome::Exclusive(Box::pin(async move {
             let answer = handle.handle((&listener, requester), &header, body).await;
-            drop(charge);
             match answer {
                 Ok(answer) => {
                     let mut out = Outbox::new();
@@ -124,8 +113,8 @@ impl Service for ControllerService {
         }))
     }
 
-    fn kept(&self, state: &ControllerConnectionState) -> Kept {
-        state.kept
+    fn kept(&self, state: &mut ControllerConnectionState) -> Kept {
+        Kept::bytes(state.kept_bytes)
     }
 }
 

@@ -12,17 +12,18 @@ use crate::platform::{memory_limit, raise_open_files};
 const REQUEST_SHARE: u64 = 4;
 /// The smallest memory for requests in flight. With less, a single large request could not be served.
 const MIN_REQUEST_BYTES: u64 = 32 * 1024 * 1024;
-/// Connections and logs may use 3 of 4 file descriptors. The rest is for reading sealed segments,
-/// and for everything else.
-const SHARE: (u64, u64) = (3, 4);
+/// Of eight file descriptors, connections may use six and segments one. The last one is for everything else.
+const EIGHTHS_FOR_CONNECTIONS: usize = 6;
 
-/// Raises the limit of open files as far as the system allows, like a JVM. Returns the limits for the broker.
+/// Raises the limit of open files as far as the system allows, like a JVM. Gives segments their part of it, and returns
+/// the limits for the broker.
 pub(crate) fn capacity() -> Capacity {
-    let files = raise_open_files().map(|n| n / SHARE.1 * SHARE.0);
+    let eighth = raise_open_files().and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX) / 8;
+    storage::limit_open_files(eighth);
     let request_bytes = (memory_limit() / REQUEST_SHARE).max(MIN_REQUEST_BYTES);
     Capacity {
         request_bytes: usize::try_from(request_bytes).unwrap_or(usize::MAX),
-        files: files.map_or(usize::MAX, |n| usize::try_from(n).unwrap_or(usize::MAX)),
+        files: eighth * EIGHTHS_FOR_CONNECTIONS,
     }
 }
 

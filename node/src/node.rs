@@ -435,7 +435,7 @@ fn serve_controller(
     control: &Handle,
 ) -> Tasks {
     let tasks = Tasks::new();
-    let service = Arc::new(ControllerService { handle: handle.clone(), memory: bounds.memory.clone() });
+    let service = Arc::new(ControllerService { handle: handle.clone() });
     for (name, listener) in listeners {
         let serving = listener.serve(name.into(), service.clone(), bounds.clone(), tasks.clone());
         tasks.spawn_on(serving, control);

@@ -32,7 +32,8 @@ enum Part {
 impl ColdPart {
     /// A range of a segment; `None` if it is in memory.
     pub(crate) fn of_records(file: &Arc<SegmentFile>, bytes: Range<u64>) -> Option<Self> {
-        (!is_in_memory(&**file, bytes.clone())).then(|| Self(Part::Records(file.clone(), bytes)))
+        let is_cold = file.with_file(|file| Ok(!is_in_memory(file, bytes.clone()))).unwrap_or(false);
+        is_cold.then(|| Self(Part::Records(file.clone(), bytes)))
     }
 
     /// Index files as a whole; `None` if all of them are in memory.
@@ -97,8 +98,8 @@ mod tests {
         std::fs::write(&path, vec![7; 1 << 20]).unwrap();
         let file = Arc::new(SegmentFile::open(&path, 0, false).unwrap());
         assert!(ColdPart::of_records(&file, 0..1 << 20).is_none());
-        file.sync().unwrap();
-        platform::evict(file.as_fd());
+        file.with_file(File::sync_data).unwrap();
+        platform::evict(File::open(&path).unwrap().as_fd());
         let Some(cold) = ColdPart::of_records(&file, 0..1 << 20) else { return };
         assert!(ColdPart::of_indexes(vec![path.clone()]).is_some());
         cold.load();

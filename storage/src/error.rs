@@ -43,13 +43,19 @@ impl StorageError {
     }
 }
 
+/// A file was closed to make room for others, and has gone since.
+#[derive(Debug, thiserror::Error)]
+#[error("the file was removed after it had been closed to make room for others")]
+pub(crate) struct Closed;
+
 /// Whether an operation failed because the process cannot open more files or gets no more memory. The disk has not
 /// failed, the log is unchanged, and the same operation may succeed later.
 pub fn is_shortage(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
-    causes
-        .filter_map(|error| error.downcast_ref::<io::Error>())
-        .any(|error| matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM)))
+    causes.filter_map(|error| error.downcast_ref::<io::Error>()).any(|error| {
+        matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
+            || error.get_ref().is_some_and(|inner| inner.is::<Closed>())
+    })
 }
 
 /// Why a read returns no data.

@@ -18,6 +18,7 @@ mod index;
 pub mod leader_epochs;
 pub mod log;
 pub mod names;
+mod open_files;
 mod platform;
 pub mod producer_state;
 pub mod properties;
@@ -35,5 +36,6 @@ pub use log::{
     RecoveryReport,
 };
 pub use names::TopicPartition;
+pub use open_files::limit_open_files;
 pub use producer_state::{AppendOrigin, ProducerArgs, VerificationGuard};
 pub use segment_file::SegmentFile;

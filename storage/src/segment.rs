@@ -171,7 +171,8 @@ impl Segment {
     }
 
     fn file_in(&self, lazy: &mut Lazy) -> Result<Arc<SegmentFile>, StorageError> {
-        if let Some(file) = &lazy.file {
+        // A file that was closed, and cannot be opened again, is tried by its name. That gives the true error.
+        if let Some(file) = lazy.file.as_ref().filter(|file| file.can_be_opened()) {
             return Ok(file.clone());
         }
         let path = self.path(FileKind::Log);
@@ -189,7 +190,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Releases only the indexes. A `.log` file that is not synced must stay open, or an error
+    /// Releases only the indexes. A `.log` file that is not synced should stay open, or an error
     /// of the disk could be missed.
     pub(crate) fn release_indexes(&mut self) -> Result<(), StorageError> {
         self.write_indexes()?;
@@ -311,8 +312,8 @@ impl Segment {
 
     fn file_in_mut(&mut self) -> Result<Arc<SegmentFile>, StorageError> {
         match &self.lazy.get_mut().file {
-            Some(file) => Ok(file.clone()),
-            None => self.file(),
+            Some(file) if file.can_be_opened() => Ok(file.clone()),
+            _ => self.file(),
         }
     }
 

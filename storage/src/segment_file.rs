@@ -1,31 +1,31 @@
-//! An open `.log` file.
+//! The `.log` file of a segment.
 //!
 //! Reads and writes go to the kernel directly. The C library would prepare each of them for the cancellation of its thread.
 
 use std::fs::File;
 use std::io;
-use std::os::fd::{AsFd, BorrowedFd};
 use std::path::Path;
+use std::sync::Arc;
 
 use rustix::io::{pread, pwrite, retry_on_intr};
 
+use crate::open_files::{CachedFile, OPEN_FILES};
 use crate::platform;
 
-/// The open `.log` file of a segment. The log shares it with responses that are still being sent.
+/// The `.log` file of a segment. The log shares it with responses that are still being sent.
 ///
-/// The file stays readable after the segment was renamed or deleted. After a truncation a
-/// read may return fewer bytes.
+/// The file stays readable after the segment was renamed or deleted, unless it was closed for other files in the meantime. After
+/// a truncation a read may return fewer bytes.
 #[derive(Debug)]
 pub struct SegmentFile {
     base_offset: i64,
-    file: File,
+    file: Arc<CachedFile>,
 }
 
 impl SegmentFile {
     /// Opens a file for reading and writing. Creates it if `create` is set.
     pub(crate) fn open(path: &Path, base_offset: i64, create: bool) -> io::Result<Self> {
-        let file = File::options().read(true).write(true).create(create).truncate(false).open(path)?;
-        Ok(SegmentFile { base_offset, file })
+        Ok(SegmentFile { base_offset, file: OPEN_FILES.open(path, create)? })
     }
 
     /// The first offset that the segment may hold: the number in its name.
@@ -33,16 +33,21 @@ impl SegmentFile {
         self.base_offset
     }
 
-    /// The open file, for those who send its bytes.
-    pub fn file(&self) -> &File {
-        &self.file
+    /// Calls `f` with the open file, for those who send its bytes.
+    pub fn with_file<T>(&self, f: impl FnOnce(&File) -> io::Result<T>) -> io::Result<T> {
+        self.file.with(f)
+    }
+
+    pub(crate) fn can_be_opened(&self) -> bool {
+        self.with_file(|_| Ok(())).is_ok()
     }
 
     /// Reads at `position`. Returns fewer bytes than the buffer holds only at the end of the file.
     pub fn read_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         let mut done = 0;
         while done < buffer.len() {
-            match retry_on_intr(|| pread(&self.file, &mut buffer[done..], position + done as u64))? {
+            let at = position + done as u64;
+            match self.with_file(|file| Ok(retry_on_intr(|| pread(file, &mut buffer[done..], at))?))? {
                 0 => break,
                 n => done += n,
             }
@@ -54,7 +59,8 @@ impl SegmentFile {
     pub(crate) fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
         let mut done = 0;
         while done < bytes.len() {
-            match retry_on_intr(|| pwrite(&self.file, &bytes[done..], position + done as u64))? {
+            let at = position + done as u64;
+            match self.with_file(|file| Ok(retry_on_intr(|| pwrite(file, &bytes[done..], at))?))? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
                 n => done += n,
             }
@@ -64,28 +70,17 @@ impl SegmentFile {
 
     /// Size of the file in bytes.
     pub(crate) fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(self.with_file(File::metadata)?.len())
     }
 
     /// Sets the size of the file.
     pub(crate) fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        self.with_file(|file| file.set_len(len))
     }
 
     /// Reserves `bytes` of disk space for the file. The size of the file does not change. Does nothing if the file
     /// system does not support it.
     pub(crate) fn reserve(&self, bytes: u64) -> io::Result<()> {
-        platform::reserve(&self.file, bytes)
-    }
-
-    /// Syncs the content and the size of the file.
-    pub(crate) fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-}
-
-impl AsFd for SegmentFile {
-    fn as_fd(&self) -> BorrowedFd<'_> {
-        self.file.as_fd()
+        self.with_file(|file| platform::reserve(file, bytes))
     }
 }

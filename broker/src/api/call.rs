@@ -8,7 +8,7 @@ use std::task::{self, Poll, Waker};
 use bytes::Bytes;
 use metadata::authorizer::{Access, Checked, Requester, Resource};
 use metadata::image::BrokerRegistration;
-use net::{Charge, Outbox, Purpose, RequestOutcome};
+use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
 use protocol::request::HeaderView;
 use protocol::versions;
@@ -80,24 +80,13 @@ pub(crate) struct Request<'a> {
     pub(crate) connection: &'a mut ConnectionState,
     pub(crate) header: &'a HeaderView,
     pub(crate) frame: &'a mut [u8],
-    /// The memory that the decoded request needs.
-    pub(crate) decoded_bytes: usize,
 }
 
 impl Request<'_> {
-    /// Charges the memory for a copy of the frame and for the decoded request. `None` if there is not enough.
-    pub(crate) fn charge(&mut self) -> Option<Charge> {
-        let memory = self.frame.len().saturating_add(self.decoded_bytes);
-        let charge = self.ctx.bounds.memory.try_charge(memory, Purpose::Decoding)?;
-        self.connection.kept = charge.kept();
-        Some(charge)
-    }
-
     /// Copies the request, so that the response may come later.
-    pub(super) fn into_call(mut self) -> Option<Call> {
-        let charge = self.charge()?;
-        let Request { ctx, connection, header, frame, .. } = self;
-        Some(Call {
+    pub(super) fn into_call(self) -> Call {
+        let Request { ctx, connection, header, frame } = self;
+        Call {
             ctx: ctx.clone(),
             place: Place {
                 key: header.api_key,
@@ -114,8 +103,7 @@ impl Request<'_> {
             },
             body: header.body_start,
             frame: Bytes::copy_from_slice(frame),
-            charge,
-        })
+        }
     }
 }
 
@@ -127,8 +115,6 @@ pub(super) struct Call {
     /// The whole frame: header and body.
     frame: Bytes,
     body: usize,
-    /// The memory that the request uses until its response is written.
-    charge: Charge,
 }
 
 /// A decoded request, without the parts that the client may not ask for.
@@ -179,10 +165,10 @@ impl<Req, Res: Encodable> Asked<Req, Res> {
         Res: 'static,
         Fut: Future<Output = Res> + Send + 'static,
     {
-        let Call { ctx, client, place, charge, .. } = self.call;
+        let Call { ctx, client, place, .. } = self.call;
         match self.request {
             Ok((request, Checked::Allowed)) => {
-                place.answer_when_ready(handler(&ctx, client, request), codes, charge, out)
+                place.answer_when_ready(handler(&ctx, client, request), codes, out)
             }
             Ok((request, Checked::Partly(complete))) => {
                 let response = handler(&ctx, client, request);
@@ -191,7 +177,7 @@ impl<Req, Res: Encodable> Asked<Req, Res> {
                     complete(&mut response);
                     response
                 };
-                place.answer_when_ready(completed, codes, charge, out)
+                place.answer_when_ready(completed, codes, out)
             }
             Ok((_, Checked::Refused(response))) => place.answer(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
@@ -208,7 +194,7 @@ impl<Req, Res: Encodable> Asked<Req, Res> {
     where
         Res: Send + 'static,
     {
-        let Call { ctx, client, place, charge, .. } = self.call;
+        let Call { ctx, client, place, .. } = self.call;
         let who = ClientContext { client_id: &client.client_id, client_host: client.peer.ip() };
         let answer = |request| handler(&ctx.groups, client.version, who, request);
         let reply = match self.request {
@@ -223,7 +209,7 @@ impl<Req, Res: Encodable> Asked<Req, Res> {
         match reply {
             Reply::Ready(Some(response)) => place.answer(&response, codes, out),
             Reply::Ready(None) => RequestOutcome::Close("a request that cannot be answered".to_owned()),
-            Reply::Later(later) => place.answer_when_ready(later, codes, charge, out),
+            Reply::Later(later) => place.answer_when_ready(later, codes, out),
         }
     }
 
@@ -277,7 +263,7 @@ impl Call {
         answer: ControllerCall,
         codes: CodesOf<Res>,
     ) -> RequestOutcome {
-        let Self { ctx, place, charge, .. } = self;
+        let Self { ctx, place, .. } = self;
         RequestOutcome::Exclusive(Box::pin(async move {
             let answer = match answer.await {
                 Ok(answer) => answer,
@@ -288,7 +274,6 @@ impl Call {
             };
             ctx.metadata.wait_for(answer.committed_offset).await;
             codes::note_frame(place.key, place.version, &answer.response, codes);
-            drop(charge);
             let mut out = Outbox::new();
             let mark = out.begin_frame();
             out.buffer().extend_from_slice(&answer.response);
@@ -322,13 +307,7 @@ impl Place {
     }
 
     /// Polls the response once. Most responses are ready then, and are written at once. Otherwise parks the request.
-    fn answer_when_ready<R, F>(
-        self,
-        response: F,
-        codes: CodesOf<R>,
-        charge: Charge,
-        out: &mut Outbox,
-    ) -> RequestOutcome
+    fn answer_when_ready<R, F>(self, response: F, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome
     where
         R: Encodable + 'static,
         F: Future<Output = R> + Send + 'static,
@@ -340,7 +319,6 @@ impl Place {
             Poll::Pending => RequestOutcome::Exclusive(Box::pin(async move {
                 let mut out = Outbox::new();
                 let encoded = self.encode(&response.await, codes, &mut out);
-                drop(charge);
                 match encoded {
                     Ok(()) => Some(out),
                     Err(reason) => {

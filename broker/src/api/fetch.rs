@@ -65,9 +65,8 @@ struct Fetch {
 }
 
 /// Handles a Fetch request. The response comes at once, or when there is enough data.
-pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let Some(charge) = request.charge() else { return RequestOutcome::Starved };
-    let Request { ctx, connection, header, frame, .. } = request;
+pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+    let Request { ctx, connection, header, frame } = request;
     let mut body = Bytes::copy_from_slice(&frame[header.body_start..]);
     let request = match FetchRequest::decode(&mut body, header.api_version) {
         Ok(request) => request,
@@ -133,6 +132,7 @@ pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutco
     if let Some(session) = fetch.session.session.as_ref().filter(|_| fetch.limits.follower.is_some()) {
         session.lock().park(&wait);
     }
+    connection.kept.wait = Some(wait.clone());
     RequestOutcome::Pending(Box::pin(async move {
         let mut results = fetch.wait(&wait, deadline).await;
         if let Some(access) = access.and_then(|access| fetch.ctx.changed_access(&access)) {
@@ -140,7 +140,6 @@ pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutco
         }
         let mut out = Outbox::new();
         fetch.answer(results, &mut out);
-        drop(charge);
         Some(out)
     }))
 }
@@ -161,7 +160,7 @@ impl Fetch {
             .filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok())
             .map(|partition| partition.waiters.add(wait, waits_for))
             .collect();
-        loop {
+        while !wait.is_abandoned() {
             // From here on, every new byte wakes this fetch. So nothing is missed between the read and the sleep.
             wait.expect(0);
             let results = read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
@@ -173,9 +172,10 @@ impl Fetch {
                 wait.expect((self.min_bytes - have) as i64);
             }
             if tokio::time::timeout_at(deadline, wait.woken()).await.is_err() {
-                return read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
+                wait.end();
             }
         }
+        Vec::new()
     }
 
     /// Drops the results of partitions whose right was taken away during the wait.

@@ -17,7 +17,7 @@ pub(crate) mod transaction;
 
 use std::sync::Arc;
 
-use net::{Outbox, RequestOutcome};
+use net::{Kept, Outbox, RequestOutcome};
 use protocol::ErrorCode;
 use protocol::request::HeaderView;
 use storage::validate::{self, ValidateError};
@@ -67,7 +67,7 @@ struct Appending<'a> {
 
 /// Handles a Produce request. If the log directory does not respond, the request waits without a thread.
 pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let Request { ctx, connection, header, frame, .. } = request;
+    let Request { ctx, connection, header, frame } = request;
     let Some(request) = ProduceRequest::read(header, frame) else { return undecodable(header) };
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
     let produced = &mut connection.produced;
@@ -80,7 +80,10 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         produced.permits = rights::permits(ctx, &access, &received);
     }
     match outside::wait(ctx, &received, produced) {
-        Some(wait) => wait,
+        Some(wait) => {
+            connection.kept = Kept { bytes: received.frame.len(), wait: None, has_records: true };
+            wait
+        }
         None => handle(ctx, received, produced, out),
     }
 }

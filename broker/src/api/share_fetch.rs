@@ -50,12 +50,12 @@ struct ShareFetch {
     is_first: bool,
     wanted: Wanted,
     deadline: Instant,
+    wait: Arc<Wait>,
 }
 
 /// Handles a ShareFetch request.
-pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let Some(charge) = request.charge() else { return RequestOutcome::Starved };
-    let Request { ctx, connection, header, frame, .. } = request;
+pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
+    let Request { ctx, connection, header, frame } = request;
     let mut body = Bytes::copy_from_slice(&frame[header.body_start..]);
     let request = match <ShareFetchRequest as Decodable>::decode(&mut body, header.api_version) {
         Ok(request) => request,
@@ -98,6 +98,7 @@ pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutco
     let fetch = ShareFetch::new(ctx, &request, member, partitions, most_bytes);
     let acknowledged = begin(&ctx.shares, &fetch.member, fetch.wanted.lock_ms, told);
     let is_last = request.share_session_epoch == ENDS;
+    connection.kept.wait = Some(fetch.wait.clone());
     RequestOutcome::Exclusive(Box::pin(async move {
         let mut found = fetch.run().await;
         found.extend(
@@ -110,7 +111,6 @@ pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutco
         found.iter().for_each(|found| count(&fetch.ctx, &found.read));
         let mut out = Outbox::new();
         encode(&*fetch.ctx.metadata, (correlation_id, fetch.wanted.lock_ms), &found, &acknowledged, &mut out);
-        drop(charge);
         Some(out)
     }))
 }
@@ -201,6 +201,7 @@ impl ShareFetch {
             },
             member,
             deadline: Instant::now() + wait,
+            wait: Wait::for_bytes(0),
         }
     }
 
@@ -239,18 +240,23 @@ impl ShareFetch {
 
     /// Takes records when there are some, or enough.
     async fn wait_and_take(&self, opened: &[(TopicPartition, Arc<SharePartition>)], found: &mut Vec<Found>) {
-        let wait = Wait::for_bytes(0);
+        let wait = &self.wait;
         let logs = opened.iter().filter_map(|(key, _)| self.ctx.replicas.by_id(key.0, key.1).ok());
-        let _logs: Vec<_> = logs.map(|log| log.waiters.add(&wait, WaitsFor::Commits)).collect();
+        let _logs: Vec<_> = logs.map(|log| log.waiters.add(wait, WaitsFor::Commits)).collect();
         let _groups: Vec<_> =
-            opened.iter().map(|(_, partition)| partition.waiters.add(&wait, WaitsFor::Commits)).collect();
+            opened.iter().map(|(_, partition)| partition.waiters.add(wait, WaitsFor::Commits)).collect();
         loop {
             // From here on, every change wakes this fetch. So nothing is missed between the read and the sleep.
             wait.expect(0);
             // The member hears of an error at once, and gets what the other partitions have.
             let has_news = found.iter().any(Found::is_news);
-            let is_late = has_news || self.min_bytes == 0 || Instant::now() >= self.deadline;
+            let is_late =
+                has_news || self.min_bytes == 0 || wait.is_ended() || Instant::now() >= self.deadline;
             let read = self.read(opened).await;
+            if wait.is_abandoned() {
+                // Records that nobody receives would use up their deliveries.
+                return;
+            }
             let bytes: usize = read.iter().map(|(_, _, read)| read.len()).sum();
             let has_enough = bytes >= self.min_bytes || read.iter().any(|(_, _, read)| read.is_urgent());
             if has_enough || is_late {

@@ -336,19 +336,12 @@ impl ReplicaManager {
     ///
     /// Returns all changes of leadership that are not reported yet. An earlier turn may have
     /// found some of them, and then ended. This method may be called again with the same delta.
-    /// Before it opens a log, it calls `keep_files` with the number of logs that there will be.
-    pub(crate) fn apply(
-        &self,
-        delta: &MetadataDelta,
-        turn: &Turn<'_>,
-        keep_files: impl FnOnce(usize),
-    ) -> Vec<LeadershipChange> {
+    pub(crate) fn apply(&self, delta: &MetadataDelta, turn: &Turn<'_>) -> Vec<LeadershipChange> {
         let local = delta.local_changes(self.node_id);
         self.drop_replicas(&local.deletes, turn);
         let mut settings = SettingsOfTopics { source: &self.settings, image: delta.after(), last: None };
         let is_new = |mine: &&LocalPartition| self.hosted(mine).is_none();
         let new: Vec<_> = local.leads.iter().chain(&local.follows).filter(is_new).collect();
-        keep_files(self.dirs.iter().map(DirState::replicas).sum::<usize>() + new.len());
         new.iter().for_each(|mine| self.displace(mine));
         self.open_damaged(&new);
         self.make_logs(&new, &mut settings);

@@ -9,6 +9,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 
+use net::EarlyAnswer;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -20,6 +21,8 @@ pub(crate) struct Wait {
     missing: AtomicI64,
     /// Whether the response must be sent now, with the available data.
     ended: AtomicBool,
+    /// Whether the client has left.
+    abandoned: AtomicBool,
     after: Mutex<After>,
 }
 
@@ -100,10 +103,31 @@ impl Wait {
         self.ended.load(Ordering::Acquire)
     }
 
+    /// Whether nobody will read the response.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.abandoned.load(Ordering::Acquire)
+    }
+
     fn arrived(&self, bytes: i64) {
         if self.missing.fetch_sub(bytes.min(i64::from(i32::MAX)), Ordering::Relaxed) <= bytes {
             self.notify.notify_one();
         }
+    }
+}
+
+impl EarlyAnswer for Wait {
+    fn answer_now(&self) {
+        self.end();
+    }
+
+    fn peer_left(&self) {
+        if !self.abandoned.swap(true, Ordering::AcqRel) {
+            self.end();
+        }
+    }
+
+    fn is_ended(&self) -> bool {
+        Self::is_ended(self)
     }
 }
 

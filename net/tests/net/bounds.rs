@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use minikafka_net::tasks::Tasks;
 use minikafka_net::{
-    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, Kept, Listener, ListenerQuota, MemoryBudget,
-    Outbox, Purpose, QuotaSettings, Reception, RequestOutcome, Service,
+    Bounds, ConnectionInfo, ConnectionLimits, ConnectionQuotas, EarlyAnswer, Kept, Listener, ListenerQuota,
+    MemoryBudget, Outbox, QuotaSettings, Reception, RequestOutcome, Service,
 };
 use protocol::Principal;
 use protocol::records::UserScramCredentialRecord;
@@ -18,15 +18,35 @@ use security::sasl::server::Credentials;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+use tokio_util::sync::CancellationToken;
 
 const SOON: Duration = Duration::from_secs(20);
 /// A wait after which something wrong would most likely have happened.
 const A_WHILE: Duration = Duration::from_millis(100);
 
-/// A service for tests. A frame with `l` gets a large answer. A frame with `d` needs as much memory as the number
-/// after it says. One with `w` waits for ever, and only another of its kind may overtake it. Other frames are sent back.
-struct Echo {
-    memory: Arc<MemoryBudget>,
+/// A service for tests. A frame with `l` gets a large answer. One with `w` waits for ever, and only another of its kind may
+/// overtake it. One with `f` waits like a fetch, and its answer says why it has ended. Other frames are sent back.
+struct Echo;
+
+#[derive(Default)]
+struct Fetch {
+    ended: CancellationToken,
+    left: CancellationToken,
+}
+
+impl EarlyAnswer for Fetch {
+    fn answer_now(&self) {
+        self.ended.cancel();
+    }
+
+    fn peer_left(&self) {
+        self.left.cancel();
+        self.ended.cancel();
+    }
+
+    fn is_ended(&self) -> bool {
+        self.ended.is_cancelled()
+    }
 }
 
 impl Reception for Echo {
@@ -53,23 +73,20 @@ impl Service for Echo {
     type ConnectionState = Kept;
 
     fn call(&self, kept: &mut Kept, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+        *kept = Kept { bytes: frame.len(), wait: None, has_records: frame.starts_with(b"wr") };
         if frame.starts_with(b"w") {
-            let Some(charge) = self.memory.try_charge(frame.len(), Purpose::Decoding) else {
-                return RequestOutcome::Starved;
-            };
-            *kept = charge.kept();
-            return RequestOutcome::Pending(Box::pin(async move {
-                let _kept = charge;
-                std::future::pending().await
+            return RequestOutcome::Pending(Box::pin(std::future::pending()));
+        }
+        if frame.starts_with(b"f") {
+            let fetch = Arc::new(Fetch::default());
+            kept.wait = Some(fetch.clone());
+            return RequestOutcome::Exclusive(Box::pin(async move {
+                fetch.ended.cancelled().await;
+                let mut out = Outbox::new();
+                out.buffer().extend(self::frame(if fetch.left.is_cancelled() { b"left" } else { b"soon" }));
+                Some(out)
             }));
         }
-        let needs = match frame {
-            [b'd', rest @ ..] => std::str::from_utf8(rest).unwrap().parse().unwrap(),
-            _ => 0,
-        };
-        let Some(_charge) = self.memory.try_charge(needs, Purpose::Decoding) else {
-            return RequestOutcome::Starved;
-        };
         let mark = out.begin_frame();
         match frame {
             [b'l', ..] => out.buffer().resize(64 << 20, 7),
@@ -83,8 +100,8 @@ impl Service for Echo {
         frame.starts_with(b"w")
     }
 
-    fn kept(&self, kept: &Kept) -> Kept {
-        *kept
+    fn kept(&self, kept: &mut Kept) -> Kept {
+        std::mem::take(kept)
     }
 }
 
@@ -99,7 +116,7 @@ async fn serve(count: usize, limits: ConnectionLimits, quotas: QuotaSettings, me
     let tasks = Tasks::new();
     let quotas = ConnectionQuotas::new(quotas);
     let bounds = Arc::new(Bounds { limits, quotas, memory: MemoryBudget::new(memory) });
-    let service = Arc::new(Echo { memory: bounds.memory.clone() });
+    let service = Arc::new(Echo);
     let mut addresses = Vec::new();
     for name in ["A", "B"].into_iter().take(count) {
         let listener = Listener::bind("127.0.0.1", 0).await.unwrap();
@@ -119,6 +136,24 @@ impl Server {
         let mut stream = self.connect(listener).await;
         assert!(is_served(&mut stream).await);
         stream
+    }
+
+    async fn wait_for_memory(&self, is_reached: impl Fn(usize) -> bool) {
+        let reached = async {
+            while !is_reached(self.bounds.memory.used()) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        timeout(SOON, reached).await.unwrap();
+    }
+
+    /// Whether a new connection gets a request of this size back.
+    async fn echoes(&self, bytes: usize) -> bool {
+        let (mut stream, request) = (self.connect(0).await, frame(&vec![b'y'; bytes]));
+        let (mut from, mut to) = stream.split();
+        let mut answer = vec![0; request.len()];
+        let both = async { tokio::join!(to.write_all(&request), from.read_exact(&mut answer)) };
+        matches!(timeout(SOON, both).await, Ok((Ok(()), Ok(_)))) && answer == request
     }
 
     async fn wait_for_connections(&self, count: usize) {
@@ -265,20 +300,10 @@ async fn a_request_that_does_not_come_to_its_end_closes_the_connection() {
 async fn requests_wait_for_memory_and_end_one_by_one() {
     // There are twelve requests of 2 MiB, but memory for only one and a half.
     let server = serve(1, ConnectionLimits::default(), quotas(100), 3 << 20).await;
-    let request = Arc::new(frame(&vec![b'x'; 2 << 20]));
-    let mut clients = Vec::new();
-    for _ in 0..12 {
-        let (mut stream, request) = (server.connect(0).await, request.clone());
-        clients.push(tokio::spawn(async move {
-            let (mut from, mut to) = stream.split();
-            let mut answer = vec![0; request.len()];
-            let (sent, read) = tokio::join!(to.write_all(&request), from.read_exact(&mut answer));
-            sent.is_ok() && read.is_ok() && answer == *request
-        }));
-    }
-    for client in clients {
-        assert!(timeout(SOON * 3, client).await.unwrap().unwrap());
-    }
+    let server = Arc::new(server);
+    let clients = (0..12).map(|_| server.clone()).map(|server| async move { server.echoes(2 << 20).await });
+    let served = clients.collect::<tokio::task::JoinSet<_>>().join_all().await;
+    assert_eq!(served, [true; 12]);
     server.wait_for_connections(0).await;
     assert_eq!(server.bounds.memory.used(), 0);
 }
@@ -297,8 +322,8 @@ async fn large_requests_that_never_end_keep_no_small_one_out() {
     for _ in 0..50 {
         assert!(is_served(&mut small).await);
     }
-    // One request has the overdraft. The others that have a buffer are closed in the end.
-    assert!(server.bounds.memory.used() <= 12 << 20, "{}", server.bounds.memory.used());
+    // One request is beyond the limit.
+    assert!(server.bounds.memory.used() <= 54 << 20, "{}", server.bounds.memory.used());
     for stream in &mut large {
         assert!(is_closed(stream).await);
     }
@@ -306,111 +331,107 @@ async fn large_requests_that_never_end_keep_no_small_one_out() {
 }
 
 #[tokio::test]
-async fn a_request_is_handled_once_there_is_memory_for_what_it_becomes() {
+async fn answers_that_nobody_takes_are_given_up_when_the_memory_is_full() {
     let server = serve(1, ConnectionLimits::default(), quotas(10), 1 << 20).await;
-    let held = server.bounds.memory.try_charge(700 << 10, Purpose::Growth).unwrap();
-    let overdraft = server.bounds.memory.try_charge(700 << 10, Purpose::Decoding).unwrap();
+    let (mut first, mut second) = (server.connect(0).await, server.connect(0).await);
+    first.write_all(&frame(b"l")).await.unwrap();
+    server.wait_for_memory(|used| used >= 64 << 20).await;
+    assert!(server.echoes(10_000).await, "one connection may go beyond the limit, and is in nobody's way");
+    second.write_all(&frame(b"l")).await.unwrap();
+    server.wait_for_connections(1).await;
+    assert_eq!(timeout(SOON, first.read_i32()).await.unwrap().unwrap(), (64 << 20) - 4);
+    assert!(server.echoes(10_000).await);
+}
+
+/// Begins a frame of `bytes`, and sends as much of its first part as the node takes.
+async fn stalled(server: &Server, bytes: usize) -> TcpStream {
     let mut stream = server.connect(0).await;
-    stream.write_all(&[frame(b"d300000"), frame(b"e")].concat()).await.unwrap();
-    assert!(timeout(A_WHILE, stream.read_i32()).await.is_err(), "there is no memory");
-    drop((held, overdraft));
-    assert_eq!(timeout(SOON, stream.read_i32()).await.unwrap().unwrap(), 7);
+    stream.write_all(&(bytes as i32).to_be_bytes()).await.unwrap();
+    // A buffer from the pool can have 2 MiB. A frame asks for its memory only when that is full.
+    let _ = timeout(SOON / 20, stream.write_all(&vec![b'x'; (bytes / 8).min(2_200_000)])).await;
+    stream
 }
 
 #[tokio::test]
-async fn answers_that_nobody_takes_are_charged_and_given_up_for_others() {
-    let server = serve(1, impatient(Duration::from_secs(1)), quotas(10), 1 << 20).await;
-    let mut slow = server.connect(0).await;
-    slow.write_all(&frame(b"l")).await.unwrap();
-    let charged = async {
-        while server.bounds.memory.used() < 64 << 20 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    timeout(SOON, charged).await.unwrap();
-    // Another connection now waits for memory, so the one that reads nothing is closed.
-    server.served(0).await;
-    let mut rest = Vec::new();
-    let _ = timeout(SOON, slow.read_to_end(&mut rest)).await.unwrap();
-    assert!(rest.len() < 64 << 20);
-}
-
-#[tokio::test]
-async fn who_sends_slowly_makes_room_for_others() {
-    let server = serve(1, ConnectionLimits::default(), quotas(100), 8 << 20).await;
+async fn slow_large_frames_do_not_delay_smaller_ones() {
+    // No time limit can make room in this test.
+    let server = serve(1, impatient(Duration::from_secs(1_000_000)), quotas(100), 64 << 20).await;
     let mut slow = Vec::new();
-    for bytes in [5 << 20, 7 << 19] {
-        let mut stream = server.connect(0).await;
-        let begun = &frame(&vec![b'x'; bytes])[..bytes - 200_000];
-        timeout(SOON, stream.write_all(begun)).await.unwrap().unwrap();
-        slow.push(stream);
+    for bytes in [100 << 20, 100 << 20].into_iter().chain([1 << 20; 40]) {
+        slow.push(stalled(&server, bytes).await);
     }
-    // Together both hold more than the whole budget. They send fast enough not to be closed for their own slowness.
-    let dribble = async {
-        let mut ends = [None, None];
-        while ends.iter().all(Option::is_none) {
-            for (stream, end) in slow.iter_mut().zip(&mut ends) {
-                *end = stream.write_all(&[b'x'; 600]).await.err();
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        ends.map(|end| end.is_some())
-    };
-    let other = async {
-        let mut stream = server.connect(0).await;
-        let request = frame(&vec![b'y'; 1 << 20]);
-        let (mut from, mut to) = stream.split();
-        let mut answer = vec![0; request.len()];
-        let (sent, read) = tokio::join!(to.write_all(&request), from.read_exact(&mut answer));
-        sent.is_ok() && read.is_ok()
-    };
-    let both = async { tokio::join!(other, dribble) };
-    let (is_served, ends) = timeout(Duration::from_secs(10), both).await.unwrap();
-    assert!(is_served);
-    assert_eq!(ends, [true, false], "the larger one is closed, and only that");
+    server.wait_for_memory(|used| used >= 106 << 20).await;
+    assert!(server.echoes(100_000).await);
+    assert!(server.bounds.memory.used() <= 116 << 20, "one client gets half of the half for frames");
 }
 
-/// Sends requests that keep 6 MiB. Then another connection comes, and finds no memory for its first buffer.
-async fn makes_room_for_others(requests: &[Vec<u8>]) {
-    let server = serve(1, ConnectionLimits::default(), quotas(100), 4 << 20).await;
-    let mut held = server.connect(0).await;
-    timeout(SOON, held.write_all(&requests.concat())).await.unwrap().unwrap();
-    let read = async {
-        while server.bounds.memory.used() < 6 << 20 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    timeout(SOON, read).await.unwrap();
-    server.served(0).await;
-    assert!(is_closed(&mut held).await);
+#[tokio::test]
+async fn slow_frames_make_room_for_others_of_their_size() {
+    let server = serve(1, impatient(Duration::from_secs(10)), quotas(100), 8 << 20).await;
+    let mut huge = stalled(&server, 20 << 20).await;
+    server.wait_for_memory(|used| used >= 20 << 20).await;
+    assert!(server.echoes(20 << 20).await && is_closed(&mut huge).await);
+    let mut slow = Vec::new();
+    for _ in 0..8 {
+        slow.push(stalled(&server, 500_000).await);
+    }
+    let start = Instant::now();
+    assert!(server.echoes(500_000).await && start.elapsed() < Duration::from_secs(10));
 }
 
 #[tokio::test]
 async fn requests_that_wait_for_ever_make_room_for_others() {
     let large = |letter| frame(&vec![letter; 6 << 20]);
-    let (behind, parked) = ([frame(b"w"), large(b'x')], [frame(b"w"), large(b'w')]);
-    tokio::join!(makes_room_for_others(&behind), makes_room_for_others(&parked));
+    for requests in [[frame(b"w"), large(b'x')], [frame(b"w"), large(b'w')]] {
+        let server = serve(1, impatient(Duration::from_secs(2)), quotas(100), 4 << 20).await;
+        let mut held = server.connect(0).await;
+        timeout(SOON, held.write_all(&requests.concat())).await.unwrap().unwrap();
+        server.wait_for_memory(|used| used >= 6 << 20).await;
+        server.served(0).await;
+        assert!(timeout(A_WHILE, held.read_u8()).await.is_err(), "nobody needs its memory yet");
+        assert!(server.echoes(6 << 20).await && is_closed(&mut held).await);
+    }
+}
+
+async fn answer_of_fetch(stream: &mut TcpStream) -> Vec<u8> {
+    let mut answer = vec![0; 8];
+    timeout(SOON, stream.read_exact(&mut answer)).await.unwrap().unwrap();
+    answer.split_off(4)
 }
 
 #[tokio::test]
-async fn a_small_request_that_waits_gives_the_overdraft_to_others() {
-    let server = serve(1, ConnectionLimits::default(), quotas(100), 8 << 20).await;
-    let memory = &server.bounds.memory;
-    let squeeze = memory.try_charge(6 << 20, Purpose::Growth).unwrap();
-    let mut parked = server.connect(0).await;
-    parked.write_all(&frame(&vec![b'w'; 100_000])).await.unwrap();
-    let is_parked = async {
-        while memory.used() != (6 << 20) + 100_000 {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    timeout(SOON, is_parked).await.unwrap();
-    drop(squeeze);
-    // Nearly all memory is free now, but this request needs more than all.
-    let mut large = server.connect(0).await;
-    large.write_all(&frame(b"d9000000")).await.unwrap();
-    assert_eq!(timeout(SOON, large.read_i32()).await.unwrap().unwrap(), 8);
-    assert!(is_closed(&mut parked).await);
+async fn parked_fetches_are_answered_early_when_they_keep_too_much() {
+    let server = serve(1, ConnectionLimits::default(), quotas(100), 4 << 20).await;
+    let mut small = server.connect(0).await;
+    small.write_all(&frame(&[b'f'; 6_000])).await.unwrap();
+    let mut large = Vec::new();
+    for _ in 0..80 {
+        large.push(server.connect(0).await);
+        large.last_mut().unwrap().write_all(&frame(&[b'f'; 60_000])).await.unwrap();
+    }
+    assert_eq!(answer_of_fetch(&mut large[79]).await, b"soon");
+    assert!(server.echoes(100_000).await && is_served(&mut large[79]).await);
+    server.wait_for_memory(|used| used <= 1 << 19).await;
+    assert_eq!(server.bounds.quotas.connections(), 81, "nobody was closed");
+}
+
+#[tokio::test]
+async fn a_parked_request_hears_that_its_peer_has_left() {
+    let server = serve(1, ConnectionLimits::default(), quotas(100), PLENTY).await;
+    let mut fetching = server.connect(0).await;
+    fetching.write_all(&frame(b"f")).await.unwrap();
+    assert!(timeout(A_WHILE, fetching.read_u8()).await.is_err());
+    fetching.shutdown().await.unwrap();
+    assert_eq!(answer_of_fetch(&mut fetching).await, b"left");
+    // These requests cannot end early, and keep the connection from reading.
+    server.served(0).await.write_all(&frame(b"w").repeat(16)).await.unwrap();
+    server.served(0).await.write_all(&frame(b"wr").repeat(16)).await.unwrap();
+    server.wait_for_connections(1).await;
+    server.wait_for_memory(|used| used == 0).await;
+    assert!(
+        timeout(A_WHILE, server.wait_for_connections(0)).await.is_err(),
+        "its records are not written yet"
+    );
 }
 
 #[tokio::test]
@@ -426,23 +447,4 @@ async fn a_connection_that_reads_nothing_ends_after_its_peer_and_the_idle_time()
     server.wait_for_connections(1).await;
     assert!(start.elapsed() >= limits.idle, "records with acks=0 could have waited for their turn");
     assert!(timeout(A_WHILE, staying.read_u8()).await.is_err(), "it is still open");
-}
-
-#[tokio::test]
-async fn logs_take_files_from_connections() {
-    let settings = QuotaSettings { files: 40, ..QuotaSettings::default() };
-    let server = serve(1, ConnectionLimits::default(), settings, PLENTY).await;
-    let mut clients = Vec::new();
-    for _ in 0..30 {
-        clients.push(server.served(0).await);
-    }
-    timeout(SOON, server.bounds.quotas.keep_files(20)).await.unwrap();
-    assert_eq!(server.bounds.quotas.connections(), 20, "the others are closed before a log is opened");
-    assert!(is_closed(&mut clients[0]).await, "the connection with the longest idle time");
-    assert!(is_served(&mut clients[29]).await);
-    let mut waiting = server.connect(0).await;
-    waiting.write_all(&frame(b"e")).await.unwrap();
-    assert!(timeout(A_WHILE, waiting.read_i32()).await.is_err(), "there is no file for one more");
-    server.bounds.quotas.keep_files(10).await;
-    assert_eq!(timeout(SOON, waiting.read_i32()).await.unwrap().unwrap(), 1);
 }

@@ -37,7 +37,9 @@ impl FlushJob {
     /// Syncs the files.
     pub fn run(&self) -> Result<(), StorageError> {
         for (file, path) in &self.logs {
-            file.sync().map_err(|e| StorageError::of("sync", path)(e).lasting())?;
+            let synced =
+                file.with_file(|file| Ok(file.sync_data())).map_err(StorageError::of("open", path))?;
+            synced.map_err(|e| StorageError::of("sync", path)(e).lasting())?;
         }
         for path in &self.others {
             match std::fs::File::open(path) {

@@ -340,6 +340,46 @@ fn a_deleted_group_begins_anew_although_a_session_is_open() {
 }
 
 #[test]
+fn a_fetch_whose_member_has_left_takes_no_records() {
+    let node = Node::fresh(Target::Ours, &[]);
+    prepare(&node.bootstrap());
+    let connect = || Wire::connect(&node.bootstrap()).expect("a connection");
+    let mut wire = connect();
+    let (_, topic_id) = wire.create_topic_with_id(TOPIC, 1).expect("an answer");
+    wire.create_by_metadata("__consumer_offsets");
+    let fetch = |member: String, max_wait_ms| ShareFetchRequest {
+        group_id: Some(GROUP.to_owned()),
+        member_id: Some(member),
+        max_wait_ms,
+        min_bytes: 1,
+        max_records: 10,
+        topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
+        ..ShareFetchRequest::default()
+    };
+    let deadline = Instant::now() + PATIENCE;
+    while !heartbeat(&mut wire, "stays", 0) {
+        assert!(Instant::now() < deadline, "the member gets no partition");
+    }
+    for number in 0..8 {
+        let mut leaving = connect();
+        leaving.send(1, &fetch(format!("leaves-{number}"), 60_000)).expect("the node reads");
+        assert!(!leaving.is_answered(Duration::from_millis(30)).expect("it stays connected"));
+        if number % 2 == 0 {
+            // The end of the connection is behind bytes that the node does not read yet.
+            leaving.send(0, &protocol::messages::ApiVersionsRequest::default()).expect("the node reads");
+        }
+    }
+    // The node has seen the ends of the other connections when it answers a new one.
+    connect().metadata(TOPIC).expect("an answer");
+    wire.produce(TOPIC, 0, batch(&["a record"; 5])).expect("an answer");
+    let answer = wire.call(1, &fetch("stays".to_owned(), 5_000)).expect("an answer");
+    let acquired = answer.responses[0].partitions[0].acquired_records.iter();
+    let acquired: Vec<_> =
+        acquired.map(|range| (range.first_offset, range.last_offset, range.delivery_count)).collect();
+    assert_eq!(acquired, [(0, 4, 1)]);
+}
+
+#[test]
 fn deleted_records_are_no_lag() {
     if Target::from_env() == Target::Apache {
         // Apache Kafka 4.1 does not tell the lag.

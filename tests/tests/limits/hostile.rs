@@ -201,9 +201,14 @@ fn small_fetches_that_wait_and_keep_much() {
     let bytes = encoded(12, &fetch);
     let mut held: Vec<TcpStream> = (0..12).map(|_| connect(&node.bootstrap())).collect();
     held.iter_mut().for_each(|stream| stream.write_all(&bytes).expect("the node reads"));
-    // The fetches want more than there is. The last ones get their memory only if the first ones are closed.
-    let closed = |line: &str| line.contains("other requests need the memory").then_some(());
-    node.output().wait(0, Duration::from_secs(25), closed).expect("a parked fetch gives way");
+    // The fetches want more than there is. They would wait for weeks.
+    held.iter()
+        .for_each(|stream| stream.set_read_timeout(Some(Duration::from_millis(10))).expect("a timeout"));
+    let is_answered = |stream: &&TcpStream| stream.peek(&mut [0]).is_ok_and(|bytes| bytes > 0);
+    let deadline = Instant::now() + Duration::from_secs(25);
+    while held.iter().filter(is_answered).count() < 10 {
+        assert!(Instant::now() < deadline, "parked fetches are answered early, and not closed");
+    }
     let (error, _) = wire.produce("many", 0, batch(&[vec![0; 900_000]])).expect("an answer");
     assert_eq!(error, ErrorCode::NONE);
 }

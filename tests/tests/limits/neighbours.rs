@@ -10,11 +10,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use minikafka_tests::beside::{Beside, Seen};
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, Target};
-use minikafka_tests::wire::{Wire, produce_request};
+use minikafka_tests::process::raise_open_files;
+use minikafka_tests::wire::{Wire, name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 use protocol::compress::Codec;
+use protocol::messages::FetchRequest;
+use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
 use crate::alone;
 
@@ -22,8 +26,10 @@ use crate::alone;
 const FAST: Duration = Duration::from_millis(50);
 /// Requests above this time are too slow on any machine.
 const SLOW: Duration = Duration::from_millis(150);
-/// How long the other clients cause load.
-const BUSY: Duration = Duration::from_secs(8);
+
+fn is_judged() -> bool {
+    std::env::var_os("MINIKAFKA_JUDGE_TIMES").is_some()
+}
 
 /// Tells the other clients to end, also if the test fails.
 struct Stop<'a>(&'a AtomicBool);
@@ -36,14 +42,17 @@ impl Drop for Stop<'_> {
 
 /// Measures a small producer with records of this size while `neighbour` runs.
 fn measure(target: Target, bytes: usize, neighbour: impl Fn(&str, &AtomicBool) + Sync) -> Seen {
-    let node = Node::fresh(target, &[("queued.max.request.bytes", "268435456")]);
+    // Ours is the least that is allowed with the largest frames. Apache Kafka's must hold those that come at the same time.
+    let budget = if target == Target::Ours { "104857600" } else { "268435456" };
+    let node = Node::fresh(target, &[("queued.max.request.bytes", budget)]);
+    let seconds = if is_judged() { 8 } else { 2 };
     let (address, stop) = (node.bootstrap(), AtomicBool::new(false));
     std::thread::scope(|scope| {
         let _stop = Stop(&stop);
         scope.spawn(|| neighbour(&address, &stop));
-        std::thread::sleep(Duration::from_secs(2));
+        std::thread::sleep(Duration::from_secs(seconds) / 4);
         let beside = Beside::start_with(&node, bytes);
-        std::thread::sleep(BUSY);
+        std::thread::sleep(Duration::from_secs(seconds));
         beside.finish()
     })
 }
@@ -53,7 +62,7 @@ fn judge(what: &str, bytes: usize, neighbour: impl Fn(&str, &AtomicBool) + Sync)
     let ours = measure(Target::Ours, bytes, &neighbour);
     println!("{what}: {ours:?}");
     assert!(ours.p99 <= SLOW, "{what}: {ours:?}");
-    if std::env::var_os("MINIKAFKA_JUDGE_TIMES").is_some() {
+    if is_judged() {
         let theirs = measure(Target::Apache, bytes, &neighbour);
         println!("{what}, Apache Kafka: {theirs:?}");
         assert!(ours.p99 <= FAST.max(theirs.p99 * 2), "{what}: {ours:?}, Apache Kafka {theirs:?}");
@@ -101,6 +110,7 @@ fn send_slowly(address: &str, stop: &AtomicBool) {
     let piece = vec![0; 1 << 20];
     while !stop.load(Ordering::Relaxed) {
         let mut stream = TcpStream::connect(address).expect("the node accepts connections");
+        stream.set_write_timeout(Some(Duration::from_secs(1))).expect("a timeout can be set");
         let mut left = FRAME - (4 << 20);
         let mut sent = stream.write_all(&(FRAME as i32).to_be_bytes());
         while left > 0 && sent.is_ok() && !stop.load(Ordering::Relaxed) {
@@ -120,6 +130,28 @@ fn large_frames_that_come_slowly() {
         std::thread::scope(|scope| {
             (0..2).for_each(|_| drop(scope.spawn(|| send_slowly(address, stop))));
         });
+    });
+}
+
+#[test]
+fn fetches_that_wait_on_many_connections() {
+    Need::OpenFiles.require();
+    raise_open_files();
+    judge("2,000 parked fetches", 100_000, |address, stop| {
+        let connect = || Wire::connect(address).expect("the node accepts connections");
+        assert_eq!(connect().create_topic("empty", 1).ok(), Some(ErrorCode::NONE));
+        let partitions = vec![FetchPartition::default().with_partition_max_bytes(1 << 20)];
+        let fetch = FetchRequest::default()
+            .with_max_wait_ms(600_000)
+            .with_min_bytes(1 << 20)
+            .with_session_epoch(-1)
+            .with_rack_id("r".repeat(30_000).into())
+            .with_topics(vec![FetchTopic::default().with_topic(name("empty")).with_partitions(partitions)]);
+        let mut parked: Vec<Wire> = (0..2_000).map(|_| connect()).collect();
+        parked.iter_mut().for_each(|wire| drop(wire.send(11, &fetch)));
+        while !stop.load(Ordering::Relaxed) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
     });
 }
 

@@ -193,8 +193,8 @@ struct Source {
 }
 
 impl FileSource for Source {
-    fn file(&self) -> &File {
-        self.segment.file()
+    fn with_file(&self, read: &mut dyn FnMut(&File) -> io::Result<usize>) -> io::Result<usize> {
+        self.segment.with_file(read)
     }
 
     fn failed(&self, error: &io::Error) {

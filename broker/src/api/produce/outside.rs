@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use net::{Outbox, Purpose, RequestOutcome};
+use net::{Outbox, RequestOutcome};
 
 use super::{ProduceRequest, Received, find, handle, undecodable};
 use crate::connection_state::Produced;
@@ -27,17 +27,13 @@ pub(super) fn wait(
     if stalled.is_empty() {
         return None;
     }
-    let memory = &ctx.bounds.memory;
     let hangs = |partition: &Arc<Partition>| ctx.replicas.pulses().stalled_for(partition.log_dir()) >= HANGS;
-    if memory.used() > memory.limit() / 2 && stalled.iter().any(hangs) {
+    if ctx.bounds.memory.is_much_kept() && stalled.iter().any(hangs) {
         // Requests that wait may use a part of the memory. The rest is for clients of other disks.
         return Some(RequestOutcome::Close(
             "a log directory does not answer, and memory is short".to_owned(),
         ));
     }
-    let Some(charge) = memory.try_charge(frame.len(), Purpose::Decoding) else {
-        return Some(RequestOutcome::Starved);
-    };
     let (ctx, header, mut frame) = (ctx.clone(), (*header).clone(), frame.to_vec());
     let mut produced = Produced { permits: produced.permits.take(), ..Produced::default() };
     Some(RequestOutcome::Exclusive(Box::pin(async move {
@@ -54,13 +50,13 @@ pub(super) fn wait(
             }
         };
         produced.grown.iter().for_each(|partition| partition.waiters.appended());
-        drop((frame, charge));
+        drop(frame);
         match outcome {
             RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out),
             RequestOutcome::Pending(answer)
             | RequestOutcome::Exclusive(answer)
             | RequestOutcome::Last(answer) => answer.await,
-            RequestOutcome::Starved | RequestOutcome::Busy | RequestOutcome::Early(_) => None,
+            RequestOutcome::Early(_) => None,
             RequestOutcome::Close(reason) => {
                 tracing::info!("a connection is closed: {reason}");
                 None

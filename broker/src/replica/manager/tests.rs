@@ -43,7 +43,7 @@ pub(super) fn topic(id: u128, log_dir: u128) -> [Record; 2] {
 pub(super) fn apply(replicas: &ReplicaManager, image: &mut MetadataImage, records: &[Record]) {
     let mut delta = MetadataDelta::new(image.clone());
     delta.replay_all(records).unwrap();
-    replicas.apply(&delta, &replicas.begin_turn(), |_| ());
+    replicas.apply(&delta, &replicas.begin_turn());
     *image = delta.after().clone();
 }
 

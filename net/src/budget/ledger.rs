@@ -1,0 +1,226 @@
+//! Who gets memory, and who must give it back. These are all the rules:
+//!
+//! 1. Each connection has [`OWN_BYTES`] that are not counted. So small requests have a reserve that nobody can take.
+//! 2. A client's own memory counts twice against it: its *load* is what all hold, plus what it holds. So one client gets at most
+//!    half, two get a third each, and there is always room for one more.
+//! 3. A request gets all its memory at once, if the load stays below the *ceiling* for its size. Larger requests have lower ceilings.
+//!    So large requests never block smaller ones, not even those of the same client.
+//! 4. One connection at a time may go *beyond* the limit, and is not counted either. So a request of any size has its turn.
+//! 5. A client that holds its even share or more comes under [`Pressure`] when its load nears the ceiling.
+
+use std::collections::{HashMap, VecDeque};
+use std::task::Waker;
+
+/// What each connection may hold without asking.
+pub(crate) const OWN_BYTES: usize = 4 * 1024;
+/// Each doubling of a request's size lowers its ceiling by one of this many parts of the limit, down to half of it.
+const STEPS: usize = 32;
+/// A request may skip the ledger only if it is smaller than the limit divided by this number.
+const SMALL_PART: usize = 32;
+
+/// How much others need the memory of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Pressure {
+    None,
+    /// It should give back what costs nothing to give back.
+    Some,
+    /// It is beyond the limit, and another connection waits.
+    Beyond,
+    /// It must be quick, or end.
+    High,
+}
+
+/// The memory of one connection. Only the ledger changes it.
+#[derive(Debug)]
+pub(super) struct Holding {
+    connection: u64,
+    client: u64,
+    /// 0, or more than [`OWN_BYTES`].
+    bytes: usize,
+    is_beyond: bool,
+    is_waiting: bool,
+}
+
+impl Holding {
+    pub(super) fn new(connection: u64, client: u64) -> Self {
+        Self { connection, client, bytes: 0, is_beyond: false, is_waiting: false }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn is_beyond(&self) -> bool {
+        self.is_beyond
+    }
+
+    pub(super) fn is_waiting(&self) -> bool {
+        self.is_waiting
+    }
+
+    /// Whether [`Ledger::set`] would change anything.
+    pub(super) fn differs_from(&self, bytes: usize) -> bool {
+        counted(bytes) != self.bytes || self.is_beyond && self.bytes == 0
+    }
+}
+
+fn counted(bytes: usize) -> usize {
+    if bytes > OWN_BYTES { bytes } else { 0 }
+}
+
+/// A request that waits for memory.
+#[derive(Debug)]
+struct Waiter {
+    connection: u64,
+    client: u64,
+    size: usize,
+    /// The part of `size` that the connection does not hold yet.
+    more: usize,
+    waker: Waker,
+}
+
+/// The memory of all connections.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    limit: usize,
+    /// The sum of `clients`.
+    used: usize,
+    /// The clients that hold something, without the connection that is beyond the limit.
+    clients: HashMap<u64, usize>,
+    /// The bytes of the connection that is beyond the limit.
+    beyond: Option<usize>,
+    /// The client that was beyond the limit last. Any other comes first.
+    last_beyond: Option<u64>,
+    waiters: VecDeque<Waiter>,
+}
+
+impl Ledger {
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, ..Self::default() }
+    }
+
+    pub(super) fn total(&self) -> usize {
+        self.used + self.beyond.unwrap_or(0)
+    }
+
+    /// Requests below this size fit, whoever sends them.
+    pub(super) fn free_pass(&self) -> usize {
+        if self.used <= self.limit / 5 { (self.limit / SMALL_PART).max(OWN_BYTES + 1) } else { 0 }
+    }
+
+    /// Gives `holding` the memory for a request, or queues it.
+    pub(super) fn ask(&mut self, holding: &mut Holding, size: usize, waker: &Waker) -> bool {
+        let Holding { connection, client, .. } = *holding;
+        let more = size.saturating_sub(holding.bytes);
+        let waiter = Waiter { connection, client, size, more, waker: waker.clone() };
+        let fits = if holding.is_beyond { more > 0 } else { self.fits(&waiter, 0) };
+        let place = holding.is_waiting.then(|| self.waiters.iter_mut().find(|w| w.connection == connection));
+        match place.flatten() {
+            Some(known) => *known = waiter,
+            None => self.waiters.push_back(waiter),
+        }
+        holding.is_waiting = true;
+        if !fits && self.next_beyond().is_none_or(|next| next.connection != connection) {
+            return false;
+        }
+        self.enter(holding, holding.bytes.max(size), holding.is_beyond || !fits);
+        self.leave_queue(holding);
+        true
+    }
+
+    /// Notes what a connection holds, whether it fits or not: that memory exists already.
+    pub(super) fn set(&mut self, holding: &mut Holding, bytes: usize) {
+        let (before, bytes) = (holding.bytes, counted(bytes));
+        let is_huge = bytes > self.limit / 4;
+        let is_beyond = match holding.is_beyond {
+            true => is_huge || bytes >= before.max(1),
+            false => is_huge && self.beyond.is_none(),
+        };
+        let is_release = bytes < before || is_beyond != holding.is_beyond;
+        self.enter(holding, bytes, is_beyond);
+        if is_release {
+            self.wake();
+        }
+    }
+
+    pub(super) fn pressure(&self, holding: &Holding) -> Pressure {
+        if holding.is_beyond {
+            let others = self.waiters.len() - usize::from(holding.is_waiting);
+            return if others > 0 { Pressure::Beyond } else { Pressure::Some };
+        }
+        let (own, ceiling) = (self.held_by(holding.client), self.ceiling(holding.bytes));
+        match self.used + own {
+            _ if own.saturating_mul(self.clients.len()) < self.used => Pressure::None,
+            load if load > ceiling - self.limit / 8 => Pressure::High,
+            load if load > ceiling / 2 => Pressure::Some,
+            _ => Pressure::None,
+        }
+    }
+
+    fn held_by(&self, client: u64) -> usize {
+        self.clients.get(&client).copied().unwrap_or(0)
+    }
+
+    fn ceiling(&self, size: usize) -> usize {
+        let doublings = (size / OWN_BYTES).max(1).ilog2() as usize;
+        self.limit - self.limit / STEPS * doublings.min(STEPS / 2)
+    }
+
+    /// Whether there is room for a request, if others of its client take `promised` bytes first.
+    fn fits(&self, waiter: &Waiter, promised: usize) -> bool {
+        if waiter.size <= OWN_BYTES {
+            return self.used <= self.limit;
+        }
+        let more = waiter.more.saturating_add(promised).saturating_mul(2);
+        (self.used + self.held_by(waiter.client)).saturating_add(more) <= self.ceiling(waiter.size)
+    }
+
+    /// Who may go beyond the limit now.
+    fn next_beyond(&self) -> Option<&Waiter> {
+        let first = self.waiters.front().filter(|_| self.beyond.is_none())?;
+        self.waiters.iter().find(|waiter| Some(waiter.client) != self.last_beyond).or(Some(first))
+    }
+
+    /// Wakes as many as will find memory.
+    fn wake(&self) {
+        let mut promised = 0;
+        for waiter in &self.waiters {
+            if self.fits(waiter, promised) {
+                promised += waiter.more;
+                waiter.waker.wake_by_ref();
+            }
+        }
+        self.next_beyond().inspect(|next| next.waker.wake_by_ref());
+    }
+
+    pub(super) fn leave_queue(&mut self, holding: &mut Holding) {
+        if std::mem::take(&mut holding.is_waiting)
+            && let Some(at) = self.waiters.iter().rposition(|w| w.connection == holding.connection)
+        {
+            self.waiters.remove(at);
+            // The next one may have stood behind this one.
+            self.next_beyond().inspect(|next| next.waker.wake_by_ref());
+        }
+    }
+
+    /// Replaces the entry of a connection.
+    fn enter(&mut self, holding: &mut Holding, bytes: usize, is_beyond: bool) {
+        let bytes = counted(bytes);
+        if is_beyond {
+            (self.beyond, self.last_beyond) = (Some(bytes), Some(holding.client));
+        } else if holding.is_beyond {
+            self.beyond = None;
+        }
+        let before = if holding.is_beyond { 0 } else { holding.bytes };
+        let after = if is_beyond { 0 } else { bytes };
+        self.used = self.used - before + after;
+        match self.held_by(holding.client) - before + after {
+            0 => self.clients.remove(&holding.client),
+            held => self.clients.insert(holding.client, held),
+        };
+        (holding.bytes, holding.is_beyond) = (bytes, is_beyond);
+    }
+}
+
+#[cfg(test)]
+mod tests;
