@@ -4,7 +4,9 @@
 //! A store that does not fit is never taken. The client that asks for new values gets an error. If only a file has changed, the
 //! log has the reason, as with Apache Kafka.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
@@ -12,6 +14,12 @@ use metadata::config::{Layers, StaticConfig};
 use metadata::delta::MetadataDelta;
 use metadata::image::ConfigResource;
 use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
+use tokio::sync::Semaphore;
+
+/// How long a client waits for the check of new stores.
+const CHECK_TIME: Duration = Duration::from_secs(10);
+/// One check runs at a time. So a file system that hangs costs one thread, however often clients ask.
+static CHECKING: Semaphore = Semaphore::const_new(1);
 
 /// The keys whose values can change while a listener is open.
 const STORES: [&str; 10] = [
@@ -68,11 +76,22 @@ impl ListenerStores {
         Ok(settings)
     }
 
-    fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
+    fn is_changed(&self, now: &Layers<'_>, changed: &Layers<'_>) -> bool {
         let (old, new) = (self.keys(now), self.keys(changed));
-        if STORES.iter().all(|key| old.get(key) == new.get(key)) {
-            return Ok(());
-        }
+        STORES.iter().any(|key| old.get(key) != new.get(key))
+    }
+
+    /// The right name of a key that is meant for a store of this listener, but has capitals and would not count.
+    fn right_name(&self, layers: &Layers<'_>, name: &str) -> Option<String> {
+        let keys = self.keys(layers);
+        STORES
+            .iter()
+            .map(|key| keys.name_of(key))
+            .find(|right| right != name && right.eq_ignore_ascii_case(name))
+    }
+
+    /// This blocks on file operations.
+    fn check(&self, now: &Layers<'_>, changed: &Layers<'_>) -> Result<(), String> {
         let new = self.fitting(changed)?;
         // The other brokers still have stores like the old ones. If those files are gone or damaged, nothing can be told.
         match self.settings(now) {
@@ -109,17 +128,52 @@ impl ListenerStores {
     }
 }
 
-/// Whether the listeners can have the certificates that new values name.
+/// Whether the listeners can have the stores that new values name. `now` and `changed` are the keys of this node, before and
+/// after the change. A thread that serves nobody reads the files.
 ///
 /// # Errors
 /// The reason why one of them cannot.
-pub(crate) fn check(
+pub(crate) async fn check(
     listeners: &[ListenerStores],
-    now: &Layers<'_>,
-    changed: &Layers<'_>,
+    fixed: &Arc<StaticConfig>,
+    now: BTreeMap<String, String>,
+    changed: BTreeMap<String, String>,
 ) -> Result<(), String> {
-    listeners.iter().try_for_each(|listener| {
-        let checked = listener.check(now, changed);
-        checked.map_err(|error| format!("Invalid dynamic configuration: {}: {error}", listener.name))
-    })
+    let (concerned, fixed) = (concerned(listeners, fixed, &now, &changed)?, fixed.clone());
+    if concerned.is_empty() {
+        return Ok(());
+    }
+    let checked = async move {
+        let turn = CHECKING.acquire().await.map_err(|error| error.to_string())?;
+        let checked = tokio::task::spawn_blocking(move || {
+            let (_turn, now, changed) = (turn, with_own(&fixed, &now), with_own(&fixed, &changed));
+            concerned.iter().try_for_each(|listener| {
+                let checked = listener.check(&now, &changed);
+                checked.map_err(|error| format!("Invalid dynamic configuration: {}: {error}", listener.name))
+            })
+        });
+        checked.await.map_err(|error| error.to_string())?
+    };
+    let late = |_| format!("The stores could not be read within {} s", CHECK_TIME.as_secs());
+    tokio::time::timeout(CHECK_TIME, checked).await.map_err(late)?
+}
+
+/// The listeners whose stores a change concerns. It is an error if a new key only seems to concern one.
+fn concerned(
+    listeners: &[ListenerStores],
+    fixed: &StaticConfig,
+    now: &BTreeMap<String, String>,
+    changed: &BTreeMap<String, String>,
+) -> Result<Vec<ListenerStores>, String> {
+    let (before, after) = (with_own(fixed, now), with_own(fixed, changed));
+    for name in changed.keys().filter(|name| !now.contains_key(*name)) {
+        if let Some(right) = listeners.iter().find_map(|listener| listener.right_name(&before, name)) {
+            return Err(format!("Changing {name} has no effect here: its name is {right}."));
+        }
+    }
+    Ok(listeners.iter().filter(|listener| listener.is_changed(&before, &after)).cloned().collect())
+}
+
+fn with_own<'a>(fixed: &'a StaticConfig, own: &'a BTreeMap<String, String>) -> Layers<'a> {
+    Layers { broker: own, ..Layers::of(fixed) }
 }

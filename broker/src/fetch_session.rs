@@ -185,6 +185,15 @@ pub(crate) struct SessionRequest {
     pub(crate) forgotten: Vec<PartitionKey>,
 }
 
+impl SessionRequest {
+    /// If the request would open a session, it now reads once without one.
+    pub(crate) fn open_none(&mut self) {
+        if self.epoch == INITIAL_EPOCH {
+            self.epoch = FINAL_EPOCH;
+        }
+    }
+}
+
 impl FetchSessions {
     /// `slots` is `max.incremental.fetch.session.cache.slots`. Kafka does not limit the
     /// partitions in these slots. Here a client gets no session if there are too many partitions.

@@ -21,6 +21,7 @@ pub(crate) const KEYS: &[(&str, &str)] = &[
     ("sasl.mechanism", "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER."),
     ("sasl.oauthbearer.client.credentials.client.id", "the name by which this client gets its tokens."),
     ("sasl.oauthbearer.client.credentials.client.secret", "the secret that belongs to it."),
+    ("sasl.oauthbearer.header.urlencode", "whether both are URL-encoded for the server."),
     ("sasl.oauthbearer.scope", "the scope of these tokens."),
     (
         "sasl.oauthbearer.token.endpoint.url",

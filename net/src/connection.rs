@@ -140,16 +140,11 @@ async fn serve_protected<S: Reception>(
     hall: &Hall<S>,
 ) -> Result<(), End> {
     let failed = |refused, info: &ConnectionInfo| match refused {
-        Refused::Unproven(reason) => {
-            // The line of Apache Kafka.
-            tracing::info!(
-                target: "org.apache.kafka.common.network.Selector",
-                "Failed authentication with /{} (listener={}) ({reason})", info.peer.ip(), info.listener
-            );
+        Refused::Lost(error) => Err(End::Io(error)),
+        refused => {
+            refused.log(info);
             Ok(())
         }
-        Refused::Repeated => Ok(()),
-        Refused::Lost(error) => Err(End::Io(error)),
     };
     let (service, entrance) = (&hall.service, Entrance::new(&hall.protection));
     let entered = tokio::select! {

@@ -1,16 +1,23 @@
 //! A small HTTP client, for the servers that issue tokens and their keys: one request on a connection of its own.
+//!
+//! Invariants: credentials go only to the scheme, host and port that the operator has named. No redirect leads from `https:` to
+//! `http:`.
+
+mod location;
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
-use hyper::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST};
-use hyper::{Method, Request, StatusCode, Uri};
+use hyper::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST, LOCATION};
+use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio_util::task::AbortOnDropHandle;
 
+use self::location::Location;
 use crate::names::connect;
 use crate::tls::{TlsClient, TlsSettings};
 use crate::transport::Transport;
@@ -19,22 +26,24 @@ use crate::transport::Transport;
 const ANSWER_BYTES: usize = 1024 * 1024;
 /// How much of an answer with an error the log shows.
 const SHOWN_CHARACTERS: usize = 300;
+/// The most redirects of one request.
+const REDIRECTS: usize = 10;
 
 /// An address of a server.
 #[derive(Clone)]
 pub struct Endpoint {
-    url: Uri,
-    host: String,
-    port: u16,
+    location: Location,
     /// `None` for `http:`.
     tls: Option<TlsClient>,
-    /// The time for one request with its answer.
+    /// For other servers that a redirect names.
+    elsewhere: Arc<TlsSettings>,
+    /// The time for one request with its redirects and its answer.
     timeout: Duration,
 }
 
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}", self.host, self.port)
+        self.location.fmt(f)
     }
 }
 
@@ -51,6 +60,18 @@ impl HttpError {
     fn passing(reason: impl fmt::Display) -> Self {
         Self { reason: reason.to_string(), is_worth_a_try: true }
     }
+
+    fn lasting(reason: String) -> Self {
+        Self { reason, is_worth_a_try: false }
+    }
+}
+
+/// What a server is asked.
+#[derive(Clone, Copy, Default)]
+struct Question<'a> {
+    authorization: Option<&'a str>,
+    /// `None` for a GET.
+    form: Option<&'a str>,
 }
 
 impl Endpoint {
@@ -60,17 +81,9 @@ impl Endpoint {
     ///
     /// The URL is invalid, or a store cannot be used.
     pub fn new(url: &str, tls: &TlsSettings, timeout: Duration) -> Result<Self, String> {
-        let invalid = || format!("{url} is no http: or https: URL");
-        let uri: Uri = url.trim().parse().map_err(|_| invalid())?;
-        let has_tls = match uri.scheme_str() {
-            Some("http") => false,
-            Some("https") => true,
-            _ => return Err(invalid()),
-        };
-        let host = uri.host().ok_or_else(invalid)?.trim_matches(['[', ']']).to_owned();
-        let port = uri.port_u16().unwrap_or(if has_tls { 443 } else { 80 });
-        let tls = has_tls.then(|| TlsClient::new(tls)).transpose()?;
-        Ok(Self { url: uri, host, port, tls, timeout })
+        let location = Location::parse(url).ok_or_else(|| format!("{url} is no http: or https: URL"))?;
+        let own = location.has_tls.then(|| TlsClient::new(tls)).transpose()?;
+        Ok(Self { location, tls: own, elsewhere: Arc::new(tls.anonymous()), timeout })
     }
 
     /// Gets what the server has at this address.
@@ -79,7 +92,7 @@ impl Endpoint {
     ///
     /// There is no answer in time, or it is an error.
     pub async fn get(&self) -> Result<Bytes, HttpError> {
-        self.ask(Request::builder().method(Method::GET), Bytes::new()).await
+        self.ask(Question::default()).await
     }
 
     /// Sends a form.
@@ -88,48 +101,88 @@ impl Endpoint {
     ///
     /// There is no answer in time, or it is an error.
     pub async fn post(&self, authorization: &str, form: &str) -> Result<Bytes, HttpError> {
-        let request = Request::builder()
+        self.ask(Question { authorization: Some(authorization), form: Some(form) }).await
+    }
+
+    async fn ask(&self, question: Question<'_>) -> Result<Bytes, HttpError> {
+        let answer = tokio::time::timeout(self.timeout, self.follow(question)).await;
+        answer.map_err(|_| HttpError::passing(format!("{self:?} does not answer in time")))?
+    }
+
+    /// Asks until the answer is no redirect.
+    async fn follow(&self, mut question: Question<'_>) -> Result<Bytes, HttpError> {
+        let (mut at, mut tls, mut note) = (self.location.clone(), self.tls.clone(), "");
+        for _ in 0..=REDIRECTS {
+            let answer = exchange(&at, tls.as_ref(), question).await;
+            let answer = answer.map_err(|error| HttpError::passing(format!("{at:?}: {error}")))?;
+            let status = answer.status();
+            if status.is_success() {
+                return Ok(answer.into_body());
+            }
+            let target = answer.headers().get(LOCATION).and_then(|target| target.to_str().ok());
+            let Some(target) = target.filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308)) else {
+                let text: String =
+                    String::from_utf8_lossy(answer.body()).chars().take(SHOWN_CHARACTERS).collect();
+                let reason = format!("{at:?}{note} answers {status}: {text}");
+                return Err(HttpError { reason, is_worth_a_try: may_pass(status) });
+            };
+            let next = at.redirected(target).map_err(|why| HttpError::lasting(format!("{at:?} {why}")))?;
+            if status == StatusCode::SEE_OTHER {
+                question.form = None;
+            }
+            // The credentials stay away if the redirects come back: the other server has chosen the path then.
+            if !next.has_origin_of(&at) {
+                (question.authorization, note) = (None, " (after a redirect, so without credentials)");
+                tls = if next.has_tls { Some(self.tls_elsewhere().await?) } else { None };
+            }
+            at = next;
+        }
+        Err(HttpError::lasting(format!("{self:?} redirects more than {REDIRECTS} times")))
+    }
+
+    async fn tls_elsewhere(&self) -> Result<TlsClient, HttpError> {
+        let settings = self.elsewhere.clone();
+        let read = tokio::task::spawn_blocking(move || TlsClient::new(&settings)).await;
+        read.map_err(HttpError::passing)?.map_err(HttpError::lasting)
+    }
+}
+
+/// Whether the same request may get a better answer later.
+fn may_pass(status: StatusCode) -> bool {
+    match status {
+        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => true,
+        StatusCode::NOT_IMPLEMENTED | StatusCode::HTTP_VERSION_NOT_SUPPORTED => false,
+        other => other.is_server_error(),
+    }
+}
+
+async fn exchange(
+    at: &Location,
+    tls: Option<&TlsClient>,
+    question: Question<'_>,
+) -> Result<Response<Bytes>, Box<dyn std::error::Error + Send + Sync>> {
+    let mut request =
+        Request::builder().uri(&at.target).header(HOST, &at.authority).header(ACCEPT, "application/json");
+    if let Some(authorization) = question.authorization {
+        request = request.header(AUTHORIZATION, authorization);
+    }
+    if question.form.is_some() {
+        request = request
             .method(Method::POST)
-            .header(AUTHORIZATION, authorization)
             .header(CACHE_CONTROL, "no-cache")
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-        self.ask(request, Bytes::copy_from_slice(form.as_bytes())).await
     }
-
-    async fn ask(&self, request: hyper::http::request::Builder, body: Bytes) -> Result<Bytes, HttpError> {
-        let path = self.url.path_and_query().map_or("/", |path| path.as_str());
-        let authority = self.url.authority().map_or("", |authority| authority.as_str());
-        // Names and passwords in a URL are for the client, not for this header.
-        let host = authority.rsplit('@').next().unwrap_or(authority);
-        let request = request.uri(path).header(HOST, host).header(ACCEPT, "application/json");
-        let request = request.body(Full::new(body)).map_err(HttpError::passing)?;
-        let answer = tokio::time::timeout(self.timeout, self.exchange(request)).await;
-        let answer = answer.map_err(|_| HttpError::passing(format!("{self:?} does not answer in time")))?;
-        let (status, body) = answer.map_err(|error| HttpError::passing(format!("{self:?}: {error}")))?;
-        if status.is_success() {
-            return Ok(body);
-        }
-        let text: String = String::from_utf8_lossy(&body).chars().take(SHOWN_CHARACTERS).collect();
-        let is_worth_a_try = status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED;
-        Err(HttpError { reason: format!("{self:?} answers {status}: {text}"), is_worth_a_try })
-    }
-
-    async fn exchange(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<(StatusCode, Bytes), Box<dyn std::error::Error + Send + Sync>> {
-        let socket = connect(&self.host, self.port).await?;
-        let transport = match &self.tls {
-            None => Transport::Plain(socket),
-            Some(tls) => Transport::Tls(Box::new(tls.connect(&self.host, socket).await?)),
-        };
-        let (mut sender, connection) = http1::handshake(TokioIo::new(transport)).await?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-        let answer = sender.send_request(request).await?;
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), ANSWER_BYTES).collect().await?;
-        Ok((status, body.to_bytes()))
-    }
+    let request = request.body(Full::new(Bytes::from(question.form.unwrap_or_default().to_owned())))?;
+    let socket = connect(&at.host, at.port).await?;
+    let transport = match tls {
+        None => Transport::Plain(socket),
+        Some(tls) => Transport::Tls(Box::new(tls.connect(&at.host, socket).await?)),
+    };
+    let (mut sender, connection) = http1::handshake(TokioIo::new(transport)).await?;
+    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
+    let (head, body) = sender.send_request(request).await?.into_parts();
+    let body = Limited::new(body, ANSWER_BYTES).collect().await?;
+    Ok(Response::from_parts(head, body.to_bytes()))
 }
 
 /// Pauses between attempts: each is twice as long as the last one.
@@ -179,12 +232,74 @@ mod tests {
         assert!(request.starts_with("POST /token?a=b HTTP/1.1\r\n"), "{request}");
         let request = request.to_lowercase();
         assert!(request.contains("authorization: basic ea==") && request.contains("host: 127.0.0.1:"));
-        for (status, is_worth_a_try) in [("401 Unauthorized", false), ("503 Service Unavailable", true)] {
+        for (status, is_worth_a_try) in [
+            ("401 Unauthorized", false),
+            ("408 Request Timeout", true),
+            ("429 Too Many Requests", true),
+            ("501 Not Implemented", false),
+            ("503 Service Unavailable", true),
+        ] {
             let text = format!("HTTP/1.1 {status}\r\nContent-Length: 4\r\n\r\nnope");
             let error = answer(text.leak()).await.0.unwrap_err();
             assert!(error.to_string().ends_with("nope"), "{error}");
             assert_eq!(error.is_worth_a_try, is_worth_a_try);
         }
+    }
+
+    /// Answers each request with the next of these statuses and locations. Returns the requests, in lower case.
+    async fn redirect(listener: TcpListener, answers: Vec<(u16, String)>) -> Vec<String> {
+        let mut requests = Vec::new();
+        for (status, location) in answers {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            let mut request = Vec::new();
+            while !request.ends_with(if request.starts_with(b"GET") { b"\r\n\r\n" } else { b"pe=x" }) {
+                assert!(socket.read_buf(&mut request).await.unwrap() > 0);
+            }
+            let answer =
+                format!("HTTP/1.1 {status} X\r\nLocation: {location}\r\nContent-Length: 2\r\n\r\nok");
+            socket.write_all(answer.as_bytes()).await.unwrap();
+            requests.push(String::from_utf8(request).unwrap().to_lowercase());
+        }
+        requests
+    }
+
+    async fn server() -> (TcpListener, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        (listener, url)
+    }
+
+    #[tokio::test]
+    async fn credentials_follow_a_redirect_only_within_their_origin() {
+        let ((own, own_url), (other, other_url)) = (server().await, server().await);
+        let answers = vec![
+            (307, "/b".into()),
+            (302, "c".into()),
+            (308, format!("{other_url}/d")),
+            (200, String::new()),
+        ];
+        let own = tokio::spawn(redirect(own, answers));
+        let other = tokio::spawn(redirect(other, vec![(303, format!("{own_url}/e"))]));
+        let endpoint = Endpoint::new(&own_url, &TlsSettings::default(), Duration::from_secs(30)).unwrap();
+        assert_eq!(endpoint.post("Basic eA==", "grant_type=x").await.unwrap(), "ok");
+        let requests = [own.await.unwrap(), other.await.unwrap()].concat();
+        let seen =
+            requests.iter().map(|one| (one.split(" http").next().unwrap(), one.contains("authorization")));
+        let expected =
+            [("post /", true), ("post /b", true), ("post /c", true), ("get /e", false), ("post /d", false)];
+        assert_eq!(seen.collect::<Vec<_>>(), expected);
+    }
+
+    #[tokio::test]
+    async fn redirects_in_a_circle_end() {
+        let (listener, url) = server().await;
+        tokio::spawn(redirect(listener, vec![(301, "/".to_owned()); REDIRECTS + 1]));
+        let endpoint = Endpoint::new(&url, &TlsSettings::default(), Duration::from_secs(30)).unwrap();
+        let error = endpoint.get().await.unwrap_err();
+        assert!(
+            error.to_string().ends_with("redirects more than 10 times") && !error.is_worth_a_try,
+            "{error}"
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! Invariants: until a client is known, it has [`LOGIN_TIME`] in all, and its largest message is [`MESSAGE_BYTES`]. A refused
 //! client hears of it only after the configured delay, and nothing more is read from it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,9 +13,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use protocol::Principal;
 use protocol::frame::frame_size;
 use protocol::versions::ApiKey;
+use rustls::InvalidMessage;
 use security::sasl::server::{Circumstances, Login, SaslRules, Session, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -64,10 +67,47 @@ impl SaslListener {
 pub(crate) enum Refused {
     /// It has not proved who it is.
     Unproven(String),
-    /// The client does not follow the rules of a login, and the log has just had such a line. These clients come back at once.
-    Repeated,
+    /// It does not speak the protocol of the listener. Mostly it lacks `security.protocol`, and nothing tells it so.
+    OtherProtocol(String),
     /// The connection ended.
     Lost(io::Error),
+}
+
+impl Refused {
+    /// Writes Apache Kafka's line about a failed login. A client with another protocol comes back at once, so a listener warns
+    /// of such clients only now and then.
+    pub(crate) fn log(&self, info: &ConnectionInfo) {
+        const LOG: &str = "org.apache.kafka.common.network.Selector";
+        /// By the port of the listener.
+        static PAUSES: Mutex<BTreeMap<u16, LogPause>> = Mutex::new(BTreeMap::new());
+        let line = |reason: &str| {
+            format!("Failed authentication with /{} (listener={}) ({reason})", info.peer.ip(), info.listener)
+        };
+        match self {
+            Self::Unproven(reason) => tracing::info!(target: LOG, "{}", line(reason)),
+            Self::OtherProtocol(reason) => {
+                let is_due = PAUSES
+                    .lock()
+                    .entry(info.local.port())
+                    .or_insert(const { LogPause::new() })
+                    .is_over(Instant::now());
+                if is_due {
+                    tracing::warn!(target: LOG, "{}", line(reason));
+                }
+            }
+            Self::Lost(_) => {}
+        }
+    }
+}
+
+/// Whether a handshake has failed because the bytes of the client are no TLS at all.
+fn is_plain_text(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|error| error.downcast_ref()),
+        Some(rustls::Error::InvalidMessage(
+            InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion
+        ))
+    )
 }
 
 impl From<io::Error> for Refused {
@@ -110,6 +150,10 @@ impl<'a> Entrance<'a> {
         let accepted = timeout_at(self.deadline, tls.accept(socket)).await;
         let accepted = accepted.map_err(|_| Refused::Unproven("SSL handshake timed out".to_owned()))?;
         let (stream, name) = accepted.map_err(|error| match error.kind() {
+            _ if is_plain_text(&error) => Refused::OtherProtocol(
+                "SSL handshake failed: the client sends plain text to a listener with TLS. It may lack security.protocol"
+                    .to_owned(),
+            ),
             io::ErrorKind::InvalidData | io::ErrorKind::Other => {
                 Refused::Unproven(format!("SSL handshake failed: {error}"))
             }
@@ -129,20 +173,17 @@ impl<'a> Entrance<'a> {
         state: &mut S::ConnectionState,
     ) -> Result<Option<Session>, Refused> {
         let Some(sasl) = &self.protection.sasl else { return Ok(None) };
-        let exchange = timeout_at(self.deadline, exchange(transport, sasl, service, state)).await;
-        let (answer, reason) = match exchange {
-            Ok(Ok(Exchanged::LoggedIn(session))) => return Ok(Some(session)),
-            Ok(Ok(Exchanged::Refused(answer, reason))) => (answer, reason),
-            Ok(Ok(Exchanged::Closed(reason))) => {
-                static PAUSE: LogPause = LogPause::new();
-                return Err(if PAUSE.is_over(Instant::now()) {
-                    Refused::Unproven(reason)
-                } else {
-                    Refused::Repeated
-                });
-            }
-            Ok(Err(error)) => return Err(error.into()),
-            Err(_) => return Err(Refused::Unproven("the client did not log in in time".to_owned())),
+        let mut login = Login::new(sasl.rules.clone());
+        let exchange =
+            timeout_at(self.deadline, exchange(transport, (sasl, &mut login), service, state)).await;
+        let (answer, refused) = match (exchange, login.refusal()) {
+            (Ok(Ok(Exchanged::LoggedIn(session))), _) => return Ok(Some(session)),
+            (Ok(Ok(Exchanged::Refused(answer, refused))), _) => (answer, refused),
+            (Ok(Ok(Exchanged::Closed(reason))), _) => return Err(Refused::OtherProtocol(reason)),
+            // Some clients leave as soon as they hear that their token is bad.
+            (_, Some(reason)) => return Err(Refused::Unproven(reason)),
+            (Ok(Err(error)), None) => return Err(error.into()),
+            (Err(_), None) => return Err(Refused::Unproven("the client did not log in in time".to_owned())),
         };
         tokio::time::sleep(sasl.failure_delay).await;
         if let Some(answer) = answer {
@@ -150,29 +191,35 @@ impl<'a> Entrance<'a> {
             let _ = tokio::time::timeout(LOGIN_TIME, send(transport, &answer)).await;
             until_left(transport.socket()).await;
         }
-        Err(Refused::Unproven(reason))
+        Err(refused)
     }
 }
 
 enum Exchanged {
     LoggedIn(Session),
-    Refused(Option<Bytes>, String),
+    Refused(Option<Bytes>, Refused),
     /// The client does not follow the rules of a login. It gets no answer, and no delay.
     Closed(String),
 }
 
 async fn exchange<S: Reception>(
     transport: &mut Transport,
-    sasl: &SaslListener,
+    (sasl, login): (&SaslListener, &mut Login),
     service: &S,
     state: &mut S::ConnectionState,
 ) -> io::Result<Exchanged> {
-    let mut login = Login::new(sasl.rules.clone());
     loop {
         let Some(mut frame) = receive(transport, sasl.frame_limit()).await? else {
-            return Ok(Exchanged::Refused(None, "invalid receive size before authentication".to_owned()));
+            let reason = "invalid receive size before authentication";
+            let refused = match login.has_mechanism() {
+                true => Refused::Unproven(reason.to_owned()),
+                false => Refused::OtherProtocol(format!(
+                    "{reason}: the client does not begin with SASL. Check its security.protocol"
+                )),
+            };
+            return Ok(Exchanged::Refused(None, refused));
         };
-        match step(&mut login, service, &frame)? {
+        match step(login, service, &frame)? {
             Step::AskVersions => {
                 let Some(answer) = ask(service, state, &mut frame).await else {
                     return Err(io::Error::other("the request for versions could not be answered"));
@@ -188,7 +235,9 @@ async fn exchange<S: Reception>(
                 send(transport, &answer).await?;
                 return Ok(Exchanged::LoggedIn(session));
             }
-            Step::Refused(answer, reason) => return Ok(Exchanged::Refused(answer, reason)),
+            Step::Refused(answer, reason) => {
+                return Ok(Exchanged::Refused(answer, Refused::Unproven(reason)));
+            }
             Step::Closed(reason) => return Ok(Exchanged::Closed(reason)),
         }
     }

@@ -1,6 +1,7 @@
 //! TLS for listeners and for outgoing connections, from Kafka's `ssl.*` keys.
 
 mod settings;
+mod small_file;
 mod trust;
 
 use std::fmt;
@@ -15,6 +16,7 @@ use security::principal_rules::PrincipalRules;
 use tokio::net::TcpStream;
 
 pub use self::settings::{ClientAuth, Lookup, TlsSettings, rehearse};
+pub use self::small_file::read_small_file;
 use crate::transport::kernel::{self, SecretLog};
 use crate::transport::{TlsStream, until_left};
 

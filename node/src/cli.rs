@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use tracing_subscriber::filter::Targets;
 
 use crate::health;
 use crate::keys;
@@ -244,7 +243,7 @@ pub(crate) struct LogOptions {
     pub(crate) log_format: LogFormat,
     /// Log levels, such as info or warn,kafka.request.logger=debug
     #[arg(long, value_name = "LEVELS", env = "MINIKAFKA_LOG", hide_env_values = true)]
-    pub(crate) log_level: Option<Targets>,
+    pub(crate) log_level: Option<String>,
 }
 
 /// Format of the log lines.

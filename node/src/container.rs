@@ -82,7 +82,10 @@ pub(crate) fn run(log: &LogOptions, command: &ContainerCommand) -> ExitCode {
     let done = match command {
         ContainerCommand::Configure { file } => configure(file),
         ContainerCommand::Format { file } => {
-            read(file).and_then(|properties| format::if_new(file, &config(properties)?, &environment()))
+            let environment = environment();
+            read(file).and_then(|properties| {
+                format::if_new(file, &config(properties)?, &environment, &surroundings(&environment)?)
+            })
         }
         ContainerCommand::CreateTopics { file } => {
             read(file).and_then(|properties| topics::create(&config(properties)?, &environment()))
@@ -103,7 +106,7 @@ fn run_node() -> ExitCode {
         let environment = environment();
         let properties = translated(&environment)?;
         let config = config(properties.clone())?;
-        format::if_new(Path::new("the environment"), &config, &environment)?;
+        format::if_new(Path::new("the environment"), &config, &environment, &surroundings(&environment)?)?;
         topics::create_in_background(config, environment);
         Ok(properties)
     };
@@ -128,20 +131,25 @@ fn configure(file: &Path) -> Result<(), ContainerError> {
     fs::write(file, text).map_err(|e| ContainerError::file(file, &e))
 }
 
-/// The properties for this container. Logs which variables have no effect.
-fn translated(environment: &Pairs) -> Result<Pairs, ContainerError> {
-    let file = user_file()?.map(|(path, text)| {
-        let read = properties::read(&text).map_err(|e| ContainerError::file(&path, &e))?;
-        tracing::info!(target: "minikafka", "The properties are from {} and the environment", path.display());
-        Ok::<_, ContainerError>(read)
-    });
+/// What this container has besides its variables.
+fn surroundings(environment: &Pairs) -> Result<Surroundings, ContainerError> {
+    let file =
+        user_file()?.map(|(path, text)| properties::read(&text).map_err(|e| ContainerError::file(&path, &e)));
     let mounts = data_dir::mounts();
-    let around = Surroundings {
+    Ok(Surroundings {
         file: file.transpose()?,
         edits: edits()?,
         data_dir: data_dir::choose(&mounts, &data_dir::own_folders(environment), data_dir::has_data),
         health: health::IN_CONTAINER.to_owned(),
-    };
+    })
+}
+
+/// The properties for this container. Logs which variables have no effect.
+fn translated(environment: &Pairs) -> Result<Pairs, ContainerError> {
+    let around = surroundings(environment)?;
+    if let Some((path, _)) = user_file()? {
+        tracing::info!(target: "minikafka", "The properties are from {} and the environment", path.display());
+    }
     let evaluated = variables::evaluate(environment, shell);
     let evaluated = secrets::mounted(evaluated, |path| fs::read_to_string(path));
     let evaluated =

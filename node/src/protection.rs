@@ -12,6 +12,7 @@
 //! for Kerberos, which does not exist here.
 
 mod token_keys;
+pub(crate) mod unheeded;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,7 +26,7 @@ use metadata::config::node::NodeConfig;
 use metadata::config::{Layers, StaticConfig, Value};
 use net::client::{ClientSecurity, Login};
 use net::http::{Backoff, Endpoint};
-use net::tls::{TlsClient, TlsListener, TlsSettings, rehearse};
+use net::tls::{ClientAuth, TlsClient, TlsListener, TlsSettings, rehearse};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::principal_rules::PrincipalRules;
@@ -53,7 +54,13 @@ impl NodeSecurity {
     ///
     /// A listener cannot be protected as its keys say. The text names the key, and shows no secret.
     pub(crate) fn read(config: &NodeConfig, java_options: &str) -> Result<Self, String> {
+        unheeded::check_java_options(config, java_options)?;
         let file = jaas::named_file(java_options, |path| fs::read_to_string(path))?;
+        if config.properties.is_zookeeper_mode() && file.contains_key("Client") {
+            tracing::warn!(
+                "The entry Client of the JAAS file has no effect: this node does not log in to ZooKeeper"
+            );
+        }
         let reader = Reader { properties: &config.properties, jaas: file };
         let mut listeners = BTreeMap::new();
         for endpoint in &config.listeners {
@@ -171,7 +178,14 @@ impl Listener<'_> {
         let rules =
             rules.map_or_else(|| Ok(PrincipalRules::default()), |rules| PrincipalRules::parse(&rules));
         let rules = rules.map_err(|error| format!("ssl.principal.mapping.rules: {error}"))?;
-        TlsListener::new(&TlsSettings::read(&|key| self.get(key))?, rules)
+        let settings = TlsSettings::read(&|key| self.get(key))?;
+        if settings.client_auth != ClientAuth::None && !settings.has_trust_store() {
+            tracing::warn!(
+                "Listener {}: without ssl.truststore.location, a certificate of any public authority lets a client in",
+                self.name
+            );
+        }
+        TlsListener::new(&settings, rules)
     }
 
     /// `sasl.enabled.mechanisms`.
@@ -222,11 +236,12 @@ impl Listener<'_> {
     }
 
     /// Whether the listener has Kafka's handler for signed tokens. Without it, everybody gets in under any name. So a handler that
-    /// is the wrong one, or under a key that does not count, is an error.
+    /// is the wrong one, or under a key that does not count, is an error. So are keys about signed tokens without a handler.
     fn has_signed_tokens(&self, mechanism: Mechanism) -> Result<bool, String> {
         let is_set = |class: &&str| !class.trim().is_empty();
         let own = self.own(mechanism, HANDLER_KEY).filter(is_set);
-        if own.is_none() && self.keys.get(HANDLER_KEY).filter(is_set).is_none() {
+        let is_asked = |key: &&str| self.of_mechanism(mechanism, key).is_some_and(|text| !text.is_empty());
+        if !OF_SIGNED_TOKENS.iter().any(is_asked) {
             return Ok(false);
         }
         if own.and_then(token_class) == Some(TOKEN_CLASSES[0]) {
@@ -331,6 +346,14 @@ impl Listener<'_> {
 
 /// The key for the class that checks tokens.
 const HANDLER_KEY: &str = "sasl.server.callback.handler.class";
+
+/// The keys that ask for signed tokens.
+const OF_SIGNED_TOKENS: [&str; 4] = [
+    HANDLER_KEY,
+    "sasl.oauthbearer.expected.audience",
+    "sasl.oauthbearer.expected.issuer",
+    "sasl.oauthbearer.jwks.endpoint.url",
+];
 
 /// Kafka's classes for tokens that somebody has issued. This program does the same without them.
 const TOKEN_CLASSES: [&str; 4] = [
@@ -447,6 +470,8 @@ mod tests {
             (own, of_clients.as_str()),
             ("listener.name.clients.sasl.server.callback.handler.class", VALIDATOR),
             ("sasl.server.callback.handler.class", VALIDATOR),
+            ("sasl.oauthbearer.jwks.endpoint.url", "file:/keys"),
+            ("listener.name.clients.sasl.oauthbearer.expected.audience", "kafka"),
         ] {
             assert!(refusal(&[offered, module, handler]).contains(own), "{handler:?}");
         }

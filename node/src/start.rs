@@ -8,6 +8,7 @@ use std::process::ExitCode;
 
 use broker::RACK_AWARE_SELECTOR;
 use broker::group::Assignor;
+use metadata::config::describe::may_be_shown;
 use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::{ConfigError, Kind, Layers, StaticConfig};
 
@@ -18,7 +19,7 @@ use crate::node::{self, Cluster, NodeError, Shared};
 use crate::observe::ObserveError;
 use crate::own_keys::OwnKeys;
 use crate::properties::{self, SourceError};
-use crate::protection::is_token_class;
+use crate::protection::{is_token_class, unheeded};
 use crate::zookeeper_mode::{self, ClusterError};
 use crate::{config_providers, health, telemetry};
 
@@ -131,7 +132,8 @@ pub(crate) fn prepare(
 pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, StartError> {
     let config = NodeConfig::new(StaticConfig::new(properties)?)?;
     refuse_unsupported(&config)?;
-    for warning in &config.warnings {
+    let unheeded = unheeded::check(&config).map_err(ConfigError::Invalid)?;
+    for warning in config.warnings.iter().chain(&unheeded) {
         tracing::warn!("{warning}");
     }
     Ok(config)
@@ -156,8 +158,9 @@ const OLD_ADDRESSES: [&str; 4] = ["advertised.host.name", "advertised.port", "ho
 /// A line about the keys that have no effect: first the keys that Kafka knows, then the others.
 fn without_effect(properties: &StaticConfig) -> Option<String> {
     let unused: Vec<&str> = properties.unused().collect();
-    let (mut unknown, stray): (Vec<&str>, Vec<&str>) =
-        properties.unknown().partition(|name| looks_like_key(name));
+    let (mut unknown, stray): (Vec<&str>, Vec<&str>) = properties
+        .unknown()
+        .partition(|name| may_be_shown(name, properties.original(name).unwrap_or_default()));
     let counted = format!("{} lines that may be the rest of a value", stray.len());
     if !stray.is_empty() {
         unknown.push(&counted);
@@ -172,11 +175,6 @@ fn without_effect(properties: &StaticConfig) -> Option<String> {
     };
     (!named.is_empty())
         .then(|| format!("Configuration keys that have no effect here: {}{remedy}", named.join("; ")))
-}
-
-/// Whether a name may be shown. If the lines of a private key lack their backslashes, each of them becomes a name.
-fn looks_like_key(name: &str) -> bool {
-    name.contains('.') || name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_' || byte == b'-')
 }
 
 /// Refuses properties that ask for more safety or more functions than this node has.
@@ -286,8 +284,11 @@ mod tests {
 
     #[test]
     fn lines_of_a_private_key_are_not_shown() {
-        let keys = ["MIIEvQIBADANBgkqhkiG9w0B", "some.key"].map(|key| (key.to_owned(), String::new()));
+        let keys = ["MIIEvQIBADANBgkqhkiG9w0B", "qzx", "some.key"].map(|key| (key.to_owned(), String::new()));
         let warning = without_effect(&StaticConfig::new(BTreeMap::from(keys)).unwrap()).unwrap();
-        assert!(warning.contains("some.key") && !warning.contains("MIIE"), "{warning}");
+        assert!(
+            warning.contains("some.key") && !warning.contains("MIIE") && !warning.contains("qzx"),
+            "{warning}"
+        );
     }
 }

@@ -7,12 +7,13 @@
 //! Some programs wait for certain lines. Those have the level INFO. The levels are fixed at the start, so an event that
 //! is off costs only the check of one byte.
 
+mod levels;
+
 use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use tracing::subscriber::set_global_default;
 use tracing::{Event, Subscriber};
-use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
@@ -22,11 +23,7 @@ use crate::cli::{LogFormat, LogOptions};
 
 /// Installs the log subscriber of the process.
 pub(crate) fn init(options: &LogOptions) {
-    let levels = options.log_level.clone();
-    // The node says itself how it stands with ZooKeeper. The client repeats it many times.
-    let default =
-        || Targets::new().with_default(LevelFilter::INFO).with_target("zookeeper_client", LevelFilter::ERROR);
-    let levels = levels.unwrap_or_else(default);
+    let (levels, ignored) = levels::parse(options.log_level.as_deref().unwrap_or_default());
     let registry = tracing_subscriber::registry().with(levels);
     let lines = tracing_subscriber::fmt::layer();
     // This fails only if there is a subscriber already. Then that one is used.
@@ -34,6 +31,12 @@ pub(crate) fn init(options: &LogOptions) {
         LogFormat::Text => set_global_default(registry.with(lines.event_format(KafkaLines))),
         LogFormat::Json => set_global_default(registry.with(lines.json().flatten_event(true))),
     };
+    for entry in ignored {
+        tracing::warn!(
+            target: levels::TARGET,
+            "--log-level or MINIKAFKA_LOG: \"{entry}\" is ignored. The levels are error, warn, info, debug and trace"
+        );
+    }
 }
 
 struct KafkaLines;

@@ -11,6 +11,7 @@
 pub mod certificate_name;
 mod der;
 pub mod jaas;
+pub mod key_usage;
 pub mod old_certificate;
 pub mod principal_rules;
 pub mod sasl;

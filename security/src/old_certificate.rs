@@ -8,7 +8,8 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
 
 use crate::der::{BIT_STRING, DerReader, SEQUENCE};
 
-type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
+/// The algorithms of signatures that count.
+pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
 /// A certificate of version 1.
 pub struct OldCertificate<'a> {
@@ -31,12 +32,7 @@ impl<'a> OldCertificate<'a> {
 
     /// Whether this authority has signed it. An authority for only some names does not count: nothing here checks them.
     pub fn is_issued_by(&self, authority: &TrustAnchor<'_>, algorithms: Algorithms<'_>) -> bool {
-        let Some((signed, named, signature)) = self.parts() else { return false };
-        let mut fitting = algorithms.iter().filter(|algorithm| *algorithm.signature_alg_id() == *named);
-        authority.name_constraints.is_none()
-            && content(self.parsed.issuer().as_raw()) == Some(&*authority.subject)
-            && fitting
-                .any(|algorithm| verifies(*algorithm, &authority.subject_public_key_info, signed, signature))
+        is_issued_by(self.bytes, authority, algorithms)
     }
 
     /// Whether its key has signed `message`, with one of these algorithms.
@@ -45,12 +41,38 @@ impl<'a> OldCertificate<'a> {
             algorithms.iter().any(|algorithm| verifies(*algorithm, key, message, signature))
         })
     }
+}
 
-    /// The signed bytes, the algorithm and the signature.
-    fn parts(&self) -> Option<(&[u8], &[u8], &[u8])> {
-        let mut parts = DerReader(content(self.bytes)?);
-        Some((parts.expect(SEQUENCE)?.whole, parts.expect(SEQUENCE)?.content, bits(&mut parts)?))
-    }
+/// Whether an authority of the trust store, which is for all names, has signed a certificate of any version.
+pub(crate) fn is_issued_by(
+    certificate: &[u8],
+    authority: &TrustAnchor<'_>,
+    algorithms: Algorithms<'_>,
+) -> bool {
+    authority.name_constraints.is_none()
+        && is_signed(certificate, &authority.subject, &authority.subject_public_key_info, algorithms)
+}
+
+/// Whether the owner of the certificate `issuer` has signed another one.
+pub(crate) fn has_signed_certificate(issuer: &[u8], certificate: &[u8], algorithms: Algorithms<'_>) -> bool {
+    let Ok((_, issuer)) = X509Certificate::from_der(issuer) else { return false };
+    let signer = content(issuer.subject().as_raw()).zip(content(issuer.public_key().raw));
+    signer.is_some_and(|(name, key)| is_signed(certificate, name, key, algorithms))
+}
+
+/// Whether a certificate has this issuer, and a signature of this key.
+fn is_signed(certificate: &[u8], issuer: &[u8], key: &[u8], algorithms: Algorithms<'_>) -> bool {
+    let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
+    let Some((signed, named, signature)) = parts(certificate) else { return false };
+    let mut fitting = algorithms.iter().filter(|algorithm| *algorithm.signature_alg_id() == *named);
+    content(parsed.issuer().as_raw()) == Some(issuer)
+        && fitting.any(|algorithm| verifies(*algorithm, key, signed, signature))
+}
+
+/// The signed bytes of a certificate, the algorithm and the signature.
+fn parts(certificate: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
+    let mut parts = DerReader(content(certificate)?);
+    Some((parts.expect(SEQUENCE)?.whole, parts.expect(SEQUENCE)?.content, bits(&mut parts)?))
 }
 
 /// Whether the common name in the subject is this host. As in Java, it counts only if no alternative name is that of a host.
@@ -124,7 +146,7 @@ mod tests {
         let certificates =
             crate::stores::certificates_of_pem(include_bytes!("../testdata/old/localhost.pem")).unwrap();
         let old = OldCertificate::parse(&certificates[0]).unwrap();
-        let (signed, _, of_authority) = old.parts().unwrap();
+        let (signed, _, of_authority) = parts(old.bytes).unwrap();
         let algorithms = rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms.all;
         assert!(!old.has_signed(signed, of_authority, algorithms));
     }

@@ -55,6 +55,14 @@ impl Authority {
         self.issue_with(name, &format!("{sign} -extfile extensions"))
     }
 
+    /// Lets `signer` issue a certificate with these lines of extensions. `ca` is the authority itself.
+    pub fn issue_by(&self, signer: &str, name: &str, extensions: &str) -> Identity {
+        std::fs::write(self.path("own"), format!("subjectAltName=DNS:localhost\n{extensions}\n"))
+            .expect("a file can be written");
+        let sign = format!("x509 -req -CA {signer}.pem -CAkey {signer}.key -CAcreateserial -days 2");
+        self.issue_with(name, &format!("{sign} -extfile own"))
+    }
+
     /// Issues a certificate that has expired.
     pub fn issue_expired(&self, name: &str) -> Identity {
         let config = "[ca]\ndefault_ca=a\n[a]\nnew_certs_dir=.\ndatabase=index\ndefault_md=sha256\npolicy=p\n\

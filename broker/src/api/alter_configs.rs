@@ -1,23 +1,36 @@
 //! AlterConfigs (key 33), versions 0-2, and IncrementalAlterConfigs (key 44), versions
 //! 0-1 (KIP-339): the checks of the broker before the controller gets the request.
 //!
+//! - Nothing is checked for a broker resource before the client has shown its right: the checks open files, and their errors
+//!   tell of this node. The controller asks for the rights on all other resources; its ACLs are newer.
 //! - If a request names a resource twice, both entries fail. The same applies
 //!   to a key that is named twice, and to a null value for a key that is set.
 //! - A change to a broker's configuration must be valid for this
 //!   broker. A request for another broker's id is refused here.
-//! - A new key store must fit the listener ([`crate::certificates`]).
+//! - A new key store must fit the listener. That is left to the caller ([`Verdict::IfStoresFit`]): no file is opened here.
 //! - The request to the controller does not contain the refused resources.
 //!   The response has both the controller's results and the refusals.
 
 use std::collections::{BTreeMap, HashMap};
 
+use metadata::authorizer::Access;
 use metadata::config::alter::{self, Alteration, Operation, ResourceType};
 use metadata::config::{ConfigError, Layers, Overrides, StaticConfig};
 use metadata::image::{ConfigResource, MetadataImage};
 use protocol::ErrorCode;
+use protocol::acl;
 use protocol::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 
-use crate::certificates::{self, ListenerStores};
+/// What this broker makes of one resource of a request.
+#[derive(Debug)]
+pub(crate) enum Verdict {
+    /// The controller decides.
+    Forward,
+    /// The controller decides, if the listeners can take the stores that this broker would have with these keys.
+    IfStoresFit(BTreeMap<String, String>),
+    /// The error code and the message.
+    Refused(i16, String),
+}
 
 /// One entry per resource of a request, in order: the refusal, or `None` if the controller decides.
 pub(crate) type Screened = Vec<Option<(i16, String)>>;
@@ -28,7 +41,8 @@ pub(crate) struct Checking<'a> {
     pub(crate) node_id: i32,
     /// The properties from its start.
     pub(crate) fixed: &'a StaticConfig,
-    pub(crate) listeners: &'a [ListenerStores],
+    /// What the client may do.
+    pub(crate) access: &'a Access,
 }
 
 /// Checks an incremental request.
@@ -36,10 +50,10 @@ pub(crate) fn screen_incremental(
     image: &MetadataImage,
     broker: Checking<'_>,
     request: &IncrementalAlterConfigsRequest,
-) -> Screened {
+) -> Vec<Verdict> {
     let resources: Vec<(i8, &str)> =
         request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())).collect();
-    screen(&resources, |i| {
+    screen(broker.access, &resources, |i| {
         let resource = &request.resources[i];
         let mut alterations = Vec::with_capacity(resource.configs.len());
         for config in &resource.configs {
@@ -64,10 +78,10 @@ pub(crate) fn screen_legacy(
     image: &MetadataImage,
     broker: Checking<'_>,
     request: &AlterConfigsRequest,
-) -> Screened {
+) -> Vec<Verdict> {
     let resources: Vec<(i8, &str)> =
         request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())).collect();
-    screen(&resources, |i| {
+    screen(broker.access, &resources, |i| {
         let set = |config: &'_ protocol::messages::alter_configs_request::AlterableConfig| {
             (config.name.to_string(), config.value.as_ref().map(|value| value.to_string()))
         };
@@ -86,27 +100,39 @@ pub(crate) fn screen_legacy(
     })
 }
 
-fn screen(resources: &[(i8, &str)], check: impl Fn(usize) -> Result<(), ConfigError>) -> Screened {
+fn screen(
+    access: &Access,
+    resources: &[(i8, &str)],
+    check: impl Fn(usize) -> Result<Verdict, ConfigError>,
+) -> Vec<Verdict> {
     let mut counts = HashMap::new();
     resources.iter().for_each(|resource| *counts.entry(resource).or_insert(0) += 1);
     let verdict = |i: usize| {
+        let (kind, name) = resources[i];
+        if matches!(ResourceType::from_code(kind), Some(ResourceType::Broker | ResourceType::BrokerLogger))
+            && let Some(error) = access.config_error(acl::Operation::AlterConfigs, kind, name)
+        {
+            return Ok(Verdict::Refused(error.code(), error.message().to_owned()));
+        }
         if counts[&resources[i]] > 1 {
             return Err(ConfigError::Request("Each resource must appear at most once.".to_owned()));
         }
         check(i)
     };
-    (0..resources.len()).map(|i| verdict(i).err().map(|e| (e.code(), e.to_string()))).collect()
+    (0..resources.len())
+        .map(|i| verdict(i).unwrap_or_else(|e| Verdict::Refused(e.code(), e.to_string())))
+        .collect()
 }
 
 /// Checks one resource. `all` computes the new settings of a broker resource from its current settings.
 fn check_resource(
     image: &MetadataImage,
-    Checking { node_id, fixed, listeners }: Checking<'_>,
+    Checking { node_id, fixed, .. }: Checking<'_>,
     (code, name): (i8, &str),
     all: impl FnOnce(&dyn Overrides) -> Result<BTreeMap<String, String>, ConfigError>,
-) -> Result<(), ConfigError> {
+) -> Result<Verdict, ConfigError> {
     match ResourceType::from_code(code) {
-        Some(ResourceType::Topic | ResourceType::ClientMetrics | ResourceType::Group) => Ok(()),
+        Some(ResourceType::Topic | ResourceType::ClientMetrics | ResourceType::Group) => Ok(Verdict::Forward),
         Some(ResourceType::Broker) => {
             let resources = &image.configs.resources;
             let broker = resources.get(&ConfigResource::broker(node_id));
@@ -116,8 +142,7 @@ fn check_resource(
             let all = all(&current)?;
             alter::broker_change(node_id, name, &all, &layers)?;
             // Certificates cannot be set for all brokers at once.
-            let changed = if name.is_empty() { layers } else { Layers { broker: &all, ..layers } };
-            certificates::check(listeners, &layers, &changed).map_err(ConfigError::Request)
+            Ok(if name.is_empty() { Verdict::Forward } else { Verdict::IfStoresFit(all) })
         }
         Some(ResourceType::BrokerLogger) => {
             Err(ConfigError::Request("The log levels of this broker are set when it starts".to_owned()))
@@ -178,7 +203,7 @@ mod tests {
         ];
         let own = |(name, value): (&str, &str)| (name.to_owned(), value.to_owned());
         let fixed = StaticConfig::new(properties.into_iter().map(own).collect()).unwrap();
-        let broker = Checking { node_id: 1, fixed: &fixed, listeners: &[] };
+        let broker = Checking { node_id: 1, fixed: &fixed, access: &Access::unlimited(44) };
         let image = MetadataImage::default();
         let request = request(&[
             (2, "t", &[("retention.ms", 0, Some("1"))]),
@@ -190,7 +215,12 @@ mod tests {
             (4, "", &[("message.max.bytes", 0, Some("1"))]),
             (99, "", &[]),
         ]);
-        let screened = screen_incremental(&image, broker, &request);
+        let refusal = |verdict| match verdict {
+            Verdict::Refused(code, message) => Some((code, message)),
+            Verdict::Forward | Verdict::IfStoresFit(_) => None,
+        };
+        let screened: Screened =
+            screen_incremental(&image, broker, &request).into_iter().map(refusal).collect();
         let messages: Vec<Option<&str>> =
             screened.iter().map(|refused| refused.as_ref().map(|(_, message)| message.as_str())).collect();
         assert_eq!(

@@ -6,17 +6,19 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use protocol::StrBytes;
+use metadata::config::alter;
+use metadata::image::ConfigResource;
 use protocol::messages::alter_configs_response::AlterConfigsResourceResponse as LegacyResult;
 use protocol::messages::incremental_alter_configs_response::AlterConfigsResourceResponse as IncrementalResult;
 use protocol::messages::{
     AlterConfigsRequest, AlterConfigsResponse, IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 };
+use protocol::{ErrorCode, StrBytes};
 
 use crate::api::Client;
-use crate::api::alter_configs::{Checking, reassemble, screen_incremental, screen_legacy};
-use crate::certificates::ListenerStores;
+use crate::api::alter_configs::{Checking, Screened, Verdict, reassemble, screen_incremental, screen_legacy};
+use crate::certificates::{self, ListenerStores};
 use crate::config::SettingsSource;
 use crate::context::Context;
 use crate::controller_channel::{ControllerChannel, Origin, send};
@@ -39,6 +41,25 @@ impl ConfigChanges {
             metadata: ctx.metadata.clone(),
         }
     }
+
+    /// Opens the stores that the verdicts depend on.
+    async fn settle(&self, verdicts: Vec<Verdict>) -> Screened {
+        let (image, own) = (self.metadata.image(), ConfigResource::broker(self.settings.node_id));
+        let mut screened = Vec::with_capacity(verdicts.len());
+        for verdict in verdicts {
+            screened.push(match verdict {
+                Verdict::Forward => None,
+                Verdict::Refused(code, message) => Some((code, message)),
+                Verdict::IfStoresFit(changed) => {
+                    let now = alter::merged(&image.configs.of(&own), &[]);
+                    let checked =
+                        certificates::check(&self.listeners, &self.settings.properties, now, changed);
+                    checked.await.err().map(|reason| (ErrorCode::INVALID_REQUEST.code(), reason))
+                }
+            });
+        }
+        screened
+    }
 }
 
 /// The two requests differ only in their types.
@@ -46,10 +67,11 @@ macro_rules! alter {
     ($(#[$doc:meta])* $name:ident, $screen:ident, $request:ty, $response:ty, $result:ty) => {
         $(#[$doc])*
         pub(crate) async fn $name(parts: ConfigChanges, client: Client, request: $request) -> $response {
-            let ConfigChanges { settings, listeners, controller, metadata } = parts;
-            let image = metadata.image();
-            let (node_id, fixed) = (settings.node_id, &*settings.properties);
-            let screened = $screen(&image, Checking { node_id, fixed, listeners: &listeners }, &request);
+            let (node_id, fixed) = (parts.settings.node_id, &*parts.settings.properties);
+            let broker = Checking { node_id, fixed, access: &client.access };
+            let verdicts = $screen(&parts.metadata.image(), broker, &request);
+            let screened = parts.settle(verdicts).await;
+            let ConfigChanges { controller, metadata, .. } = parts;
             let names = request.resources.iter().map(|r| (r.resource_type, r.resource_name.to_string()));
             let names: Vec<(i8, String)> = names.collect();
             let mut rest = request;

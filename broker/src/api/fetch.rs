@@ -99,18 +99,16 @@ pub(crate) fn answer(mut request: Request<'_>, out: &mut Outbox) -> RequestOutco
     let limits = Limits { max_bytes, bound, version, follower, rack: rack(ctx, &request) };
     let min_bytes = bytes(request.min_bytes).min(max_bytes);
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-    let mut session = match ctx.sessions.resolve(session_request(version, &request), net::steady_ms()) {
-        Ok(session) => session,
+    let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
+    let asked = session_request(version, &request);
+    let (session, forbidden) = match rights::session(ctx, access.as_ref(), limits.follower.is_some(), asked) {
+        Ok(resolved) => resolved,
         Err(error) => {
             codes::note(error);
             encode(&*ctx.metadata, version, header.correlation_id, &FetchAnswer::error(error), out);
             return RequestOutcome::Answered;
         }
     };
-    let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
-    let forbidden = access.as_ref().map_or_else(Vec::new, |access| {
-        rights::forbidden(&ctx.metadata.image(), access, limits.follower.is_some(), &mut session.partitions)
-    });
     let mut fetch = Fetch {
         ctx: ctx.clone(),
         version,

@@ -178,12 +178,19 @@ pub(crate) fn describe_transactions(
     })
 }
 
-/// Describe on each transactional id that the response has.
+/// Describe on each transactional id that the response has. No pattern is compiled for a client that may see none.
 pub(crate) fn list_transactions(
     access: &Access,
     _version: i16,
-    _asked: &mut ListTransactionsRequest,
+    asked: &mut ListTransactionsRequest,
 ) -> Checked<ListTransactionsResponse> {
+    const WITH_DESCRIBE: [Operation; 5] =
+        [Operation::Describe, Operation::Read, Operation::Write, Operation::Delete, Operation::Alter];
+    let has_pattern = asked.transactional_id_pattern.as_ref().is_some_and(|pattern| !pattern.is_empty());
+    let sees_some = |operation| access.may_with_any(operation, ResourceType::TransactionalId);
+    if has_pattern && !WITH_DESCRIBE.into_iter().any(sees_some) {
+        return Checked::Refused(ListTransactionsResponse::default());
+    }
     let access = access.clone();
     Checked::partly(move |response: &mut ListTransactionsResponse| {
         response.transaction_states.retain(|transaction| {

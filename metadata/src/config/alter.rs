@@ -3,7 +3,7 @@
 //! A broker calls `broker_change` for requests about itself before it forwards them (`ConfigAdminManager`). The
 //! controller calls `incremental` or `legacy`, and then `validate` (`ConfigurationControlManager`).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::def::{ConfigDef, Effect, Scope};
 use super::keys::{broker_key, client_metrics_key, dynamic_only_key, group_key, topic_key};
@@ -132,10 +132,9 @@ pub struct Change {
 ///
 /// INVALID_REQUEST.
 pub fn check_form(alterations: &[Alteration<'_>]) -> Result<(), ConfigError> {
-    for (i, alteration) in alterations.iter().enumerate() {
-        if alterations[..i].iter().any(|earlier| earlier.name == alteration.name) {
-            return Err(ConfigError::Request("Error due to duplicate config keys".to_owned()));
-        }
+    let mut seen = BTreeSet::new();
+    if !alterations.iter().all(|alteration| seen.insert(alteration.name)) {
+        return Err(ConfigError::Request("Error due to duplicate config keys".to_owned()));
     }
     let nulls: Vec<&str> = alterations
         .iter()

@@ -77,7 +77,11 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut others: Vec<(String, String)> = Vec::new();
     let mut collect = |name: &str, value: &str| {
         let listed = layers.fixed.key(name).is_some_and(|key| !key.internal);
-        if !listed && wanted(name, only) && !others.iter().any(|(other, _)| other == name) {
+        if !listed
+            && may_be_shown(name, value)
+            && wanted(name, only)
+            && !others.iter().any(|(other, _)| other == name)
+        {
             others.push((name.to_owned(), value.to_owned()));
         }
     };
@@ -96,7 +100,7 @@ pub fn broker(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
 pub fn cluster_default(layers: &Layers<'_>, only: Option<&[&str]>) -> Vec<ConfigEntry> {
     let mut entries = Vec::new();
     layers.cluster.each(&mut |name, value| {
-        if wanted(name, only) {
+        if may_be_shown(name, value) && wanted(name, only) {
             let mut synonyms = layers.synonyms(name);
             synonyms.retain(|synonym| synonym.source == ConfigSource::DynamicDefault);
             entries.push(broker_entry(name, Some(value.to_owned()), layers, synonyms));
@@ -173,6 +177,13 @@ fn append_unknown(
         }
     });
     entries.sort_by(|a, b| a.name.cmp(&b.name));
+}
+
+/// Whether the name of a property may be shown. If the lines of a private key lack their backslashes, each of them becomes a
+/// name. Such a name has no dot. If it has only small letters, it is a last line, which has no value or only its padding.
+pub fn may_be_shown(name: &str, value: &str) -> bool {
+    let is_word = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_' || byte == b'-');
+    name.contains('.') || (is_word && !matches!(value.trim(), "" | "="))
 }
 
 fn wanted(name: &str, only: Option<&[&str]>) -> bool {

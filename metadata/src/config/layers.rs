@@ -15,8 +15,9 @@ use super::keys::{
 use super::text::trim;
 use super::value::{Value, parse, parse_dynamic};
 
-/// The keys of the authorizer. Kafka does not know them itself, and passes them on to the class.
-const AUTHORIZER_KEYS: [&str; 2] = ["super.users", "allow.everyone.if.no.acl.found"];
+/// Keys that a broker of Kafka does not know itself, and passes on to the authorizer or to the login.
+const PASSED_ON: [&str; 3] =
+    ["super.users", "allow.everyone.if.no.acl.found", "sasl.oauthbearer.header.urlencode"];
 
 /// The names and values that are set for one resource.
 pub trait Overrides {
@@ -172,7 +173,8 @@ impl StaticConfig {
     /// Names that are not keys of Kafka. They are stored and shown, but not used.
     pub fn unknown(&self) -> impl Iterator<Item = &str> {
         let is_known = |name: &&str| {
-            definition(name).or_else(|| zookeeper_key(name)).is_some() || AUTHORIZER_KEYS.contains(name)
+            let base = listener_base(name).filter(|base| base.starts_with("sasl.")).unwrap_or(name);
+            definition(name).or_else(|| zookeeper_key(name)).is_some() || PASSED_ON.contains(&base)
         };
         self.properties.keys().map(String::as_str).filter(move |name| !is_known(name))
     }

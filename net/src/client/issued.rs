@@ -20,10 +20,12 @@ use tokio::time::Instant;
 
 use crate::http::{Backoff, Endpoint};
 use crate::login::now_ms;
-use crate::tls::{Lookup, TlsSettings};
+use crate::tls::{Lookup, TlsSettings, read_small_file};
 
 /// The key with the URL of the server.
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+/// The key that says whether the name and the secret are encoded as in a form (RFC 6749, section 2.3.1).
+const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
 /// The time for one request, if no key says it.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a login waits for a new token, if the old one is still valid. Heartbeats and votes may wait behind it.
@@ -137,10 +139,15 @@ impl TokenIssuer {
         };
         let id = needed("sasl.oauthbearer.client.credentials.client.id", "clientId")?;
         let secret = needed("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?;
+        let login = match get(URLENCODE).unwrap_or_default().trim().to_lowercase().as_str() {
+            "true" => format!("{}:{}", encoded(&id), encoded(&secret)),
+            "false" | "" => format!("{id}:{secret}"),
+            other => return Err(format!("{URLENCODE}: {other} is neither true nor false")),
+        };
         let mut form = "grant_type=client_credentials".to_owned();
         if let Some(scope) = either("sasl.oauthbearer.scope", "scope") {
             form += "&scope=";
-            form.extend(scope.bytes().flat_map(encoded));
+            form += &encoded(&scope);
         }
         let tls = TlsSettings::read(&|key| entry.option(key).map(str::to_owned))?;
         let timeout =
@@ -148,7 +155,7 @@ impl TokenIssuer {
         let timeout = if timeout.is_zero() { TIMEOUT } else { timeout };
         Ok(Source::Server {
             endpoint: Endpoint::new(url, &tls, timeout).map_err(|error| format!("{URL}: {error}"))?,
-            authorization: format!("Basic {}", STANDARD.encode(format!("{id}:{secret}"))),
+            authorization: format!("Basic {}", STANDARD.encode(login)),
             form,
             backoff: Backoff {
                 first: millis(get, "sasl.login.retry.backoff.ms", 100)?,
@@ -222,9 +229,10 @@ impl Supply {
         let (text, lifetime_ms) = match &self.source {
             Source::File(path) => {
                 let of_task = path.clone();
-                let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(of_task)).await;
-                let text = text.map_err(std::io::Error::other).flatten();
-                (text.map_err(|error| format!("{URL}: {path}: {error}"))?.trim().to_owned(), None)
+                let bytes = tokio::task::spawn_blocking(move || read_small_file(&of_task)).await;
+                let bytes = bytes.map_err(std::io::Error::other).flatten();
+                let bytes = bytes.map_err(|error| format!("{URL}: {path}: {error}"))?;
+                (String::from_utf8_lossy(&bytes).trim().to_owned(), None)
             }
             Source::Server { .. } => self.ask().await?,
         };
@@ -259,13 +267,14 @@ impl Supply {
     }
 }
 
-/// A byte in a form.
-fn encoded(byte: u8) -> Vec<char> {
-    match byte {
-        b' ' => vec!['+'],
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => vec![char::from(byte)],
-        _ => format!("%{byte:02X}").chars().collect(),
-    }
+/// A text as a form has it.
+fn encoded(text: &str) -> String {
+    let one = |byte: u8| match byte {
+        b' ' => "+".to_owned(),
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'*' | b'_' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(one).collect()
 }
 
 #[cfg(test)]
@@ -301,6 +310,22 @@ mod tests {
         assert!(!format!("{good:?}").contains("swordfish"));
         let Source::Server { form, .. } = &good.supply.source else { panic!("no server") };
         assert_eq!(form, "grant_type=client_credentials&scope=a+b%26c");
+    }
+
+    #[test]
+    fn the_name_and_the_secret_are_encoded_on_request() {
+        let entry =
+            security::jaas::parse_entry(r#"a.B required clientId="id:1" clientSecret="a+b é";"#).unwrap();
+        let login = |wanted: &str| {
+            let source = TokenIssuer::server("http://127.0.0.1:1", &entry, &|key| {
+                (key == URLENCODE).then(|| wanted.to_owned())
+            });
+            let Source::Server { authorization, .. } = source? else { panic!("no server") };
+            Ok::<_, String>(String::from_utf8(STANDARD.decode(&authorization[6..]).unwrap()).unwrap())
+        };
+        assert_eq!(login("True ").unwrap(), "id%3A1:a%2Bb+%C3%A9");
+        assert_eq!(login("false").unwrap(), "id:1:a+b é");
+        assert!(login("yes").unwrap_err().starts_with(URLENCODE));
     }
 
     #[tokio::test]

@@ -1,6 +1,5 @@
 //! Kafka's `ssl.*` keys: reads their values and the stores that they name.
 
-use std::fs;
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
@@ -17,6 +16,7 @@ use security::old_certificate::{OldCertificate, is_authority};
 use security::stores::{self, KeyEntry, Passwords};
 
 use super::Identity;
+use super::small_file::read_small_file;
 use super::trust::{ClientTrust, ServerTrust, Trusted};
 
 /// Finds the value of a key, such as `ssl.keystore.location`.
@@ -109,6 +109,16 @@ impl TlsSettings {
             allows_other_subject: is_true("ssl.allow.dn.changes"),
             allows_other_names: is_true("ssl.allow.san.changes"),
         })
+    }
+
+    /// Whether there is a trust store. Without one, the authorities of the machine are trusted.
+    pub fn has_trust_store(&self) -> bool {
+        self.trust_store.is_some()
+    }
+
+    /// The same trust, for connections on which this side shows no certificate.
+    pub(crate) fn anonymous(&self) -> Self {
+        Self { key_store: None, ..self.clone() }
     }
 
     /// The versions of TLS that are turned on.
@@ -232,8 +242,8 @@ impl KeyStore {
                     .map_err(|error| format!("ssl.keystore.key: {error}"))
             }
             Self::File { path, is_pem, password, key_password } => {
-                let bytes =
-                    fs::read(path).map_err(|error| format!("Failed to load SSL keystore {path}: {error}"))?;
+                let bytes = read_small_file(path)
+                    .map_err(|error| format!("Failed to load SSL keystore {path}: {error}"))?;
                 let passwords = Passwords { store: password.as_deref(), key: key_password.as_deref() };
                 match is_pem {
                     true => stores::key_of_pem(&bytes, &bytes, passwords.key),
@@ -275,7 +285,7 @@ impl TrustStore {
             Self::File { path, is_pem, password } => {
                 let failed =
                     |error: &dyn std::fmt::Display| format!("Failed to load SSL truststore {path}: {error}");
-                let bytes = fs::read(path).map_err(|error| failed(&error))?;
+                let bytes = read_small_file(path).map_err(|error| failed(&error))?;
                 let read = match is_pem {
                     true => stores::certificates_of_pem(&bytes),
                     false => stores::certificates_of_store(&bytes, password.as_deref()),

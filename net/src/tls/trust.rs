@@ -4,6 +4,7 @@
 //!   makes such certificates, and many set-ups use them for servers and clients. Only an authority may sign others.
 //! - The host name need not be checked (`ssl.endpoint.identification.algorithm`). It may be the common name of the subject.
 //! - A certificate of version 1 is trusted if the trust store has it, or the authority that has signed it.
+//! - Key usages count: `keyCertSign` for authorities, `digitalSignature` for the peer. `anyExtendedKeyUsage` is enough.
 
 use std::sync::Arc;
 
@@ -17,8 +18,10 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, RootCertStore,
+    SignatureScheme,
 };
+use security::key_usage::{Chain, Purpose, check_purpose, may_sign_certificates};
 use security::old_certificate::{OldCertificate, has_common_name, limits_names, validity};
 
 /// The certificates of a trust store.
@@ -31,18 +34,38 @@ pub(super) struct Trusted {
 }
 
 impl Trusted {
-    /// Checks the issuer and the dates of a certificate. `usual` applies the rules of rustls.
+    /// Checks the issuer, the dates and the purpose of a certificate. `usual` applies the rules of rustls, with those
+    /// intermediates that may sign.
     fn check(
         &self,
-        certificate: &CertificateDer<'_>,
+        (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
+        purpose: Purpose,
         now: UnixTime,
-        usual: impl FnOnce() -> Result<(), Error>,
+        usual: impl FnOnce(&[CertificateDer<'_>]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let is_in_store = self.certificates.iter().any(|ours| ours.as_ref() == certificate.as_ref());
         let is_trusted = match OldCertificate::parse(certificate) {
             _ if is_in_store => true,
             Some(old) => self.roots.roots.iter().any(|root| old.is_issued_by(root, self.algorithms.all)),
-            None => return usual(),
+            None => {
+                check_purpose(certificate, purpose).map_err(refusal)?;
+                let signers: Vec<_> =
+                    intermediates.iter().filter(|one| may_sign_certificates(one)).cloned().collect();
+                let (roots, algorithms) = (&self.roots.roots[..], self.algorithms.all);
+                let chain = Chain { intermediates, roots, algorithms, now: now.as_secs().cast_signed() };
+                match usual(&signers) {
+                    // rustls has found nothing else wrong with the certificate itself when it looks at purposes.
+                    Err(Error::InvalidCertificate(
+                        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
+                    )) if chain.vouches_for(certificate, purpose) => true,
+                    Err(_) if signers.len() < intermediates.len() => {
+                        return Err(refusal(
+                            "the keyUsage of an authority of the certificate lacks keyCertSign",
+                        ));
+                    }
+                    checked => return checked,
+                }
+            }
         };
         let (first, last) = validity(certificate).ok_or(CertificateError::BadEncoding)?;
         match now.as_secs().cast_signed() {
@@ -86,6 +109,11 @@ impl Trusted {
     }
 }
 
+fn refusal(reason: &'static str) -> Error {
+    let reason: Box<dyn std::error::Error + Send + Sync> = reason.into();
+    CertificateError::Other(OtherError(reason.into())).into()
+}
+
 /// Checks servers.
 #[derive(Debug)]
 pub(super) struct ServerTrust {
@@ -124,9 +152,9 @@ impl ServerCertVerifier for ServerTrust {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let (roots, algorithms) = (&self.trusted.roots, self.trusted.algorithms.all);
-        self.trusted.check(certificate, now, || {
+        self.trusted.check((certificate, intermediates), Purpose::Server, now, |signers| {
             let parsed = ParsedCertificate::try_from(certificate)?;
-            verify_server_cert_signed_by_trust_anchor(&parsed, roots, intermediates, now, algorithms)
+            verify_server_cert_signed_by_trust_anchor(&parsed, roots, signers, now, algorithms)
         })?;
         if self.checks_name {
             self.check_name(certificate, intermediates, name)?;
@@ -183,11 +211,12 @@ impl ClientCertVerifier for ClientTrust {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let usual = || {
+        let usual = |signers: &[CertificateDer<'_>]| {
             let usual = self.usual.as_ref().ok_or(CertificateError::UnknownIssuer)?;
-            usual.verify_client_cert(certificate, intermediates, now).map(drop)
+            usual.verify_client_cert(certificate, signers, now).map(drop)
         };
-        self.trusted.check(certificate, now, usual).map(|()| ClientCertVerified::assertion())
+        self.trusted.check((certificate, intermediates), Purpose::Client, now, usual)?;
+        Ok(ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

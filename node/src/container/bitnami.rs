@@ -1,24 +1,35 @@
 //! Users and certificates in the way of Bitnami's image: users are lists in variables, and key stores have fixed names in one
 //! folder. Here they become the properties that Apache Kafka has for them.
+//!
+//! Invariant: the image's default password, which everybody knows, is only for an environment that is clearly Bitnami's and says
+//! nothing else about logins. People mix the variables of several images.
+
+mod stores;
 
 use std::collections::HashSet;
-use std::{io, slice};
+use std::io;
 
-use super::variables::{Family, Pairs};
-
-/// The folders where people mount the key stores.
-const CERTIFICATES: [&str; 2] = ["/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs"];
+use super::variables::{Family, Meaning, Pairs, Rank, meaning};
 
 /// The variables whose value can also be in a file, which the variable `…_FILE` names.
-const IN_FILES: [&str; 7] = [
+const IN_FILES: [&str; 12] = [
     "KAFKA_CERTIFICATE_PASSWORD",
+    "KAFKA_CFG_SASL_ENABLED_MECHANISMS",
     "KAFKA_CLIENT_PASSWORDS",
     "KAFKA_CLIENT_USERS",
     "KAFKA_CONTROLLER_PASSWORD",
     "KAFKA_CONTROLLER_USER",
     "KAFKA_INTER_BROKER_PASSWORD",
     "KAFKA_INTER_BROKER_USER",
+    "KAFKA_TLS_CLIENT_AUTH",
+    "KAFKA_TLS_TRUSTSTORE_FILE",
+    "KAFKA_TLS_TYPE",
+    "KAFKA_ZOOKEEPER_PROTOCOL",
 ];
+
+/// The beginnings of the keys that say how clients log in. A file for Bitnami's image sets them with `KAFKA_CFG_`.
+const ABOUT_LOGINS: [&str; 6] =
+    ["advertised.listeners", "controller.", "inter.broker.listener", "listener", "sasl.", "security."];
 
 /// The password of the image for users without one.
 const DEFAULT_PASSWORD: &str = "bitnami";
@@ -30,7 +41,7 @@ const MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
 ///
 /// # Errors
 ///
-/// A file that a variable names cannot be read. The text names both.
+/// A file that a variable names cannot be read, or a variable may ask for a protection and does not count here.
 pub(super) fn mounted(
     mut variables: Pairs,
     read: impl Fn(&str) -> io::Result<String>,
@@ -44,40 +55,24 @@ pub(super) fn mounted(
                 .or_insert_with(|| text.trim_end_matches(['\r', '\n']).to_owned());
         }
     }
-    // A key store for Java is no text, and is there all the same.
-    let exists =
-        |path: &str| read(path).map_or_else(|error| error.kind() != io::ErrorKind::NotFound, |_| true);
-    let mut found = Vec::new();
-    for folder in CERTIFICATES {
-        let text = |file: &str| read(&format!("{folder}/{file}")).ok();
-        if exists(&format!("{folder}/kafka.keystore.jks")) {
-            found.push(("KEYSTORE_LOCATION", format!("{folder}/kafka.keystore.jks")));
-            found.push(("TRUSTSTORE_LOCATION", format!("{folder}/kafka.truststore.jks")));
-            for key in ["KEY_PASSWORD", "KEYSTORE_PASSWORD", "TRUSTSTORE_PASSWORD"] {
-                found.extend(
-                    variables.get("KAFKA_CERTIFICATE_PASSWORD").map(|password| (key, password.clone())),
-                );
+    for (name, value) in variables.iter().filter(|(_, value)| !value.is_empty()) {
+        let remedy = match name.as_str() {
+            "KAFKA_OPTS_FILE" => "set KAFKA_OPTS",
+            "KAFKA_MOUNTED_CONF_DIR" if value.trim_end_matches('/') != "/bitnami/kafka/config" => {
+                "mount the files in /bitnami/kafka/config"
             }
-        } else if let (Some(key), Some(chain)) = (text("kafka.keystore.key"), text("kafka.keystore.pem")) {
-            found.extend([("KEYSTORE_TYPE", "PEM".to_owned()), ("KEYSTORE_KEY", key)]);
-            found.push(("KEYSTORE_CERTIFICATE_CHAIN", chain));
-            found.extend(
-                variables.get("KAFKA_CERTIFICATE_PASSWORD").map(|word| ("KEY_PASSWORD", word.clone())),
-            );
-            if let Some(trusted) = text("kafka.truststore.pem") {
-                found.extend([("TRUSTSTORE_TYPE", "PEM".to_owned()), ("TRUSTSTORE_CERTIFICATES", trusted)]);
+            "KAFKA_EXTRA_FLAGS"
+                if ["ssl.", "sasl.", "authorizer.", "security."].iter().any(|part| value.contains(part)) =>
+            {
+                "set the keys with KAFKA_CFG_"
             }
-        }
+            _ => continue,
+        };
+        return Err(format!(
+            "{name} is not supported, and a protection could be missing without it: {remedy}"
+        ));
     }
-    if !found.is_empty() {
-        let wanted = variables.get("KAFKA_TLS_CLIENT_AUTH").map_or("required", |wanted| wanted);
-        found.push(("CLIENT_AUTH", wanted.to_owned()));
-    }
-    for (key, value) in found {
-        if !variables.contains_key(&format!("KAFKA_CFG_SSL_{key}")) {
-            variables.entry(format!("KAFKA_SSL_{key}")).or_insert(value);
-        }
-    }
+    stores::add(&mut variables, &read)?;
     Ok(variables)
 }
 
@@ -88,40 +83,71 @@ struct User {
     password: String,
 }
 
-/// The users of the image: those of clients, that of the brokers, and that of the controllers.
-struct Users {
+/// The users of the image: those of clients, that of the brokers, and that of the controllers. Only those with a password exist.
+pub(super) struct Users {
     clients: Vec<User>,
-    broker: User,
-    controller: User,
+    broker: Option<User>,
+    controller: Option<User>,
 }
 
 impl Users {
-    fn of(variables: &Pairs) -> Self {
-        let get = |name: &str, default: &str| variables.get(name).map_or(default, |value| value).to_owned();
-        let list = |text: String| text.split([',', ';', ' ']).map(str::to_owned).collect::<Vec<_>>();
+    /// The users that the variables make. `None` for other images, and beside a JAAS file. `has_own_file` says whether the user
+    /// has put properties into the container.
+    ///
+    /// # Errors
+    ///
+    /// The lists of users and passwords do not fit together.
+    pub(super) fn of(variables: &Pairs, has_own_file: bool) -> Result<Option<Self>, String> {
+        let has_jaas_file = variables.values().any(|value| value.contains("java.security.auth.login.config"));
+        if has_jaas_file || !Family::of(variables.keys().map(String::as_str)).has_users {
+            return Ok(None);
+        }
+        let get = |name: &str| variables.get(name).map(String::as_str);
+        let default = (!has_own_file && is_clearly_bitnamis(variables)).then_some(DEFAULT_PASSWORD);
         // Who has written a JAAS text does not expect one more user.
         let has_jaas = variables.keys().any(|name| name.ends_with("_SASL_JAAS_CONFIG"));
-        let names = list(get("KAFKA_CLIENT_USERS", "user"));
-        let passwords = match variables.get("KAFKA_CLIENT_PASSWORDS") {
-            None if has_jaas => Vec::new(),
-            _ => list(get("KAFKA_CLIENT_PASSWORDS", DEFAULT_PASSWORD)),
+        let list = |text: &str| -> Vec<String> {
+            text.split([',', ';', ' ']).filter(|word| !word.is_empty()).map(str::to_owned).collect()
         };
-        let clients: Vec<User> =
-            names.into_iter().zip(passwords).map(|(name, password)| User { name, password }).collect();
-        let one = |role: &str, name: &str| {
-            let name = get(&format!("KAFKA_{role}_USER"), name);
-            let known = clients
-                .iter()
-                .find(|client| client.name == name)
-                .map_or(DEFAULT_PASSWORD, |client| &client.password);
-            User { password: get(&format!("KAFKA_{role}_PASSWORD"), known), name }
-        };
-        Self {
-            broker: one("INTER_BROKER", "user"),
-            controller: one("CONTROLLER", "controller_user"),
-            clients,
+        let names = list(get("KAFKA_CLIENT_USERS").unwrap_or("user"));
+        let passwords = get("KAFKA_CLIENT_PASSWORDS").or(default.filter(|_| !has_jaas && !names.is_empty()));
+        let passwords = passwords.map(list);
+        if passwords.as_ref().is_some_and(|passwords| passwords.len() != names.len()) {
+            return Err(
+                "KAFKA_CLIENT_PASSWORDS needs one password for each user of KAFKA_CLIENT_USERS".to_owned()
+            );
         }
+        let clients = names.into_iter().zip(passwords.unwrap_or_default());
+        let clients: Vec<User> = clients.map(|(name, password)| User { name, password }).collect();
+        let one = |role: &str, name: &str| {
+            let name = get(&format!("KAFKA_{role}_USER")).filter(|name| !name.is_empty()).unwrap_or(name);
+            let known =
+                clients.iter().find(|client| client.name == name).map(|client| client.password.as_str());
+            let password = get(&format!("KAFKA_{role}_PASSWORD")).or(known).or(default);
+            let password = password.filter(|password| !password.is_empty())?;
+            Some(User { name: name.to_owned(), password: password.to_owned() })
+        };
+        let (broker, controller) = (one("INTER_BROKER", "user"), one("CONTROLLER", "controller_user"));
+        Ok(Some(Self { clients, broker, controller }))
     }
+}
+
+/// Whether the listeners are set in Bitnami's way and in no other, and no variable seems to be meant for a login without being one.
+fn is_clearly_bitnamis(variables: &Pairs) -> bool {
+    let speaks_against = |(name, value): (&String, &String)| match meaning(name, value) {
+        Some(Meaning::Key(key, Rank::Kafka)) if ABOUT_LOGINS.iter().any(|start| key.starts_with(start)) => {
+            true
+        }
+        Some(Meaning::Key(key, _)) => {
+            let is_of_login = ["user", "pass", "jaas"].iter().any(|word| key.contains(word));
+            let is_known = ["ssl.", "zookeeper.", "super.users", "sasl.jaas.config"]
+                .iter()
+                .any(|part| key.contains(part));
+            is_of_login && !is_known
+        }
+        _ => false,
+    };
+    variables.contains_key("KAFKA_CFG_LISTENERS") && !variables.iter().any(speaks_against)
 }
 
 /// Whether a JAAS text or a user for SCRAM has the password that everybody knows.
@@ -130,35 +156,64 @@ pub(super) fn has_default_password(text: &str) -> bool {
         || text.ends_with(&format!("password={DEFAULT_PASSWORD}]"))
 }
 
-/// Whether the variables make users. They do not beside a JAAS file.
-pub(super) fn makes_users(variables: &Pairs) -> bool {
-    let has_file = variables
-        .get("KAFKA_OPTS")
-        .is_some_and(|options| options.contains("java.security.auth.login.config"));
-    Family::of(variables.keys().map(String::as_str)).has_users && !has_file
+/// The names of the listeners whose protocol has this part.
+fn listeners_with(part: &str, properties: &Pairs) -> Vec<String> {
+    let list = |key: &str| properties.get(key).map_or("", |value| value).split(',').map(str::trim);
+    let fits = |listener: &&str| {
+        let mut map = list("listener.security.protocol.map").filter_map(|entry| entry.split_once(':'));
+        let protocol = map.find(|(name, _)| name == listener).map_or(*listener, |(_, protocol)| protocol);
+        protocol.contains(part)
+    };
+    list("listeners")
+        .filter_map(|entry| Some(entry.split_once("://")?.0))
+        .filter(fits)
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Bitnami's image does not start without a trust store. Kafka would let in everybody with a certificate of a public authority.
+///
+/// # Errors
+///
+/// A listener asks for certificates of clients, and has no trust store.
+pub(super) fn check_trust(properties: &Pairs) -> Result<(), String> {
+    let with_sasl = listeners_with("SASL_", properties);
+    for name in listeners_with("SSL", properties) {
+        let own = |key: &str| properties.get(&format!("listener.name.{}.{key}", name.to_lowercase()));
+        let get = |key: &str| own(key).or_else(|| properties.get(key));
+        let wanted = if with_sasl.contains(&name) { own("ssl.client.auth") } else { get("ssl.client.auth") };
+        if wanted.is_some_and(|wanted| wanted.trim() != "none")
+            && get("ssl.truststore.location").or(get("ssl.truststore.certificates")).is_none()
+        {
+            return Err(format!(
+                "Listener {name} asks for certificates of clients, and has no trust store. Mount kafka.truststore.pem or \
+                 kafka.truststore.jks, or set KAFKA_TLS_CLIENT_AUTH=none"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Gives each listener with SASL its users, unless it has some.
-pub(super) fn add_users(variables: &Pairs, properties: &mut Pairs) {
-    let get = |key: &str| properties.get(key).map_or("", |value| value.trim()).to_owned();
-    let map = get("listener.security.protocol.map");
-    let has_sasl = |listener: &str| {
-        let own = map.split(',').filter_map(|entry| entry.trim().split_once(':'));
-        let protocol = own.filter(|(name, _)| *name == listener).map(|(_, protocol)| protocol).next();
-        protocol.unwrap_or(listener).starts_with("SASL_")
-    };
-    let listeners = get("listeners");
-    let names = listeners.split(',').filter_map(|entry| Some(entry.trim().split_once("://")?.0));
-    let names: Vec<&str> = names.filter(|name| has_sasl(name)).collect();
-    if names.is_empty() {
-        return;
+///
+/// # Errors
+///
+/// There is such a listener, and nobody could log in.
+pub(super) fn add_users(users: &Users, properties: &mut Pairs) -> Result<(), String> {
+    let names = listeners_with("SASL_", properties);
+    let Some(first) = names.first() else { return Ok(()) };
+    let is_nobody = users.clients.is_empty() && users.broker.is_none() && users.controller.is_none();
+    if is_nobody && !properties.keys().any(|key| key.ends_with(".sasl.jaas.config")) {
+        return Err(format!(
+            "Listener {first} has SASL and no user. Set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, or a JAAS text. \
+             Bitnami's default login is only for a container that has nothing but Bitnami's variables"
+        ));
     }
-    let users = Users::of(variables);
     let mechanisms =
         properties.entry("sasl.enabled.mechanisms".to_owned()).or_insert(MECHANISMS.to_owned()).clone();
     let between = properties.get("inter.broker.listener.name").map_or("INTERNAL", |name| name).to_owned();
     let of_controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
-    for name in names {
+    for name in names.iter().map(String::as_str) {
         let prefix = format!("listener.name.{}", name.to_lowercase());
         let is_of_controllers = of_controllers.split(',').any(|other| other.trim() == name);
         let mechanisms = match properties.get("sasl.mechanism.controller.protocol") {
@@ -166,9 +221,9 @@ pub(super) fn add_users(variables: &Pairs, properties: &mut Pairs) {
             _ => mechanisms.clone(),
         };
         let (own, accepted) = if is_of_controllers {
-            (Some(&users.controller), vec![users.controller.clone()])
+            (users.controller.as_ref(), users.controller.as_slice().to_vec())
         } else if name == between {
-            (Some(&users.broker), [&users.clients[..], slice::from_ref(&users.broker)].concat())
+            (users.broker.as_ref(), [&users.clients[..], users.broker.as_slice()].concat())
         } else {
             (None, users.clients.clone())
         };
@@ -178,6 +233,7 @@ pub(super) fn add_users(variables: &Pairs, properties: &mut Pairs) {
         }
         properties.entry(format!("{prefix}.sasl.enabled.mechanisms")).or_insert(mechanisms);
     }
+    Ok(())
 }
 
 /// The text of `sasl.jaas.config`. With SCRAM, the metadata has the users that are accepted.
@@ -196,17 +252,25 @@ fn login_module(mechanism: &str, own: Option<&User>, accepted: &[User]) -> Strin
     text + ";"
 }
 
-/// The users for `storage format --add-scram`. `value` looks up a key of the node. Every listener accepts these users, and all
-/// have a default password. So brokers and controllers get one only for the mechanism with which they log in.
-pub(super) fn scram_users(variables: &Pairs, value: impl Fn(&str) -> String) -> Vec<String> {
-    let Users { clients, broker, controller } = Users::of(variables);
+/// The users for `storage format --add-scram`. `properties` are those of the node. Every listener accepts these users. So brokers
+/// and controllers get one only for the mechanism with which they log in, and the default password only if they log in with it.
+pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<String> {
+    let Users { clients, broker, controller } = users;
+    let value = |key: &str| properties.get(key).map_or("", |value| value.trim()).to_owned();
+    let is_used = |user: &&User| {
+        let login = login_module("SCRAM", Some(user), &[]);
+        user.password != DEFAULT_PASSWORD || properties.values().any(|text| *text == login)
+    };
     let enabled = value("sasl.enabled.mechanisms");
     let mut all: Vec<(String, &User)> = Vec::new();
     for mechanism in enabled.split(',') {
         all.extend(clients.iter().map(|user| (mechanism.trim().to_owned(), user)));
     }
-    all.push((value("sasl.mechanism.inter.broker.protocol"), &broker));
-    all.push((value("sasl.mechanism.controller.protocol"), &controller));
+    for (key, user) in
+        [("sasl.mechanism.inter.broker.protocol", broker), ("sasl.mechanism.controller.protocol", controller)]
+    {
+        all.extend(user.iter().filter(is_used).map(|user| (value(key), user)));
+    }
     let mut seen = HashSet::new();
     let scram = all
         .iter()
@@ -224,9 +288,15 @@ mod tests {
         all.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
     }
 
+    /// The users of an environment that has Bitnami's listeners too.
+    fn users(more: &[(&str, &str)]) -> Result<Option<Users>, String> {
+        Users::of(&pairs(&[&[("KAFKA_CFG_LISTENERS", "…")], more].concat()), false)
+    }
+
     #[test]
     fn listeners_with_sasl_get_the_users() {
-        let variables = pairs(&[("KAFKA_CLIENT_USERS", "a,b"), ("KAFKA_CLIENT_PASSWORDS", "1,\"2")]);
+        let two =
+            users(&[("KAFKA_CLIENT_USERS", "a, b"), ("KAFKA_CLIENT_PASSWORDS", "1,\"2")]).unwrap().unwrap();
         let mut properties = pairs(&[
             ("listeners", "CLIENT://:9092,CONTROLLER://:9093,INTERNAL://:9094"),
             (
@@ -237,7 +307,7 @@ mod tests {
             ("inter.broker.listener.name", "INTERNAL"),
             ("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-512"),
         ]);
-        add_users(&variables, &mut properties);
+        add_users(&two, &mut properties).unwrap();
         let module =
             |key: &str| properties[&format!("listener.name.{key}.sasl.jaas.config")].split_once(" required");
         assert_eq!(module("client.plain").unwrap().1, r#" user_a="1" user_b="\"2";"#);
@@ -245,20 +315,27 @@ mod tests {
         let inside = r#" username="user" password="bitnami" user_a="1" user_b="\"2" user_user="bitnami";"#;
         assert_eq!(module("internal.plain").unwrap().1, inside);
         assert!(!properties.keys().any(|key| key.starts_with("listener.name.controller")));
-        let scram = scram_users(&variables, |key| properties.get(key).cloned().unwrap_or_default());
+        let scram = scram_users(&two, &properties);
         assert_eq!(scram[0], "SCRAM-SHA-512=[name=a,password=1]");
         assert_eq!(scram.len(), 2, "nobody has a default password");
-        let same = pairs(&[("KAFKA_CLIENT_USERS", "user,b"), ("KAFKA_CLIENT_PASSWORDS", "1,2")]);
-        let scram = scram_users(&same, |_| "SCRAM-SHA-512".to_owned());
-        assert_eq!((scram.len(), &*scram[0]), (3, "SCRAM-SHA-512=[name=user,password=1]"));
+        properties.insert("sasl.mechanism.inter.broker.protocol".to_owned(), "SCRAM-SHA-512".to_owned());
+        assert_eq!(scram_users(&two, &properties)[2], "SCRAM-SHA-512=[name=user,password=bitnami]");
+        properties
+            .insert("listener.name.internal.scram-sha-512.sasl.jaas.config".to_owned(), "own".to_owned());
+        assert_eq!(scram_users(&two, &properties).len(), 2, "the brokers have a login of their own");
     }
 
     #[test]
     fn a_default_never_replaces_what_is_set() {
-        assert_eq!(Users::of(&pairs(&[("KAFKA_CLIENT_PASSWORDS", "secret")])).broker.password, "secret");
+        let one = users(&[("KAFKA_CLIENT_PASSWORDS", "secret")]).unwrap().unwrap();
+        assert_eq!(one.broker.unwrap().password, "secret");
         let own = ("KAFKA_CFG_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG", "…");
-        assert!(Users::of(&pairs(&[own])).clients.is_empty());
-        assert!(!makes_users(&pairs(&[own, ("KAFKA_OPTS", "-Djava.security.auth.login.config=/jaas")])));
+        assert!(users(&[own]).unwrap().unwrap().clients.is_empty());
+        assert!(users(&[("KAFKA_OPTS", "-Djava.security.auth.login.config=/jaas")]).unwrap().is_none());
+        assert!(
+            users(&[("KAFKA_CLIENT_USERS", "a,b")]).is_err()
+                && users(&[("KAFKA_CLIENT_PASSWORDS", "")]).is_err()
+        );
     }
 
     #[test]
@@ -271,12 +348,14 @@ mod tests {
         let variables = pairs(&[
             ("KAFKA_CERTIFICATE_PASSWORD_FILE", "/run/password"),
             ("KAFKA_CFG_SSL_KEY_PASSWORD", "own"),
-            ("KAFKA_TLS_CLIENT_AUTH", "none"),
+            ("KAFKA_TLS_CLIENT_AUTH_FILE", "/run/password"),
         ]);
         let mounted = mounted(variables, read).unwrap();
         assert_eq!(mounted["KAFKA_SSL_KEYSTORE_LOCATION"], "/bitnami/kafka/config/certs/kafka.keystore.jks");
         assert_eq!(mounted["KAFKA_SSL_KEYSTORE_PASSWORD"], "secret");
-        assert_eq!(mounted["KAFKA_SSL_CLIENT_AUTH"], "none");
+        assert!(
+            mounted["KAFKA_TLS_CLIENT_AUTH"] == "secret" && !mounted.contains_key("KAFKA_SSL_CLIENT_AUTH")
+        );
         assert!(!mounted.contains_key("KAFKA_SSL_KEY_PASSWORD"));
     }
 }

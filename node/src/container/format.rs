@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use clap::Parser;
 use metadata::config::node::{Mode, NodeConfig};
 
-use super::variables::Pairs;
+use super::translate::Surroundings;
+use super::variables::{Family, Pairs};
 use super::{ContainerError, bitnami, data_dir};
 use crate::cli::{Cli, Command, StorageCommand};
 use crate::format;
@@ -20,19 +21,17 @@ use crate::start::StartError;
 const DEFAULT_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
 /// Formats the directories that are not formatted. In ZooKeeper mode, the start does that. `file` is only for messages.
-pub(super) fn if_new(file: &Path, config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerError> {
+pub(super) fn if_new(
+    file: &Path,
+    config: &NodeConfig,
+    variables: &Pairs,
+    around: &Surroundings,
+) -> Result<(), ContainerError> {
     let directories: Vec<PathBuf> = format::directories(config).into_iter().map(PathBuf::from).collect();
     for directory in directories.iter().map(PathBuf::as_path).chain([Path::new(FOLDER_OF_HEALTH)]) {
         data_dir::make_writable(directory).map_err(ContainerError::Refused)?;
     }
-    let value = |key: &str| config.properties.value(key).map(|value| value.to_string()).unwrap_or_default();
-    let users = match bitnami::makes_users(variables) {
-        true => {
-            let with_files = bitnami::mounted(variables.clone(), |path| std::fs::read_to_string(path));
-            bitnami::scram_users(&with_files.map_err(ContainerError::Refused)?, value)
-        }
-        false => Vec::new(),
-    };
+    let users = scram_users(config, variables, around)?;
     let texts = config.properties.originals().map(|(_, text)| text);
     if texts.chain(users.iter().map(String::as_str)).any(bitnami::has_default_password) {
         tracing::warn!(target: "minikafka", "A user has the default password. Set KAFKA_CLIENT_PASSWORDS, KAFKA_INTER_BROKER_PASSWORD and KAFKA_CONTROLLER_PASSWORD");
@@ -63,6 +62,23 @@ pub(super) fn if_new(file: &Path, config: &NodeConfig, variables: &Pairs) -> Res
         format::by_options(config, &options, say).map_err(StartError::from)?;
     }
     Ok(())
+}
+
+/// The users of SCRAM that Bitnami's variables make.
+fn scram_users(
+    config: &NodeConfig,
+    variables: &Pairs,
+    around: &Surroundings,
+) -> Result<Vec<String>, ContainerError> {
+    if !Family::of(variables.keys().map(String::as_str)).has_users {
+        return Ok(Vec::new());
+    }
+    let users = bitnami::mounted(variables.clone(), |path| std::fs::read_to_string(path))
+        .and_then(|variables| bitnami::Users::of(&variables, around.may_have_logins()))
+        .map_err(ContainerError::Refused)?;
+    let properties =
+        config.properties.originals().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+    Ok(users.map_or_else(Vec::new, |users| bitnami::scram_users(&users, &properties)))
 }
 
 /// The id for `storage format`.

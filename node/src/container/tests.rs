@@ -181,3 +181,57 @@ fn the_smallest_files_work() {
         "all addresses",
     );
 }
+
+/// What a node with these variables gets, or why it does not start.
+fn judged(lines: &str, file: Option<Pairs>) -> Result<Pairs, String> {
+    let variables: Vec<_> = lines.split_whitespace().filter_map(|line| line.split_once('=')).collect();
+    let around = Surroundings { file, data_dir: "/data".to_owned(), ..Surroundings::default() };
+    let properties = translate(&pairs(&variables), &around).map_err(|e| e.to_string())?.properties;
+    check(properties.clone()).map(|_| properties).map_err(|e| e.to_string())
+}
+
+#[test]
+fn variables_about_certificates_of_clients_count_or_end_the_start() {
+    let base = "KAFKA_CFG_LISTENERS=PLAINTEXT://:9092,SECURE://:9094 KAFKA_CFG_ZOOKEEPER_CONNECT=z:1 \
+                KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,SECURE:SSL";
+    let with = |more: &str| judged(&format!("{base} KAFKA_CFG_SSL_TRUSTSTORE_LOCATION=/ca {more}"), None);
+    let one = with("KAFKA_TLS_CLIENT_AUTH=none KAFKA_TLS_SECURE_CLIENT_AUTH=required").unwrap();
+    assert_eq!(
+        (&*one["ssl.client.auth"], &*one["listener.name.secure.ssl.client.auth"]),
+        ("none", "required")
+    );
+    assert_eq!(with("KAFKA_TLS_CLIENT_AUTH=required").unwrap()["ssl.client.auth"], "required");
+    for lost in [
+        "KAFKA_TLS_SECRUE_CLIENT_AUTH=required",
+        "KAFKA_TLS_PLAINTEXT_CLIENT_AUTH=required",
+        "KAFKA_TLS_CLIENTAUTH=required",
+        "KAFKA_ZOOKEEPER_PROTOCOL=SSL",
+    ] {
+        assert!(with(lost).unwrap_err().contains("asks for a protection"), "{lost}");
+    }
+    let both = with("KAFKA_TLS_CLIENT_AUTH=required KAFKA_CFG_SSL_CLIENT_AUTH=none");
+    assert!(both.unwrap_err().contains("contradict each other"));
+    let trusts_all = judged(&format!("{base} KAFKA_TLS_CLIENT_AUTH=required"), None);
+    assert!(trusts_all.unwrap_err().contains("has no trust store"));
+}
+
+#[test]
+fn only_what_is_clearly_bitnamis_gets_the_default_login() {
+    let listeners = "LISTENERS=PLAINTEXT://:9092,SASL_PLAINTEXT://:9094";
+    let with = |lines: String, file| judged(&format!("KAFKA_ZOOKEEPER_CONNECT=z:1 {lines}"), file);
+    let has_default = |properties: Pairs| properties.values().any(|text| text.contains("bitnami"));
+    assert!(has_default(with(format!("KAFKA_CFG_{listeners}"), None).unwrap()));
+    for (lines, file) in [
+        (format!("KAFKA_{listeners} KAFKA_CFG_NUM_PARTITIONS=2"), None),
+        (format!("KAFKA_{listeners} ALLOW_PLAINTEXT_LISTENER=yes"), None),
+        (format!("KAFKA_CFG_{listeners} KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"), None),
+        (format!("KAFKA_CFG_{listeners} KAFKA_CLIENT_PASSWORD=secret"), None),
+        (format!("KAFKA_CFG_{listeners}"), Some(Pairs::new())),
+    ] {
+        assert!(with(lines.clone(), file.clone()).unwrap_err().contains("has SASL and no user"), "{lines}");
+        let named = format!(
+            "{lines} KAFKA_CLIENT_USERS=a KAFKA_CLIENT_PASSWORDS=b KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SASL_PLAINTEXT"
+        );
+        assert!(!has_default(with(named, file).unwrap()), "{lines}");
+    }
+}

@@ -29,6 +29,14 @@ pub(crate) struct Surroundings {
     pub(crate) health: String,
 }
 
+impl Surroundings {
+    /// Whether the user may have written logins into a file.
+    pub(crate) fn may_have_logins(&self) -> bool {
+        self.file.is_some()
+            || self.edits.keys().any(|key| key.starts_with("listener") || key.starts_with("sasl."))
+    }
+}
+
 /// The properties of a node, and what the user should know.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Translation {
@@ -54,11 +62,12 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 ///
 /// # Errors
 ///
-/// The value of a key is invalid.
+/// The value of a key is invalid, or a listener cannot be protected as the variables say.
 pub(crate) fn translate(variables: &Pairs, around: &Surroundings) -> Result<Translation, ConfigError> {
     let family = Family::of(variables.keys().map(String::as_str));
     let (given, mut sources) = given(variables);
     let mut properties = around.file.as_ref().unwrap_or(&around.edits).clone();
+    refuse_overruled_client_auth(variables, &given, &sources)?;
     properties.extend(given);
     // Compose files have variables such as `KAFKA_ADVERTISED_LISTENERS: ${LISTENERS:-}`. An address without text is none.
     for key in ["listeners", "advertised.listeners"] {
@@ -84,8 +93,13 @@ pub(crate) fn translate(variables: &Pairs, around: &Surroundings) -> Result<Tran
     if is_alone || (keeps_file && around.file.is_none()) {
         FACTORS.into_iter().for_each(|key| add(&mut properties, key, "1"));
     }
-    if bitnami::makes_users(variables) {
-        bitnami::add_users(variables, &mut properties);
+    if let Some(users) =
+        bitnami::Users::of(variables, around.may_have_logins()).map_err(ConfigError::Invalid)?
+    {
+        bitnami::add_users(&users, &mut properties).map_err(ConfigError::Invalid)?;
+    }
+    if family.has_users {
+        bitnami::check_trust(&properties).map_err(ConfigError::Invalid)?;
     }
     if properties.contains_key("process.roles") {
         add(&mut properties, "controller.listener.names", "CONTROLLER");
@@ -130,6 +144,26 @@ fn given(variables: &Pairs) -> (Pairs, Pairs) {
     }
     let sources = ranked.iter().map(|(key, (_, name, _))| (key.clone(), (*name).clone())).collect();
     (ranked.into_iter().map(|(key, (_, _, value))| (key, value)).collect(), sources)
+}
+
+/// The images disagree on which of two variables wins. So one that asks for certificates of clients must not lose.
+fn refuse_overruled_client_auth(
+    variables: &Pairs,
+    given: &Pairs,
+    sources: &Pairs,
+) -> Result<(), ConfigError> {
+    for (name, value) in variables.iter().filter(|(_, value)| value.trim() == "required") {
+        if let Some(Meaning::Key(key, _)) = meaning(name, value)
+            && key.ends_with("ssl.client.auth")
+            && given[&key].trim() != "required"
+        {
+            return Err(ConfigError::Invalid(format!(
+                "{name} and {} contradict each other. Remove one",
+                sources[&key]
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Translates the keys for addresses that Kafka 3.0 removed, unless there are new ones. Returns the keys that it used.

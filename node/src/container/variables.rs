@@ -28,7 +28,7 @@ pub(crate) enum Meaning {
 /// Which variable wins if several set the same key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// A name without `KAFKA_`, as debezium/kafka has it.
+    /// A name without `KAFKA_`, as debezium/kafka has it, or one that is not made of its key.
     Bare,
     /// Bitnami's `KAFKA_CFG_…`.
     Bitnami,
@@ -54,7 +54,7 @@ const OTHER_KEYS: [(&str, &str); 12] = [
 
 /// Names that the image itself reads, and names that only say how an image for Java has to work: heap, passwords of JMX,
 /// checks that are not needed here. A `*` stands for any text.
-const OF_THE_IMAGE: [&str; 28] = [
+const OF_THE_IMAGE: [&str; 29] = [
     "KAFKA_BROKER_ID_COMMAND",
     "KAFKA_CERTIFICATE_PASSWORD",
     "KAFKA_CLIENT_LISTENER_NAME",
@@ -78,7 +78,8 @@ const OF_THE_IMAGE: [&str; 28] = [
     "KAFKA_SKIP_KRAFT_STORAGE_INIT",
     "KAFKA_DATA_DIRS",
     "KAFKA_GID",
-    "KAFKA_TLS_*",
+    "KAFKA_TLS_TRUSTSTORE_FILE",
+    "KAFKA_TLS_TYPE",
     "KAFKA_UID",
     "KAFKA_NATIVE_*",
     "KAFKA_CLASSPATH",
@@ -102,6 +103,15 @@ pub(crate) fn meaning(name: &str, value: &str) -> Option<Meaning> {
     }
     if name == "NODE_ROLE" {
         return Some(Meaning::Role);
+    }
+    if let Some(listener) = name.strip_prefix("KAFKA_TLS_").and_then(|rest| rest.strip_suffix("CLIENT_AUTH"))
+    {
+        // Bitnami's way, for all listeners or for one. The name of the listener is written as it is.
+        let key = match listener.trim_end_matches('_') {
+            "" => "ssl.client.auth".to_owned(),
+            listener => format!("listener.name.{}.ssl.client.auth", listener.to_lowercase()),
+        };
+        return Some(if value.is_empty() { Meaning::Image } else { Meaning::Key(key, Rank::Bare) });
     }
     let rest = name.strip_prefix("KAFKA_").filter(|rest| !rest.is_empty())?;
     if value.starts_with("tcp://") || OF_SERVICES.iter().any(|pattern| matches(pattern, name)) {
@@ -244,6 +254,9 @@ mod tests {
             ("KAFKA_CFG_LISTENER_NAME_SASL_SSL_X", key("listener.name.sasl_ssl.x", Rank::Bitnami)),
             ("KAFKA_LISTENER_NAME_A__B_X___Y", key("listener.name.a_b.x-y", Rank::Kafka)),
             ("NODE_ID", key("node.id", Rank::Bare)),
+            ("KAFKA_TLS_CLIENT_AUTH", key("ssl.client.auth", Rank::Bare)),
+            ("KAFKA_TLS_SASL_SSL_CLIENT_AUTH", key("listener.name.sasl_ssl.ssl.client.auth", Rank::Bare)),
+            ("KAFKA_TLS_OTHER", key("tls.other", Rank::Kafka)),
             ("KAFKA_HEAP_OPTS", Some(Meaning::Image)),
             ("KAFKA_JMX_PORT", Some(Meaning::Image)),
             ("KAFKA_PORT_9092_TCP_PROTO", Some(Meaning::Foreign)),

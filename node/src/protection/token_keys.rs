@@ -1,6 +1,7 @@
 //! The keys of those who issue tokens for OAUTHBEARER: in a file, or on a server.
 //!
-//! Invariant: a login never waits for them. It is judged by the keys that are known.
+//! Invariants: a login never waits for a server, and is judged by the keys that are known. Those are the keys of the newest set,
+//! even if it is empty. Old keys stay only while a server gives no set at all.
 
 use std::fs;
 use std::io;
@@ -10,6 +11,7 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use net::http::{Backoff, Endpoint};
+use net::tls::read_small_file;
 use security::sasl::{KeySet, KeySource};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -18,38 +20,64 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 /// The shortest time between two requests because of a key that is not known. Strangers can name such keys.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// A file with the keys of those who issue tokens. It is read again when it has changed.
+/// A node that nobody could log in to does not start.
+const NO_KEY: &str = "there is no key that can be used";
+
+/// A file with the keys of those who issue tokens. It is read again when it has changed. While it cannot be read, no key counts.
 pub(super) struct KeyFile {
     path: String,
-    known: Mutex<(Option<SystemTime>, Arc<KeySet>)>,
+    known: Mutex<Known>,
+}
+
+#[derive(Default)]
+struct Known {
+    /// The time and the size of the file that was read last.
+    stamp: Option<(SystemTime, u64)>,
+    keys: Arc<KeySet>,
+    /// Why there is no key.
+    trouble: Option<String>,
 }
 
 impl KeyFile {
     pub(super) fn open(path: String) -> Result<Self, String> {
-        let known = Self::read(&path)?;
-        Ok(Self { path, known: Mutex::new(known) })
+        let mut known = Known::default();
+        known.renew(&path);
+        match known.trouble {
+            Some(trouble) => Err(format!("{path}: {trouble}")),
+            None => Ok(Self { path, known: Mutex::new(known) }),
+        }
     }
+}
 
-    fn read(path: &str) -> Result<(Option<SystemTime>, Arc<KeySet>), String> {
-        let failed = |error: std::io::Error| format!("{path}: {error}");
-        let changed = fs::metadata(path).map_err(failed)?.modified().ok();
-        let keys =
-            KeySet::parse(&fs::read(path).map_err(failed)?).map_err(|error| format!("{path}: {error}"))?;
-        Ok((changed, Arc::new(keys)))
+impl Known {
+    /// Reads the file, unless it is the same. Returns whether the trouble is another one now.
+    fn renew(&mut self, path: &str) -> bool {
+        let stamp = fs::metadata(path).and_then(|found| Ok((found.modified()?, found.len()))).ok();
+        if stamp.is_some() && stamp == self.stamp {
+            return false;
+        }
+        let bytes = read_small_file(path).map_err(|error| error.to_string());
+        // A lack of open files passes without a change of the file.
+        self.stamp = stamp.filter(|_| bytes.is_ok());
+        let (keys, trouble) = match bytes.and_then(|bytes| KeySet::parse(&bytes)) {
+            Ok(keys) if keys.is_empty() => (keys, Some(NO_KEY.to_owned())),
+            Ok(keys) => (keys, None),
+            Err(error) => (KeySet::default(), Some(error)),
+        };
+        self.keys = Arc::new(keys);
+        std::mem::replace(&mut self.trouble, trouble) != self.trouble
     }
 }
 
 impl KeySource for KeyFile {
     fn keys(&self) -> Arc<KeySet> {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        let changed = fs::metadata(&self.path).and_then(|metadata| metadata.modified()).ok();
-        if changed.is_some() && changed != known.0 {
-            match Self::read(&self.path) {
-                Ok(read) => *known = read,
-                Err(error) => tracing::warn!("The old keys for tokens stay in use: {error}"),
-            }
+        if known.renew(&self.path)
+            && let Some(trouble) = &known.trouble
+        {
+            tracing::warn!("All signed tokens are refused: {}: {trouble}", self.path);
         }
-        known.1.clone()
+        known.keys.clone()
     }
 }
 
@@ -121,8 +149,13 @@ impl Asking {
         loop {
             let answer = self.endpoint.get().await.map_err(|error| error.to_string());
             let error = match answer.and_then(|answer| KeySet::parse(&answer)) {
+                Ok(keys) if keys.is_empty() && patience.is_some() => NO_KEY.to_owned(),
                 Ok(keys) => {
-                    *shared.known.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(keys);
+                    let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);
+                    if keys.is_empty() && !known.is_empty() {
+                        tracing::warn!("All signed tokens are refused: {:?}: {NO_KEY}", self.endpoint);
+                    }
+                    *known = Arc::new(keys);
                     return Ok(());
                 }
                 Err(error) => error,
@@ -132,7 +165,7 @@ impl Asking {
             if patience.is_some_and(|patience| begun.elapsed() + pause >= patience) {
                 return Err(error);
             }
-            if failures == 1 {
+            if failures == 1 && patience.is_none() {
                 tracing::warn!("The old keys for tokens stay in use: {error}");
             }
             tokio::time::sleep(pause).await;
@@ -194,5 +227,31 @@ mod tests {
             thread::yield_now();
         }
         assert!(open(&server(&[]), 20).is_err());
+    }
+
+    #[test]
+    fn keys_that_a_server_withdraws_end() {
+        let keys = open(&server(&[KEYS, r#"{"keys": []}"#]), 20).unwrap();
+        let begun = std::time::Instant::now();
+        while !keys.keys().is_empty() {
+            assert!(begun.elapsed() < Duration::from_secs(20), "the old key stays");
+            thread::yield_now();
+        }
+    }
+
+    #[test]
+    fn only_the_keys_that_a_file_has_now_count() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = format!("{}/keys", dir.path().display());
+        fs::write(&path, KEYS).unwrap();
+        let file = KeyFile::open(path.clone()).unwrap();
+        let only_for_encryption = KEYS.replace(r#""kid""#, r#""use": "enc", "kid""#);
+        for withdrawn in [Some(r#"{"keys": []}"#), Some(only_for_encryption.as_str()), Some(""), None] {
+            withdrawn.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
+            assert_eq!(file.keys().len(), 0, "{withdrawn:?}");
+            assert!(KeyFile::open(path.clone()).is_err(), "{withdrawn:?}");
+            fs::write(&path, KEYS).unwrap();
+            assert_eq!(file.keys().len(), 1);
+        }
     }
 }

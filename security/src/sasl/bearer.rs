@@ -55,7 +55,13 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// The refusal of a token. The client gets it as an answer first, and has to send one more byte.
-pub(super) struct BadToken(pub(super) String);
+#[derive(Debug)]
+pub(super) struct BadToken {
+    /// For the client.
+    pub(super) status: String,
+    /// For the log. It never has the token.
+    pub(super) reason: String,
+}
 
 /// Checks the client's message.
 pub(super) fn check(
@@ -64,12 +70,16 @@ pub(super) fn check(
     now_ms: i64,
 ) -> Result<Result<Reply, BadToken>, Refusal> {
     let (authorization_id, token) = parse(message).ok_or(Refusal::Hidden("invalid OAUTHBEARER message"))?;
-    let Some((user, scope, expires_ms)) = read(rules, token, now_ms) else {
-        return Ok(Err(BadToken(r#"{"status":"invalid_token"}"#.to_owned())));
+    let (user, scope, expires_ms) = match read(rules, token, now_ms) {
+        Ok(read) => read,
+        Err(reason) => {
+            return Ok(Err(BadToken { status: r#"{"status":"invalid_token"}"#.to_owned(), reason }));
+        }
     };
     if !rules.required_scope.iter().all(|required| scope.contains(required)) {
         let required = rules.required_scope.join(" ");
-        return Ok(Err(BadToken(format!(r#"{{"status":"insufficient_scope", "scope":"{required}"}}"#))));
+        let status = format!(r#"{{"status":"insufficient_scope", "scope":"{required}"}}"#);
+        return Ok(Err(BadToken { status, reason: format!("its scope lacks a part of \"{required}\"") }));
     }
     if !authorization_id.is_empty() && authorization_id != user {
         return Err(super::other_authorization_id());
@@ -88,36 +98,42 @@ fn parse(message: &[u8]) -> Option<(&str, &str)> {
     kind.eq_ignore_ascii_case("bearer").then_some((authorization_id, token.trim()))
 }
 
-/// The user, the scope and the end of a token that is valid now.
-fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Option<(String, Vec<String>, i64)> {
+/// The user, the scope and the end of a token that is valid now. The error says why it is not.
+fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<String>, i64), String> {
     let mut parts = token.split('.');
-    let (header, claims) = (json(parts.next()?)?, json(parts.next()?)?);
+    let (header, claims) = (parts.next().and_then(json), parts.next().and_then(json));
     let signature = parts.next().unwrap_or_default();
-    let is_trusted = match &rules.signed {
-        Some(signed) => signed.accepts(token, signature, &header, &claims),
-        None => signature.is_empty() && header["alg"] == "none",
+    let (Some(header), Some(claims), None) = (header, claims, parts.next()) else {
+        return Err("it is no JSON Web Token".to_owned());
     };
-    if !is_trusted || parts.next().is_some() {
-        return None;
+    match &rules.signed {
+        Some(signed) => signed.check(token, signature, &header, &claims)?,
+        None if signature.is_empty() && header["alg"] == "none" => {}
+        None => return Err("it is signed, and this listener takes only unsecured tokens".to_owned()),
     }
-    let time = |claim: &str| time_ms(&claims, claim);
-    let has_begun =
-        |claim: &str| time(claim).is_some_and(|begin| begin <= now_ms.saturating_add(rules.clock_skew_ms));
-    let expires_ms = time("exp")?;
-    let is_valid_yet = match &rules.signed {
-        // A signed token may come from the future, if it does not say that it is not valid yet.
-        Some(_) => time("iat").is_some() && (claims["nbf"].is_null() || has_begun("nbf")),
-        None => claims["iat"].is_null() || has_begun("iat"),
-    };
-    if !is_valid_yet || expires_ms <= now_ms.saturating_sub(rules.clock_skew_ms) {
-        return None;
-    }
+    let expires_ms = lifetime_end(rules, &claims, now_ms)?;
     let scope = match &claims[&rules.scope_claim] {
         Value::Array(items) => items.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
         other => words(other.as_str().unwrap_or_default()),
     };
-    let user = claims[&rules.user_claim].as_str().filter(|user| !user.trim().is_empty())?;
-    Some((user.to_owned(), scope, expires_ms))
+    let user = claims[&rules.user_claim].as_str().filter(|user| !user.trim().is_empty());
+    let user = user.ok_or_else(|| format!("its claim {} has no name of a user", rules.user_claim))?;
+    Ok((user.to_owned(), scope, expires_ms))
+}
+
+/// The end of a token whose time has begun and is not over.
+fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64, String> {
+    let time = |claim: &str| time_ms(claims, claim).ok_or_else(|| format!("its claim {claim} has no time"));
+    let expires_ms = time("exp")?;
+    if expires_ms <= now_ms.saturating_sub(rules.clock_skew_ms) {
+        return Err(format!("it expired {} s ago", now_ms.saturating_sub(expires_ms) / 1000));
+    }
+    // A signed token may come from the future, if it does not say that it is not valid yet.
+    let begin = if rules.signed.is_some() { time("iat").map(|_| "nbf")? } else { "iat" };
+    if !claims[begin].is_null() && time(begin)? > now_ms.saturating_add(rules.clock_skew_ms) {
+        return Err(format!("it is not valid yet: its claim {begin} is in the future"));
+    }
+    Ok(expires_ms)
 }
 
 /// A part of a token.
@@ -162,7 +178,7 @@ mod tests {
         let message = format!("n,,\u{1}auth=Bearer {}\u{1}\u{1}", unsecured_token(claims));
         match check(&rules, message.as_bytes(), 100_000) {
             Ok(Ok(Reply::Proven(_, proof))) => Ok(Some(proof.user)),
-            Ok(Err(BadToken(status))) => Err(status),
+            Ok(Err(token)) => Err(token.status),
             _ => Ok(None),
         }
     }
@@ -199,7 +215,7 @@ mod tests {
                 }),
             };
             let read = read(&rules, case["token"].as_str().unwrap(), 1_800_000_000_000);
-            let read = read.map(|(user, _, ends)| json!([user, ends]));
+            let read = read.ok().map(|(user, _, ends)| json!([user, ends]));
             let answer = &case["answer"];
             let expected = (!answer.is_null()).then(|| json!([answer["principal"], answer["lifetime_ms"]]));
             assert_eq!(read, expected, "{}", case["case"]);
@@ -226,5 +242,23 @@ mod tests {
         let skewed = json!({ "sub": "ann", "exp": 100 });
         let skew = "unsecuredValidatorAllowableClockSkewMs=\"1000\"";
         assert_eq!(answer(skew, &skewed), Ok(Some("ann".to_owned())));
+    }
+
+    #[test]
+    fn the_log_hears_why_a_token_is_refused() {
+        let rules = BearerRules::of(&crate::jaas::parse_entry("a.B required;").unwrap()).unwrap();
+        let reason = |token: &str| read(&rules, token, 100_000).unwrap_err();
+        assert_eq!(reason("opaque"), "it is no JSON Web Token");
+        for (claims, expected) in [
+            (json!({ "sub": "ann", "exp": 40 }), "it expired 60 s ago"),
+            (json!({ "sub": "ann" }), "its claim exp has no time"),
+            (
+                json!({ "sub": "ann", "exp": 200, "iat": 101 }),
+                "it is not valid yet: its claim iat is in the future",
+            ),
+            (json!({ "exp": 101 }), "its claim sub has no name of a user"),
+        ] {
+            assert_eq!(reason(&unsecured_token(&claims)), expected);
+        }
     }
 }

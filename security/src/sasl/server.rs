@@ -156,8 +156,8 @@ struct Exchange {
 enum Progress {
     Begun,
     Scram(scram::ServerExchange),
-    /// The client has been told that its token is bad. Its next message gets this text as an error.
-    BadToken(String),
+    /// The client has been told that its token is bad. Its next message gets the same text as an error.
+    BadToken(BadToken),
 }
 
 impl Login {
@@ -184,6 +184,21 @@ impl Login {
         }
     }
 
+    /// Whether the client has chosen a mechanism.
+    pub fn has_mechanism(&self) -> bool {
+        !matches!(self.state, State::First | State::Versions)
+    }
+
+    /// Why the client will be refused, if it goes on. The text is for the log.
+    pub fn refusal(&self) -> Option<String> {
+        match &self.state {
+            State::Exchange(Exchange { progress: Progress::BadToken(token), .. }) => {
+                Some(format!("The token is refused: {}", token.reason))
+            }
+            _ => None,
+        }
+    }
+
     /// Handles a frame of the client.
     pub fn step(&mut self, frame: &[u8], at: &Circumstances<'_>) -> Step {
         if matches!(&self.state, State::Exchange(exchange) if exchange.is_bare) {
@@ -197,7 +212,8 @@ impl Login {
             (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::AskVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
             (State::First | State::Versions, key) => Step::Closed(format!(
-                "Unexpected Kafka request with API key {key} during SASL handshake. The client may lack security.protocol"
+                "Unexpected Kafka request with API key {key} during SASL handshake. The client sends plain requests to a \
+                 listener with SASL, and may lack security.protocol"
             )),
             (State::Exchange(_), ApiKey::SASL_AUTHENTICATE) => self.authenticate(&header, body, at),
             (State::Exchange(_), key) => {
@@ -286,7 +302,9 @@ impl Login {
                 let session = self.session(mechanism, offer.max_session_ms, proof, at.now_ms)?;
                 Ok(Outcome::LoggedIn(bytes, session))
             }
-            Err(Refusal::Told(reason)) => Err(Refused::same(reason)),
+            Err(Refusal::Told(told)) => {
+                Err(Refused { logged: self.refusal().unwrap_or_else(|| told.clone()), told })
+            }
             Err(Refusal::Hidden(reason)) => {
                 let when = if self.before.is_some() { "re-authentication" } else { "authentication" };
                 let told = format!(
@@ -343,7 +361,7 @@ impl Exchange {
     fn message(&mut self, way: &Way, message: &[u8], at: &Circumstances<'_>) -> Result<Reply, Refusal> {
         match (way, &self.progress) {
             (_, Progress::Scram(exchange)) => exchange.finish(message),
-            (_, Progress::BadToken(status)) => Err(Refusal::Told(status.clone())),
+            (_, Progress::BadToken(token)) => Err(Refusal::Told(token.status.clone())),
             (Way::Plain(users), _) => plain::check(users, message),
             (Way::Scram(mechanism), _) => {
                 let find = |name: &str, is_token| match is_token {
@@ -361,9 +379,9 @@ impl Exchange {
             }
             (Way::OauthBearer(rules), _) => match bearer::check(rules, message, at.now_ms)? {
                 Ok(reply) => Ok(reply),
-                Err(BadToken(status)) => {
-                    let answer = status.clone().into_bytes();
-                    self.progress = Progress::BadToken(status);
+                Err(token) => {
+                    let answer = token.status.clone().into_bytes();
+                    self.progress = Progress::BadToken(token);
                     Ok(Reply::More(answer))
                 }
             },

@@ -1,15 +1,57 @@
 //! Which partitions a client may read. A consumer needs Read on each topic, and a follower needs ClusterAction.
+//!
+//! Invariant: a partition comes into a fetch session only after its right was checked.
+
+use std::collections::HashSet;
 
 use metadata::authorizer::{Access, Resource, split_off};
 use metadata::image::MetadataImage;
+use protocol::ErrorCode;
 use protocol::acl::Operation;
 
-use crate::fetch_session::PartitionRequest;
+use crate::context::Context;
+use crate::fetch_session::{FetchContext, NO_SESSION, PartitionRequest, SessionRequest};
 use crate::wire::TopicKey;
 
 /// Whether a client that says that it is a follower may be one. Everybody can say so.
 pub(super) fn may_follow(access: &Access) -> bool {
     access.may_also(Operation::ClusterAction, Resource::CLUSTER)
+}
+
+/// Finds or opens the session of a request. Also returns the partitions that the client may not read.
+///
+/// A client takes all that it has named as part of its session, and does not name it again. So a request with a forbidden
+/// partition gets no session, or ends the one that it has. The next request names everything, and is checked anew.
+pub(super) fn session(
+    ctx: &Context,
+    access: Option<&Access>,
+    is_follower: bool,
+    mut asked: SessionRequest,
+) -> Result<(FetchContext, Vec<PartitionRequest>), ErrorCode> {
+    let Some(access) = access else {
+        return Ok((ctx.sessions.resolve(asked, net::steady_ms())?, Vec::new()));
+    };
+    let image = ctx.metadata.image();
+    let mut refused = forbidden(&image, access, is_follower, &mut asked.partitions);
+    // Nobody needs a right for an id that no topic has.
+    let has_shown_right = asked.partitions.iter().any(|partition| match &partition.key.0 {
+        TopicKey::Id(id) => is_follower || image.topics.by_id(*id).is_some(),
+        TopicKey::Name(_) => true,
+    });
+    if !has_shown_right || !refused.is_empty() {
+        asked.open_none();
+    }
+    let mut fetch = ctx.sessions.resolve(asked, net::steady_ms())?;
+    if fetch.incremental {
+        if !refused.is_empty() {
+            ctx.sessions.close(std::mem::replace(&mut fetch.session_id, NO_SESSION));
+            let named: HashSet<_> = refused.iter().map(|partition| &partition.key).collect();
+            fetch.partitions.retain(|partition| !named.contains(&partition.key));
+        }
+        // The session has partitions that this request does not name.
+        refused.extend(forbidden(&image, access, is_follower, &mut fetch.partitions));
+    }
+    Ok((fetch, refused))
 }
 
 /// Takes the partitions that the client may not read out of `partitions`, and returns them.

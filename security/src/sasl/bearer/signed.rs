@@ -59,16 +59,16 @@ impl fmt::Debug for SignedTokens {
 }
 
 impl KeySet {
-    /// Reads a key set in JSON. Keys of other kinds, and those that are not for signatures, are left out.
+    /// Reads a key set in JSON. Keys of other kinds, and those that are not for signatures, are left out. The set may be
+    /// empty then: that is how an issuer withdraws all keys.
     ///
     /// # Errors
     ///
-    /// The text is no key set, or no key in it can be used.
+    /// The text is no key set.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
         let set: Value = serde_json::from_slice(text).map_err(|error| format!("no valid JSON: {error}"))?;
         let keys = set["keys"].as_array().ok_or("there is no list of keys")?;
-        let keys: Vec<Key> = keys.iter().filter_map(Key::parse).collect();
-        if keys.is_empty() { Err("there is no key that can be used".to_owned()) } else { Ok(Self(keys)) }
+        Ok(Self(keys.iter().filter_map(Key::parse).collect()))
     }
 
     /// The number of keys.
@@ -150,19 +150,16 @@ fn rsa(algorithm: &str) -> Option<&'static RsaParameters> {
 }
 
 impl SignedTokens {
-    /// Whether the token has a valid signature, and is meant for this cluster. `token` is the whole text, and `signature` its last
-    /// part.
-    pub(super) fn accepts(&self, token: &str, signature: &str, header: &Value, claims: &Value) -> bool {
-        let is_signed = || {
-            let signature_bytes = URL_SAFE_NO_PAD.decode(signature).ok()?;
-            let message = token.strip_suffix(signature)?.strip_suffix('.')?;
-            let (id, algorithm) = (header["kid"].as_str(), header["alg"].as_str()?);
-            let keys = self.keys.keys();
-            if let Some(unknown) = id.filter(|id| !keys.has(id)) {
-                self.keys.lacks(unknown);
-            }
-            Some(keys.is_signed(id, algorithm, message.as_bytes(), &signature_bytes))
-        };
+    /// Checks that the token has a valid signature, and is meant for this cluster. `token` is the whole text, and `signature` its
+    /// last part. The error is for the log.
+    pub(super) fn check(
+        &self,
+        token: &str,
+        signature: &str,
+        header: &Value,
+        claims: &Value,
+    ) -> Result<(), String> {
+        self.check_signature(token, signature, header)?;
         let audience: Vec<&str> = match &claims["aud"] {
             Value::Array(all) => all.iter().filter_map(Value::as_str).collect(),
             one => one.as_str().into_iter().collect(),
@@ -171,11 +168,50 @@ impl SignedTokens {
             [] => claims["aud"].is_null(),
             expected => expected.iter().any(|expected| audience.contains(&expected.as_str())),
         };
-        let is_from_them = self.issuer.as_deref().is_none_or(|issuer| claims["iss"] == issuer);
-        // `crit` names extensions that a reader has to understand. This one knows none.
-        let is_understood = header["crit"].is_null();
-        is_for_us && is_from_them && is_understood && is_signed() == Some(true)
+        if !is_for_us {
+            let (found, expected) = (shown(&claims["aud"]), &self.audience);
+            return Err(format!(
+                "its audience is {found}, and sasl.oauthbearer.expected.audience is {expected:?}"
+            ));
+        }
+        match self.issuer.as_deref().filter(|issuer| claims["iss"] != *issuer) {
+            Some(expected) => Err(format!(
+                "its issuer is {}, and sasl.oauthbearer.expected.issuer is {expected:?}",
+                shown(&claims["iss"])
+            )),
+            None => Ok(()),
+        }
     }
+
+    fn check_signature(&self, token: &str, signature: &str, header: &Value) -> Result<(), String> {
+        // `crit` names extensions that a reader has to understand. This one knows none.
+        if !header["crit"].is_null() {
+            return Err("its header has critical extensions".to_owned());
+        }
+        let (id, keys) = (header["kid"].as_str(), self.keys.keys());
+        if id.map_or(keys.is_empty(), |id| !keys.has(id)) {
+            self.keys.lacks(id.unwrap_or_default());
+            return Err(format!(
+                "its key {} is not among the {} keys of the issuer",
+                shown(&header["kid"]),
+                keys.len()
+            ));
+        }
+        let is_signed = || {
+            let bytes = URL_SAFE_NO_PAD.decode(signature).ok()?;
+            let message = token.strip_suffix(signature)?.strip_suffix('.')?;
+            Some(keys.is_signed(id, header["alg"].as_str()?, message.as_bytes(), &bytes))
+        };
+        match is_signed() {
+            Some(true) => Ok(()),
+            _ => Err(format!("its signature with the algorithm {} is not valid", shown(&header["alg"]))),
+        }
+    }
+}
+
+/// A value for the log. A stranger may have chosen it, so it is cut short.
+fn shown(value: &Value) -> String {
+    if value.is_null() { "(none)".to_owned() } else { format!("{:.100}", value.to_string()) }
 }
 
 #[cfg(test)]

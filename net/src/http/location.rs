@@ -1,0 +1,115 @@
+//! An `http:` or `https:` URL, and where a redirect leads from it (RFC 3986, section 5.2).
+
+use std::fmt;
+
+use hyper::Uri;
+
+/// The parts of a URL. `Debug` shows only host and port: the rest may have a secret.
+#[derive(Clone)]
+pub(super) struct Location {
+    pub(super) has_tls: bool,
+    pub(super) host: String,
+    pub(super) port: u16,
+    /// Host and port as they were written, without a name and a password.
+    pub(super) authority: String,
+    /// The path and the query.
+    pub(super) target: String,
+}
+
+impl fmt::Debug for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.host, self.port)
+    }
+}
+
+impl Location {
+    pub(super) fn parse(url: &str) -> Option<Self> {
+        let uri: Uri = url.trim().parse().ok()?;
+        let has_tls = match uri.scheme_str()? {
+            "http" => false,
+            "https" => true,
+            _ => return None,
+        };
+        Some(Self {
+            has_tls,
+            host: uri.host()?.trim_matches(['[', ']']).to_owned(),
+            port: uri.port_u16().unwrap_or(if has_tls { 443 } else { 80 }),
+            authority: uri.authority()?.as_str().rsplit('@').next()?.to_owned(),
+            target: uri
+                .query()
+                .map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path())),
+        })
+    }
+
+    /// Whether scheme, host and port are the same.
+    pub(super) fn has_origin_of(&self, other: &Self) -> bool {
+        (self.has_tls, self.port) == (other.has_tls, other.port)
+            && self.host.eq_ignore_ascii_case(&other.host)
+    }
+
+    /// Where the header `Location` leads. The error says what the server does wrong.
+    pub(super) fn redirected(&self, reference: &str) -> Result<Self, &'static str> {
+        let (scheme, authority) = (if self.has_tls { "https:" } else { "http:" }, &self.authority);
+        let path = self.target.split('?').next().unwrap_or_default();
+        let has_scheme = reference.split(['/', '?', '#']).next().is_some_and(|first| first.contains(':'));
+        let url = match reference.as_bytes() {
+            _ if has_scheme => reference.to_owned(),
+            [b'/', b'/', ..] => format!("{scheme}{reference}"),
+            [b'/', ..] => format!("{scheme}//{authority}{reference}"),
+            [b'?', ..] => format!("{scheme}//{authority}{path}{reference}"),
+            _ => format!("{scheme}//{authority}{}", beside(path, reference)),
+        };
+        match Self::parse(&url) {
+            None => Err("redirects to something that is no http: or https: URL"),
+            Some(next) if self.has_tls && !next.has_tls => {
+                Err("redirects from https: to http:, which is not followed")
+            }
+            Some(next) => Ok(next),
+        }
+    }
+}
+
+/// The path of `relative` in the folder of `path`.
+fn beside(path: &str, mut relative: &str) -> String {
+    fn parent(path: &str) -> &str {
+        path.rsplit_once('/').map_or("", |(parent, _)| parent)
+    }
+    let mut folder = parent(path);
+    while let Some((step @ ("." | ".."), rest)) = relative.split_once('/') {
+        (folder, relative) = (if step == ".." { parent(folder) } else { folder }, rest);
+    }
+    format!("{folder}/{relative}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn redirects_are_relative_to_the_request() {
+        let base = Location::parse("https://ann:secret@a/b/c/d?q").unwrap();
+        for (reference, expected, is_same_origin) in [
+            ("e?x=a:b", "a/b/c/e?x=a:b", true),
+            ("./../e#f", "a/b/e", true),
+            ("../../../e", "a/e", true),
+            ("?y", "a/b/c/d?y", true),
+            ("/e", "a/e", true),
+            ("https://A:443?y", "A:443/?y", true),
+            ("https://a:444/e", "a:444/e", false),
+            ("//other/e", "other/e", false),
+            ("https://a@other/e", "other/e", false),
+        ] {
+            let next = base.redirected(reference).unwrap();
+            assert_eq!(format!("{}{}", next.authority, next.target), expected);
+            assert_eq!(next.has_origin_of(&base), is_same_origin, "{reference}");
+        }
+    }
+
+    #[test]
+    fn no_redirect_gives_up_tls() {
+        let [plain, secure] = ["http://a:1/", "https://a:1/"].map(|url| Location::parse(url).unwrap());
+        assert!(secure.redirected("http://a:1/").unwrap_err().contains("from https: to http:"));
+        assert!(secure.redirected("file:/keys").unwrap_err().contains("no http: or https: URL"));
+        assert!(!plain.redirected("https://a:1/").unwrap().has_origin_of(&plain));
+    }
+}

@@ -1,0 +1,45 @@
+//! Reads the files with keys, certificates and tokens.
+//!
+//! Invariant: only a small regular file is read. A pipe or a device would never end, and a segment would take its size in memory.
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+
+/// The largest file. All public authorities together have 0.2 MiB.
+const MOST_BYTES: u64 = 8 << 20;
+
+/// The content of a key store, a trust store or the like. This blocks on file operations.
+///
+/// # Errors
+///
+/// The file cannot be read, is no regular file, or is too large.
+pub fn read_small_file(path: &str) -> io::Result<Vec<u8>> {
+    // To open a pipe is enough to wait for ever.
+    let found = fs::metadata(path)?;
+    if !found.is_file() {
+        return Err(io::Error::other("it is no regular file"));
+    }
+    if found.len() > MOST_BYTES {
+        return Err(io::Error::other(format!("it is larger than {} MiB", MOST_BYTES >> 20)));
+    }
+    let mut bytes = Vec::new();
+    // Some files of the kernel look regular and empty, and never end.
+    File::open(path)?.take(if found.len() == 0 { 0 } else { MOST_BYTES }).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_small_regular_files_are_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let (folder, path) = (dir.path().to_str().unwrap(), format!("{}/store", dir.path().display()));
+        fs::write(&path, "key").unwrap();
+        assert_eq!(read_small_file(&path).unwrap(), b"key");
+        File::create(&path).unwrap().set_len(MOST_BYTES + 1).unwrap();
+        assert_eq!(read_small_file(&path).unwrap_err().to_string(), "it is larger than 8 MiB");
+        assert_eq!(read_small_file(folder).unwrap_err().to_string(), "it is no regular file");
+    }
+}

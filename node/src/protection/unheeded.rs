@@ -1,0 +1,258 @@
+//! Finds the settings that ask for a protection which this node would not have.
+//!
+//! An unknown key is only a warning, as in Kafka. But nobody notices that a protection is missing: everything works. So a setting
+//! that asks for one ends the start if it does not count. Keys for the listeners of other nodes are no such settings, because
+//! many clusters have one file for all nodes.
+
+use metadata::config::Layers;
+use metadata::config::listener_keys::ListenerKeys;
+use metadata::config::node::NodeConfig;
+
+const CLIENT_AUTH: &str = "ssl.client.auth";
+const AUTHORIZER: &str = "authorizer.class.name";
+
+/// The keys without which a listener lets more clients in.
+const PROTECTIONS: [&str; 12] = [
+    "connections.max.reauth.ms",
+    "sasl.enabled.mechanisms",
+    "sasl.oauthbearer.expected.audience",
+    "sasl.oauthbearer.expected.issuer",
+    "sasl.oauthbearer.jwks.endpoint.url",
+    "sasl.server.callback.handler.class",
+    "ssl.cipher.suites",
+    CLIENT_AUTH,
+    "ssl.enabled.protocols",
+    "ssl.principal.mapping.rules",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+];
+
+/// The parts of a key's name that stand for a mechanism.
+const MECHANISMS: [&str; 4] = ["oauthbearer.", "plain.", "scram-sha-256.", "scram-sha-512."];
+
+/// Checks the properties. Returns warnings about settings that many files have, and that do not count in Apache Kafka either.
+///
+/// # Errors
+///
+/// A setting asks for a protection and does not count. The text has the remedy.
+pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
+    let listeners: Vec<ListenerKeys<'_>> = config
+        .listeners
+        .iter()
+        .map(|own| ListenerKeys::new(Layers::of(&config.properties), &own.name, own.protocol))
+        .collect();
+    let set = config.properties.originals().map(|(name, value)| (name, value.trim()));
+    for (name, value) in set.filter(|(_, value)| !value.is_empty()) {
+        let reason = listeners.iter().find_map(|listener| misspelt(listener, name, value));
+        let reason = reason.or_else(|| lost_client_auth(config, &listeners, name, value));
+        if let Some(reason) = reason.or_else(|| not_here(config, name, value)) {
+            return Err(format!("{name} asks for a protection that this node would not have: {reason}"));
+        }
+    }
+    Ok(warnings(config, &listeners))
+}
+
+/// A name without what people get wrong: capitals, and the signs between words.
+fn squeezed(name: &str) -> String {
+    name.chars().filter(char::is_ascii_alphanumeric).map(|letter| letter.to_ascii_lowercase()).collect()
+}
+
+/// Why a key is meant for this listener and does not reach it. It does no harm if the listener has the value anyway.
+fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<String> {
+    let written = squeezed(name);
+    let key = PROTECTIONS.into_iter().find(|key| written.ends_with(&squeezed(key)))?;
+    let is_of_tls = key.starts_with("ssl.");
+    let is_concerned = if is_of_tls { listener.has_tls() } else { listener.has_sasl() };
+    if !is_concerned || listener.get(key).map(str::trim) == Some(value) {
+        return None;
+    }
+    let of_mechanisms = MECHANISMS.iter().filter(|_| !is_of_tls).map(|part| format!("{part}{key}"));
+    let own =
+        of_mechanisms.chain([key.to_owned()]).filter(|own| listener.own(own).map(str::trim) != Some(value));
+    let mut names = own.map(|own| listener.name_of(&own)).chain([key.to_owned()]);
+    let right = names.find(|right| right != name && squeezed(right) == written)?;
+    Some(format!("its name has to be {right}. In a variable, __ stands for _ and ___ for -"))
+}
+
+/// Why a key that asks for certificates of clients reaches no listener.
+fn lost_client_auth(
+    config: &NodeConfig,
+    listeners: &[ListenerKeys<'_>],
+    name: &str,
+    value: &str,
+) -> Option<String> {
+    let written = squeezed(name);
+    let is_about_it = written.contains("clientauth")
+        && ["ssl", "tls", "listener"].iter().any(|start| written.starts_with(start));
+    if !is_about_it || name == CLIENT_AUTH || ["none", "false"].contains(&value.to_lowercase().as_str()) {
+        return None;
+    }
+    if let Some(named) = listeners.iter().find(|listener| listener.name_of(CLIENT_AUTH) == name) {
+        return (!named.has_tls())
+            .then(|| "this listener has no TLS. See listener.security.protocol.map".to_owned());
+    }
+    let is_of_others = config
+        .protocols
+        .keys()
+        .any(|other| name == format!("listener.name.{}.{CLIENT_AUTH}", other.to_lowercase()));
+    let mut with_tls = listeners.iter().filter(|listener| listener.has_tls()).peekable();
+    let is_harmless = match with_tls.peek() {
+        None => !config.is_broker,
+        Some(_) => with_tls.all(|listener| listener.get(CLIENT_AUTH).map(str::trim) == Some("required")),
+    };
+    (!is_of_others && !is_harmless).then(|| {
+        format!("it reaches no listener. Set listener.name.<listener>.{CLIENT_AUTH}, with the name of a listener in lower case")
+    })
+}
+
+/// Why a key asks for something that this node does not have.
+fn not_here(config: &NodeConfig, name: &str, value: &str) -> Option<String> {
+    let is_open = config.authorizer.is_none();
+    let reason = match name {
+        "security.providers" => "this program loads no Java classes. Remove the key",
+        "ssl.provider" if value != "SunJSSE" => "this program has only its own TLS. Remove the key",
+        // Bitnami's KAFKA_ZOOKEEPER_PROTOCOL.
+        "zookeeper.protocol"
+            if config.properties.is_zookeeper_mode() && !value.eq_ignore_ascii_case("PLAINTEXT") =>
+        {
+            "SASL and TLS to ZooKeeper are not supported yet"
+        }
+        "allow.everyone.if.no.acl.found" if is_open && !value.eq_ignore_ascii_case("true") => {
+            return Some(format!("without {AUTHORIZER}, everybody may do everything"));
+        }
+        _ if is_open && squeezed(name).starts_with("authorizerclass") => {
+            return Some(format!("its name has to be {AUTHORIZER}"));
+        }
+        _ => return None,
+    };
+    Some(reason.to_owned())
+}
+
+fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> {
+    let set = |key: &str| config.properties.original(key).map(str::trim).filter(|value| !value.is_empty());
+    let mut warnings = Vec::new();
+    if config.authorizer.is_none() && set("super.users").is_some() {
+        warnings
+            .push(format!("super.users has no effect: without {AUTHORIZER}, everybody may do everything"));
+    }
+    if set(CLIENT_AUTH).is_some_and(|wanted| wanted != "none") {
+        let left_out =
+            listeners.iter().filter(|listener| listener.has_tls() && listener.get(CLIENT_AUTH).is_none());
+        warnings.extend(left_out.map(|listener| {
+            let own = listener.name_of(CLIENT_AUTH);
+            format!("{CLIENT_AUTH} does not count for SASL_SSL: clients log in without a certificate. Set {own} to ask for one")
+        }));
+        if !listeners.iter().any(ListenerKeys::has_tls) {
+            warnings.push(format!("{CLIENT_AUTH} has no effect: no listener of this node has TLS"));
+        }
+    }
+    warnings
+}
+
+/// Checks the options for a JVM, such as `KAFKA_OPTS`.
+///
+/// # Errors
+///
+/// An option asks for a protection that this node would not have.
+pub(super) fn check_java_options(config: &NodeConfig, options: &str) -> Result<(), String> {
+    let all = config
+        .listeners
+        .iter()
+        .map(|own| ListenerKeys::new(Layers::of(&config.properties), &own.name, own.protocol));
+    let with_tls: Vec<_> = all.filter(ListenerKeys::has_tls).collect();
+    let trusts_machine = with_tls.iter().any(|listener| {
+        listener.get(CLIENT_AUTH).is_some_and(|wanted| wanted.trim() != "none")
+            && listener
+                .get("ssl.truststore.location")
+                .or(listener.get("ssl.truststore.certificates"))
+                .is_none()
+    });
+    let words = options.split_whitespace().map(|option| option.trim_matches(['"', '\'']));
+    for (name, value) in words.filter_map(|option| option.strip_prefix("-D")?.split_once('=')) {
+        let is_on = value.eq_ignore_ascii_case("true");
+        let reason = match name {
+            "com.sun.net.ssl.checkRevocation" if is_on && !with_tls.is_empty() => {
+                "no revocation of certificates is checked"
+            }
+            "javax.net.ssl.trustStore" if trusts_machine => "set ssl.truststore.location",
+            "zookeeper.client.secure" if is_on && config.properties.is_zookeeper_mode() => {
+                "TLS to ZooKeeper is not supported yet"
+            }
+            _ => continue,
+        };
+        return Err(format!("-D{name} asks for a protection that this node would not have: {reason}"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::config::StaticConfig;
+
+    use super::*;
+
+    /// A broker in ZooKeeper mode with these lines.
+    fn config(lines: &str) -> NodeConfig {
+        let base = "zookeeper.connect=z:1 listeners=PLAINTEXT://:1,TLS://:2,SASL_SSL://:3 \
+                    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,TLS:SSL,SASL_SSL:SASL_SSL,OTHERS:SSL";
+        let pairs =
+            base.split_whitespace().chain(lines.split_whitespace()).filter_map(|line| line.split_once('='));
+        let properties = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        NodeConfig::new(StaticConfig::new(properties).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_protection_that_does_not_count_ends_the_start() {
+        for (line, remedy) in [
+            ("listener.name.TLS.ssl.client.auth=required", "listener.name.tls.ssl.client.auth."),
+            (
+                "listener.name.sasl.ssl.ssl.truststore.location=x",
+                "listener.name.sasl_ssl.ssl.truststore.location.",
+            ),
+            (
+                "listener.name.sasl_ssl.scram.sha.256.connections.max.reauth.ms=1",
+                "sasl_ssl.scram-sha-256.connections",
+            ),
+            ("ssl.enabledProtocols=TLSv1.3", "has to be ssl.enabled.protocols."),
+            ("listener.name.plaintext.ssl.client.auth=required", "this listener has no TLS"),
+            ("listener.name.tsl.ssl.client.auth=requested", "it reaches no listener"),
+            ("ssl.client.authentication=REQUIRED", "it reaches no listener"),
+            ("authorizer.class=kafka.security.authorizer.AclAuthorizer", "has to be authorizer.class.name"),
+            ("allow.everyone.if.no.acl.found=false", "everybody may do everything"),
+            ("security.providers=a.Fips", "no Java classes"),
+            ("zookeeper.protocol=SASL_SSL", "not supported yet"),
+        ] {
+            let refusal = check(&config(line)).unwrap_err();
+            assert!(
+                refusal.starts_with(line.split('=').next().unwrap()) && refusal.contains(remedy),
+                "{refusal}"
+            );
+        }
+        for option in [
+            "-Dzookeeper.client.secure=true",
+            "-Djavax.net.ssl.trustStore=x",
+            "-Dcom.sun.net.ssl.checkRevocation=true",
+        ] {
+            assert!(check_java_options(&config("ssl.client.auth=required"), option).is_err(), "{option}");
+        }
+    }
+
+    #[test]
+    fn what_takes_no_protection_away_may_stay() {
+        for lines in [
+            "listener.name.sasl_ssl.ssl.client.auth=required listener.name.others.ssl.client.auth=required",
+            "listener.name.gone.ssl.client.auth=none listener.name.gone.ssl.truststore.location=x",
+            "listener.name.sasl.ssl.sasl.enabled.mechanisms=PLAIN sasl.enabled.mechanisms=PLAIN",
+            "listener.name.sasl_ssl.oauthbearer.sasl.oauthbearer.expected.issuer=a",
+            "allow.everyone.if.no.acl.found=true zookeeper.protocol=PLAINTEXT authorizer.class.name=",
+        ] {
+            assert_eq!(check(&config(lines)), Ok(Vec::new()), "{lines}");
+        }
+        assert_eq!(check_java_options(&config(""), "-Xmx1g -Djavax.net.ssl.trustStore=x"), Ok(()));
+        let warnings = check(&config("ssl.client.auth=required super.users=User:a")).unwrap();
+        assert!(
+            warnings.len() == 2 && warnings[1].contains("listener.name.sasl_ssl.ssl.client.auth"),
+            "{warnings:?}"
+        );
+    }
+}
