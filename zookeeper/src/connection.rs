@@ -2,6 +2,8 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -19,12 +21,16 @@ const PIPELINE: usize = 64;
 const WRITE_PATIENCE: Duration = Duration::from_secs(30);
 /// The room for the next bytes of a client.
 const READ_SIZE: usize = 8 << 10;
+/// The most memory of the events that wait for a client. One transaction can fire all its watches, however fast it reads.
+const EVENT_BYTES: usize = 64 << 20;
+/// The memory of an event beside its frame.
+const EVENT_OVERHEAD: usize = 96;
 
 /// What the task of the server hears of connections.
 #[derive(Debug)]
 pub(crate) enum Message {
     /// A client has connected. What the server has for it goes into the queue.
-    Opened(ConnectionId, SocketAddr, mpsc::Sender<Delivery>),
+    Opened(ConnectionId, SocketAddr, Queue),
     /// Something has come from a client, at this time.
     Received(ConnectionId, Input, Instant),
 }
@@ -34,7 +40,45 @@ pub(crate) struct Ends {
     /// To the server.
     pub(crate) inbox: mpsc::Sender<Message>,
     /// From the server. The connection ends when it has delivered everything and the server has dropped its end.
-    pub(crate) deliveries: mpsc::Receiver<Delivery>,
+    deliveries: mpsc::UnboundedReceiver<Delivery>,
+    event_bytes: Arc<AtomicUsize>,
+}
+
+/// The server's end of what waits for a client. [`PIPELINE`] bounds the answers in it, and [`EVENT_BYTES`] the events.
+#[derive(Debug)]
+pub(crate) struct Queue {
+    deliveries: mpsc::UnboundedSender<Delivery>,
+    event_bytes: Arc<AtomicUsize>,
+}
+
+impl Queue {
+    /// The queue of a new connection, and its other ends.
+    pub(crate) fn new(inbox: mpsc::Sender<Message>) -> (Self, Ends) {
+        let (sender, deliveries) = mpsc::unbounded_channel();
+        let event_bytes = Arc::default();
+        (
+            Self { deliveries: sender, event_bytes: Arc::clone(&event_bytes) },
+            Ends { inbox, deliveries, event_bytes },
+        )
+    }
+
+    /// False if too many events wait.
+    pub(crate) fn push(&self, delivery: Delivery) -> bool {
+        let bytes = event_bytes(&delivery);
+        if self.event_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes > EVENT_BYTES {
+            return false;
+        }
+        // A connection that has ended tells the server by itself.
+        let _ = self.deliveries.send(delivery);
+        true
+    }
+}
+
+fn event_bytes(delivery: &Delivery) -> usize {
+    match delivery {
+        Delivery::Event(frame) => frame.len() + EVENT_OVERHEAD,
+        Delivery::Answer(_) | Delivery::Close => 0,
+    }
 }
 
 /// Serves a connection until one side ends it.
@@ -72,6 +116,7 @@ async fn exchange(
                 if count == 0 {
                     return Ok(());
                 }
+                ends.event_bytes.fetch_sub(ready.iter().map(event_bytes).sum(), Ordering::Relaxed);
                 unanswered -= write(stream, &mut ready).await?.min(unanswered);
             }
             read = stream.read_buf(&mut received), if is_open && unanswered < PIPELINE => is_open = read? > 0,
@@ -115,4 +160,16 @@ async fn write(stream: &mut TcpStream, ready: &mut Vec<Delivery>) -> io::Result<
     let bytes: Bytes = if frames.len() == 1 { frames.swap_remove(0) } else { frames.concat().into() };
     tokio::time::timeout(WRITE_PATIENCE, stream.write_all(&bytes)).await??;
     Ok(answers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_events_that_wait_for_a_client_are_bounded_by_their_size() {
+        let (queue, _ends) = Queue::new(mpsc::channel(1).0);
+        let frame = Bytes::from(vec![0; (1 << 20) - EVENT_OVERHEAD]);
+        assert_eq!((0..100).take_while(|_| queue.push(Delivery::Event(frame.clone()))).count(), 64);
+    }
 }

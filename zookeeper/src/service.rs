@@ -16,7 +16,7 @@ use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
-use crate::connection::{self, Ends, Message};
+use crate::connection::{self, Message, Queue};
 use crate::data_dir::{DataDir, DataError, write_snapshot};
 use crate::database::Database;
 use crate::server::{Delivery, Input, Now, Output, Server};
@@ -25,9 +25,6 @@ use crate::watches::ConnectionId;
 
 /// Requests that wait for the server. More stay in the sockets.
 const INBOX: usize = 1024;
-/// The most frames that wait for a client. If a client does not read its events, its connection is closed at this
-/// limit.
-const DELIVERIES: usize = 16 << 10;
 /// The zxids of servers in memory count from this time: the begin of 2026, in milliseconds since 1970.
 const FIRST_ZXID: i64 = 1_767_225_600_000;
 /// The bits of such a zxid that count transactions. The time has the other 41 bits, which last for 69 years.
@@ -136,11 +133,11 @@ async fn accept(listener: Listener, max_frame: usize, inbox: mpsc::Sender<Messag
         };
         // An answer must not wait for the next one.
         let _ = stream.set_nodelay(true);
-        let (queue, deliveries) = mpsc::channel(DELIVERIES);
+        let (queue, ends) = Queue::new(inbox.clone());
         if inbox.send(Message::Opened(id, peer, queue)).await.is_err() {
             return;
         }
-        let (ends, cancelled) = (Ends { inbox: inbox.clone(), deliveries }, cancelled.clone());
+        let cancelled = cancelled.clone();
         tasks.spawn(contained(async move {
             tokio::select! {
                 () = cancelled.cancelled() => {}
@@ -155,7 +152,7 @@ struct Core {
     server: Server,
     data: Option<DataDir>,
     clock: Clock,
-    queues: HashMap<ConnectionId, mpsc::Sender<Delivery>>,
+    queues: HashMap<ConnectionId, Queue>,
 }
 
 impl Core {
@@ -232,7 +229,7 @@ impl Core {
         if delivery == Delivery::Close {
             // The connection still delivers what is in the queue.
             self.queues.remove(&id);
-        } else if let Err(mpsc::error::TrySendError::Full(_)) = queue.try_send(delivery) {
+        } else if !queue.push(delivery) {
             tracing::warn!("Closing a connection whose client does not read its events");
             self.queues.remove(&id);
         }

@@ -118,6 +118,26 @@ async fn a_client_that_does_not_read_delays_nobody() {
     service.stop().await;
 }
 
+/// All these events come in one round of the server, before the connection can write any.
+#[tokio::test]
+async fn a_client_gets_all_events_of_one_request() {
+    const NODES: usize = 20_000;
+    let service = started(&[]).await;
+    let mut client = Client::start(&service).await;
+    let mut set_watches = Writer::new();
+    set_watches.int(-8).int(101).long(0).count(NODES);
+    for number in 0..NODES {
+        set_watches.string(&format!("/gone-{number}"));
+    }
+    set_watches.count(0).count(0);
+    client.send(set_watches).await;
+    for number in 0..NODES {
+        assert!(client.receive().await.ends_with(format!("/gone-{number}").as_bytes()), "{number}");
+    }
+    assert_eq!(client.receive().await[..4], (-8_i32).to_be_bytes());
+    service.stop().await;
+}
+
 /// When a client gets an answer, the change is in the log. Snapshots and the deletion of old files lose nothing.
 #[tokio::test]
 async fn what_is_answered_is_on_the_disk() {
