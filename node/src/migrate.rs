@@ -18,9 +18,11 @@ use std::time::Duration;
 use controller::Ensemble;
 use controller::format::bootstrap_records;
 use controller::migration::{self, Departure, MigrationError};
+use metadata::MetadataImage;
 use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::zookeeper::parse_connect;
 use metadata::config::{ConfigError, StaticConfig};
+use metadata::image::ConfigResource;
 use metadata::zookeeper::migration::LEVEL;
 use storage::dirs::DirError;
 use tokio::runtime::Runtime;
@@ -107,6 +109,9 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     ids.sort_unstable();
     runtime.block_on(migration::enrol(&ensemble, config.node_id, &ids))?;
     tell(&ensemble, &departure);
+    if config.is_broker {
+        tell_of_timestamps(&config, &departure.migrated.image);
+    }
     let has_metadata = config.is_controller && (voters.is_some() || !config.voters.is_empty());
     for path in dirs.paths() {
         let kind = if has_metadata && *path == config.metadata_log_dir { "metadata" } else { "log" };
@@ -183,11 +188,33 @@ fn tell(ensemble: &Ensemble, departure: &Departure) {
     for topic in &migrated.deleted {
         println!("Topic {topic} is left out, because somebody has deleted it.");
     }
-    for (key, topics) in &migrated.retired {
-        println!("{key} is left out for {topics} topic(s), because topics do not have it in KRaft mode.");
+    for (key, count) in &migrated.retired {
+        println!("{key} is left out of {count} configuration(s), because KRaft mode does not have it.");
     }
+    migrated.adapted.iter().for_each(|sentence| println!("{sentence}"));
     for key in &migrated.encrypted {
         println!("{key} is left out, because it is encrypted for ZooKeeper. Set it again after the start.");
+    }
+}
+
+/// KRaft mode refuses records that ZooKeeper mode takes, without a change of any key.
+fn tell_of_timestamps(config: &NodeConfig, image: &MetadataImage) {
+    const AFTER: &str = "log.message.timestamp.after.max.ms";
+    const DIFFERENCE: &str = "log.message.timestamp.difference.max.ms";
+    if config.properties.original(DIFFERENCE).is_some() {
+        println!(
+            "{DIFFERENCE} in the properties file has no effect in KRaft mode. Set log.message.timestamp.before.max.ms and \
+             {AFTER} instead."
+        );
+    }
+    let dynamic = [ConfigResource::broker(config.node_id), ConfigResource::cluster_default()];
+    let is_dynamic = dynamic.iter().any(|resource| image.configs.value(resource, AFTER).is_some());
+    if !is_dynamic && config.properties.original(AFTER).is_none() {
+        println!(
+            "KRaft mode refuses records whose timestamp is more than an hour ahead. To take them as before, set \
+             {AFTER}={}.",
+            i64::MAX
+        );
     }
 }
 

@@ -3,6 +3,8 @@
 //! Invariant: the same znodes give the same records. Every controller of the new quorum begins with them, each from its own
 //! reading of ZooKeeper.
 
+mod configs;
+
 use std::collections::BTreeMap;
 
 use protocol::features::{METADATA_VERSION, MetadataVersion};
@@ -12,12 +14,12 @@ use protocol::records::{
 };
 use uuid::Uuid;
 
+use self::configs::Converted;
 use super::load::load;
 use super::tree::Tree;
 use super::znode::{Place, ZnodeError};
-use crate::config::{topic_key, zookeeper_topic_keys};
 use crate::delta::MetadataDelta;
-use crate::image::{MetadataImage, resource_type};
+use crate::image::MetadataImage;
 use crate::partition::NO_LEADER;
 use crate::snapshot;
 
@@ -34,8 +36,10 @@ pub struct Migrated {
     pub deleted: Vec<String>,
     /// Configurations that are left out, because Kafka has encrypted their values for ZooKeeper: `broker 1: key`.
     pub encrypted: Vec<String>,
-    /// Configurations that topics have only in ZooKeeper mode, and the number of topics that had them. They are left out.
+    /// Configurations that only ZooKeeper mode has, and the number of topics or brokers that had them. They are left out.
     pub retired: BTreeMap<String, usize>,
+    /// A sentence for each value that KRaft mode does not allow, which says what has become of it.
+    pub adapted: Vec<String>,
 }
 
 impl Migrated {
@@ -63,10 +67,7 @@ pub fn to_kraft(tree: &Tree) -> Result<Migrated, Vec<(String, ZnodeError)>> {
         return Err(loaded.unreadable);
     }
     let (deleted, encrypted) = (to_be_deleted(tree, &loaded.image), encrypted(&loaded.image));
-    let replaced = replaced(&loaded.image);
-    let mut retired = BTreeMap::new();
-    let removed = replaced.iter().filter(|record| record.value.is_none());
-    removed.for_each(|record| *retired.entry(record.name.clone()).or_default() += 1);
+    let Converted { records: configs, retired, adapted } = configs::convert(&loaded.image);
     let mut records = vec![level(METADATA_VERSION, LEVEL.0)];
     records.extend(loaded.image.features.levels.keys().map(|name| level(name, 0)));
     let brokers = loaded.image.cluster.brokers.values();
@@ -74,7 +75,7 @@ pub fn to_kraft(tree: &Tree) -> Result<Migrated, Vec<(String, ZnodeError)>> {
         .extend(brokers.map(|broker| {
             UnregisterBrokerRecord { broker_id: broker.id, broker_epoch: broker.epoch }.into()
         }));
-    records.extend(replaced.into_iter().map(Record::from));
+    records.extend(configs.into_iter().map(Record::from));
     records.extend(deleted.iter().map(|(_, topic_id)| RemoveTopicRecord { topic_id: *topic_id }.into()));
     records.extend(encrypted.iter().cloned().map(Record::from));
     let mut delta = MetadataDelta::new(loaded.image);
@@ -90,6 +91,7 @@ pub fn to_kraft(tree: &Tree) -> Result<Migrated, Vec<(String, ZnodeError)>> {
             .map(|key| format!("broker {}: {}", key.resource_name, key.name))
             .collect(),
         retired,
+        adapted,
     })
 }
 
@@ -120,30 +122,6 @@ fn encrypted(image: &MetadataImage) -> Vec<ConfigRecord> {
         value: None,
     });
     removed.collect()
-}
-
-/// Removes the configurations that topics do not have in KRaft mode: with one of them, nobody could change the configuration
-/// of the topic any more. What has succeeded one gets its value.
-fn replaced(image: &MetadataImage) -> Vec<ConfigRecord> {
-    let mut records = Vec::new();
-    for (resource, keys) in &image.configs.resources {
-        if resource.kind != resource_type::TOPIC {
-            continue;
-        }
-        let record = |name: &str, value| ConfigRecord {
-            resource_type: resource.kind,
-            resource_name: resource.name.clone(),
-            name: name.to_owned(),
-            value,
-        };
-        for (name, value) in keys.iter().filter(|(name, _)| topic_key(name).is_none()) {
-            let successors = zookeeper_topic_keys()
-                .filter(|key| key.predecessor == Some(name.as_str()) && !keys.contains_key(key.name));
-            records.extend(successors.map(|key| record(key.name, Some(value.clone()))));
-            records.push(record(name, None));
-        }
-    }
-    records
 }
 
 /// The records that a controller writes when the leader of each partition is gone.
@@ -239,6 +217,41 @@ mod tests {
             ]
         );
         assert_eq!(migrated.retired.into_values().collect::<Vec<_>>(), [1, 1]);
+    }
+
+    #[test]
+    fn values_are_those_that_kraft_mode_allows() {
+        let mut tree = tree();
+        let mut put = |path: &str, keys: &[(&str, &str)]| {
+            let keys = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            tree.put(path, Znode { data: ConfigZnode(keys.collect()).encode(), ..Znode::default() });
+        };
+        put("/config/topics/t", &[("retention.ms", "long"), ("segment.bytes", " 10000")]);
+        put("/config/topics/old", &[("segment.bytes", "1048577")]);
+        put(
+            "/config/brokers/<default>",
+            &[("log.message.timestamp.difference.max.ms", "7"), ("log.segment.bytes", "14"), ("plugin", "x")],
+        );
+        let migrated = to_kraft(&tree).unwrap();
+        let config = |resource| {
+            let config = migrated.image.configs.of(&resource);
+            config.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>()
+        };
+        assert_eq!(config(ConfigResource::topic("t")), ["segment.bytes=1048576"]);
+        assert_eq!(config(ConfigResource::topic("old")), ["segment.bytes=1048577"]);
+        assert_eq!(
+            config(ConfigResource::cluster_default()),
+            [
+                "log.message.timestamp.after.max.ms=7",
+                "log.message.timestamp.before.max.ms=7",
+                "log.segment.bytes=1048576",
+                "plugin=x"
+            ]
+        );
+        let [left_out, raised, of_brokers] = &migrated.adapted[..] else { panic!("{:?}", migrated.adapted) };
+        assert!(left_out.starts_with("retention.ms of topic t is left out"), "{left_out}");
+        assert!(raised.starts_with("segment.bytes of topic t is raised from 10000 to 1048576"), "{raised}");
+        assert!(of_brokers.starts_with("log.segment.bytes of all brokers is raised"), "{of_brokers}");
     }
 
     #[test]

@@ -1,0 +1,82 @@
+//! Makes the configurations of topics and brokers valid in KRaft mode.
+//!
+//! With a key or a value that this mode does not have, nobody could change the configuration any more, and Apache Kafka 4 would
+//! end at its start.
+
+use std::collections::BTreeMap;
+
+use protocol::records::ConfigRecord;
+
+use crate::config::{
+    Check, ConfigDef, Layers, StaticConfig, parse, topic_key, zookeeper_keys, zookeeper_topic_keys,
+};
+use crate::image::{ConfigResource, MetadataImage, resource_type};
+
+/// The changes, and what to tell of them. See [`super::Migrated`].
+#[derive(Default)]
+pub(super) struct Converted {
+    pub(super) records: Vec<ConfigRecord>,
+    pub(super) retired: BTreeMap<String, usize>,
+    pub(super) adapted: Vec<String>,
+}
+
+pub(super) fn convert(image: &MetadataImage) -> Converted {
+    let (mut converted, kraft) = (Converted::default(), StaticConfig::default());
+    for (resource, keys) in &image.configs.resources {
+        let is_topic = resource.kind == resource_type::TOPIC;
+        let key_of =
+            |name: &str| if is_topic { topic_key(name) } else { Layers::of(&kraft).definition(name) };
+        for (name, value) in keys {
+            if let Some(key) = key_of(name) {
+                converted.adapt(resource, key, name, value);
+            // A broker may have keys that only its plugins know.
+            } else if is_topic || zookeeper_keys().any(|key| key.name == name) {
+                for successor in successors(is_topic, name).filter(|name| !keys.contains_key(*name)) {
+                    converted.set(resource, successor, Some(value.clone()));
+                    key_of(successor)
+                        .into_iter()
+                        .for_each(|key| converted.adapt(resource, key, successor, value));
+                }
+                converted.set(resource, name, None);
+                *converted.retired.entry(name.clone()).or_default() += 1;
+            }
+        }
+    }
+    converted
+}
+
+/// The keys that get the value of a retired one. Those of a broker are the defaults of those of a topic.
+fn successors(is_topic: bool, retired: &str) -> impl Iterator<Item = &'static str> {
+    let name =
+        move |key: &ConfigDef| if is_topic { Some(key.name) } else { Some(key.fallbacks.first()?.name) };
+    let of_topic = zookeeper_topic_keys().find(|key| name(key) == Some(retired)).map(|key| key.name);
+    zookeeper_topic_keys()
+        .filter(move |key| of_topic.is_some() && key.predecessor == of_topic)
+        .filter_map(name)
+}
+
+impl Converted {
+    /// Raises a number to the least that is allowed, which is closer to the wish than the default. Leaves out other invalid values.
+    fn adapt(&mut self, resource: &ConfigResource, key: &ConfigDef, name: &str, value: &str) {
+        let Err(error) = parse(key, value) else { return };
+        let owner = match (resource.kind, resource.name.as_str()) {
+            (resource_type::TOPIC, topic) => format!("topic {topic}"),
+            (_, "") => "all brokers".to_owned(),
+            (_, id) => format!("broker {id}"),
+        };
+        let (new, fate) = match (key.check, value.trim().parse::<i64>()) {
+            (Check::AtLeast(least), Ok(old)) if old < least => (
+                Some(least.to_string()),
+                format!("raised from {old} to {least}, the least that KRaft mode allows"),
+            ),
+            _ => (None, format!("left out, because KRaft mode does not allow it: {error}")),
+        };
+        self.set(resource, name, new);
+        self.adapted.push(format!("{name} of {owner} is {fate}."));
+    }
+
+    fn set(&mut self, resource: &ConfigResource, name: &str, value: Option<String>) {
+        let (resource_type, resource_name) = (resource.kind, resource.name.clone());
+        self.records.push(ConfigRecord { resource_type, resource_name, name: name.to_owned(), value });
+    }
+}
