@@ -5,17 +5,20 @@
 //!                                               ├──▶ knowledge ──▶ one delta per request ──▶ applier
 //!   configurations, quotas, ACLs in ZooKeeper ──┘
 //! ```
+//!
+//! Invariant: an older state of a znode never replaces a newer one. Whoever reads has the [`ToldMetadata::turn`] until the
+//! knowledge has the result.
 
 mod fencing;
 mod knowledge;
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use metadata::image::ConfigResource;
 use metadata::local::LocalChanges;
 use metadata::zookeeper::Znode;
-use metadata::zookeeper::znode::ConfigEntity;
 use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
@@ -32,6 +35,11 @@ use crate::clock;
 use crate::metadata_source::MetadataSource;
 
 pub(crate) use self::fencing::LogState;
+
+/// The most znodes that a refresh reads in one turn. Changes wait behind them.
+const REFRESH_STEP: usize = 500;
+/// How long a refresh waits for one step. Without ZooKeeper, nobody can change what this broker knows.
+const REFRESH_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The controller that sent the last UpdateMetadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,6 +72,7 @@ pub struct ToldMetadata {
 struct Shared {
     inter_broker_listener: String,
     znodes: Arc<dyn ZnodeReader>,
+    turn: Arc<tokio::sync::Mutex<()>>,
     told: Mutex<Told>,
     controller: watch::Sender<Option<ControllerNode>>,
     /// Cancelled when the first delta has left.
@@ -86,6 +95,7 @@ impl ToldMetadata {
             shared: Arc::new(Shared {
                 inter_broker_listener: inter_broker_listener.to_owned(),
                 znodes,
+                turn: Arc::default(),
                 told: Mutex::new(told),
                 controller: watch::Sender::new(None),
                 begun: CancellationToken::new(),
@@ -98,6 +108,11 @@ impl ToldMetadata {
         Box::new(Source(self.shared.told.lock().unread.take()))
     }
 
+    /// The lock to hold from a read in ZooKeeper until [`ToldMetadata::observe`] has its result.
+    pub fn turn(&self) -> Arc<tokio::sync::Mutex<()>> {
+        Arc::clone(&self.shared.turn)
+    }
+
     /// Takes znodes with configurations, quotas, SCRAM credentials and access control entries that are new or have
     /// changed. The first call has all of them. The broker does not start without it. Returns the offset of the change.
     pub fn observe(&self, znodes: &[(String, Option<Znode>)]) -> i64 {
@@ -108,11 +123,19 @@ impl ToldMetadata {
     }
 
     /// Reads the configurations of these resources again. Another broker may have changed them, and its notification may
-    /// still be on its way. Returns the offset of the newest state.
+    /// still be on its way. Returns the offset of the newest state, which is the known one if ZooKeeper does not answer.
     pub(crate) async fn refresh(&self, resources: impl Iterator<Item = ConfigResource>) -> i64 {
-        let paths = resources.filter_map(|resource| ConfigEntity::Resource(resource).path()).collect();
-        let znodes = self.shared.znodes.read(paths).await;
-        self.observe(&znodes)
+        let paths = self.shared.told.lock().knowledge.config_paths(resources);
+        for step in paths.chunks(REFRESH_STEP) {
+            let read = async {
+                let _turn = self.shared.turn.lock().await;
+                self.observe(&self.shared.znodes.read(step.to_vec()).await);
+            };
+            if tokio::time::timeout(REFRESH_PATIENCE, read).await.is_err() {
+                break;
+            }
+        }
+        self.shared.told.lock().knowledge.offset()
     }
 
     /// The newest metadata that this broker knows. It may not have applied it yet.
@@ -129,6 +152,7 @@ impl ToldMetadata {
     pub(crate) async fn read_configs(&self, topics: impl Iterator<Item = (&str, Uuid)>) {
         let paths = self.shared.told.lock().knowledge.unread_configs(topics);
         if !paths.is_empty() {
+            let _turn = self.shared.turn.lock().await;
             let znodes = self.shared.znodes.read(paths).await;
             self.shared.told.lock().knowledge.keep_configs(znodes);
         }
@@ -237,5 +261,47 @@ impl MetadataSource for Source {
                 None => None,
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use metadata::zookeeper::znode::ConfigZnode;
+
+    use super::*;
+
+    /// Reads at once, and hands the result over when it is cancelled.
+    struct Slow(CancellationToken);
+
+    impl ZnodeReader for Slow {
+        fn read(&self, _: Vec<String>) -> Pin<Box<dyn Future<Output = Znodes> + Send>> {
+            let released = self.0.clone().cancelled_owned();
+            Box::pin(async move {
+                released.await;
+                retention("old")
+            })
+        }
+    }
+
+    fn retention(value: &str) -> Znodes {
+        let data = ConfigZnode(vec![("log.retention.ms".to_owned(), value.to_owned())]).encode();
+        vec![("/config/brokers/1".to_owned(), Some(Znode { data, ..Znode::default() }))]
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_refresh_does_not_take_a_later_change_back() {
+        let release = CancellationToken::new();
+        let told = ToldMetadata::new(1, "PLAINTEXT", Arc::new(Slow(release.clone())));
+        let mut refresh = Box::pin(told.refresh([ConfigResource::broker(1)].into_iter()));
+        assert!(refresh.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        release.cancel();
+        let change = async {
+            let _turn = told.turn().lock_owned().await;
+            told.observe(&retention("new"));
+        };
+        tokio::join!(biased; change, refresh);
+        assert_eq!(told.image().configs.value(&ConfigResource::broker(1), "log.retention.ms"), Some("new"));
     }
 }

@@ -18,7 +18,7 @@ use crate::closer_look::{BrokerConnection, BrokerConnections};
 use crate::control_requests::telling::{ControlAnswer, Pair, Telling};
 use crate::controller::{Command, Controller, Periods, Setup};
 use crate::decide::Rules;
-use crate::ensemble::Ensemble;
+use crate::ensemble::{Ensemble, Sessions};
 use crate::entropy::Entropy;
 use crate::event::{DecidedAnswer, Request, Response};
 use crate::handle::Leaving;
@@ -142,7 +142,7 @@ impl Candidate {
             clock: clock.clone(),
         };
         let ensemble = Ensemble { connect: String::new(), session_timeout: Duration::ZERO };
-        let (settings, links) = Settings::new(ensemble, node_id, watch::channel(0).1);
+        let (settings, links) = Settings::new(Sessions::new(ensemble), node_id, watch::channel(0).1);
         let seed = args.seed.iter().fold(0, |seed: u64, byte| seed.rotate_left(8) ^ u64::from(*byte));
         let (store, steps) = ZooKeeperStore::with_steps(settings, Entropy::from_seed(args.seed), seed);
         Self {

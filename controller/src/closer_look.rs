@@ -18,8 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::image::BrokerRegistration;
-use net::reach::{Reach, look_at};
+use metadata::config::listeners::SecurityProtocol;
+use metadata::image::{BrokerRegistration, Endpoint};
+use net::reach::{Reach, look_at, look_at_tls};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -125,10 +126,9 @@ impl CloserLooks {
         }
         self.under_way.insert(broker, false);
         let epoch = registered.epoch;
-        let addresses: Vec<(String, u16)> =
-            registered.listeners.iter().map(|listener| (listener.host.clone(), listener.port)).collect();
+        let listeners = registered.listeners.clone();
         self.running.spawn(async move {
-            let seen = look_at_all(addresses).await;
+            let seen = look_at_all(&listeners).await;
             Look { broker, epoch, since_ms: now_ms, seen, is_void: false }
         });
     }
@@ -159,12 +159,21 @@ impl CloserLooks {
     }
 }
 
-/// Looks at all addresses of a broker at once. One answer is enough: the broker is alive.
-pub(crate) async fn look_at_all(addresses: Vec<(String, u16)>) -> Seen {
-    let mut looks = JoinSet::new();
-    for (host, port) in addresses {
-        looks.spawn(async move { look_at(&host, port, PATIENCE).await });
-    }
+/// Starts a look at each listener of a broker, in the way that it expects: plain text would count as a failed login of TLS.
+pub(crate) fn look_at_each(listeners: &[Endpoint]) -> JoinSet<Reach> {
+    let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
+    let looks = listeners.iter().cloned().map(|Endpoint { host, port, security_protocol, .. }| async move {
+        match with_tls.contains(&security_protocol) {
+            true => look_at_tls(&host, port, PATIENCE).await,
+            false => look_at(&host, port, PATIENCE).await,
+        }
+    });
+    looks.collect()
+}
+
+/// Looks at all listeners of a broker at once. One answer is enough: the broker is alive.
+pub(crate) async fn look_at_all(listeners: &[Endpoint]) -> Seen {
+    let mut looks = look_at_each(listeners);
     let mut seen = if looks.is_empty() { Seen::There } else { Seen::Gone };
     while let Some(reach) = looks.join_next().await {
         match reach {
@@ -178,7 +187,6 @@ pub(crate) async fn look_at_all(addresses: Vec<(String, u16)>) -> Seen {
 
 #[cfg(test)]
 mod tests {
-    use metadata::image::Endpoint;
     use tokio::io::AsyncWriteExt;
 
     use super::*;
@@ -241,6 +249,6 @@ mod tests {
         drop(two);
         looks.look(&broker, 8);
         assert_eq!(looks.next().await.seen, Seen::Gone);
-        assert_eq!(look_at_all(Vec::new()).await, Seen::There, "nothing is known of it");
+        assert_eq!(look_at_all(&[]).await, Seen::There, "nothing is known of it");
     }
 }

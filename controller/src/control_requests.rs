@@ -15,16 +15,19 @@
 pub(crate) mod telling;
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::MetadataDelta;
 use metadata::zookeeper::control_requests::plan::ControlRequest;
+use net::LogPause;
 use net::client::{ClientError, ClientLimits, Connection};
 use protocol::versions::ApiKey;
 use protocol::{Encodable, Request};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::telling::{ControlAnswer, Pair, Replaced, Telling};
@@ -45,6 +48,8 @@ pub(crate) struct Brokers {
     /// The name of the listener between brokers.
     pub(crate) listener: String,
     pub(crate) limits: Arc<ClientLimits>,
+    /// Gets the offset up to which the broker of this node has applied the metadata.
+    pub(crate) own_told: watch::Sender<i64>,
     pub(crate) publisher: Arc<Publisher>,
     pub(crate) commands: mpsc::Sender<Command>,
     pub(crate) connections: Arc<BrokerConnections>,
@@ -65,6 +70,8 @@ pub(crate) async fn run(brokers: Brokers) {
             () = tell_all(&brokers, epoch) => return,
             _ = leading.wait_for(|now| *now != Some(epoch)) => {}
         }
+        // The next controller tells the rest, and nobody here can know when.
+        brokers.own_told.send_replace(brokers.publisher.image().provenance.last_offset);
     }
 }
 
@@ -93,6 +100,7 @@ async fn tell_all(brokers: &Arc<Brokers>, epoch: i32) {
                     epoch: broker.epoch,
                     telling: Telling::new(pair, brokers.links.deletions.clone()),
                     link: None,
+                    warned: LogPause::default(),
                 };
                 AbortOnDropHandle::new(tokio::spawn(sender.run()))
             });
@@ -119,6 +127,7 @@ struct BrokerSender {
     epoch: i64,
     telling: Telling,
     link: Option<Link>,
+    warned: LogPause,
 }
 
 /// A connection that also tells the closer look that the broker is connected.
@@ -166,6 +175,9 @@ impl BrokerSender {
                 // A new election or a new registration ends this task.
                 std::future::pending::<()>().await;
             }
+            if id == self.brokers.node_id {
+                self.brokers.own_told.send_replace(self.telling.sign_of_life().current_metadata_offset);
+            }
             self.is_alive().await;
         }
     }
@@ -208,7 +220,7 @@ impl BrokerSender {
                     }
                 }
                 Err(error) => {
-                    tracing::debug!(broker = self.id, %error, "A control request is sent again");
+                    self.warn(&error);
                     self.telling.is_lost();
                 }
             }
@@ -259,12 +271,22 @@ impl BrokerSender {
                         self.is_alive().await;
                         return connection;
                     }
-                    Err(error) => {
-                        tracing::debug!(broker = self.id, %error, "The controller cannot reach a broker")
-                    }
+                    Err(error) => self.warn(&error),
                 }
+            } else {
+                self.warn(&"it has no such listener");
             }
             tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Names a broker that cannot be reached, unless it has said that it stops.
+    fn warn(&self, reason: &dyn Display) {
+        let (id, Brokers { listener, leaving, .. }) = (self.id, &*self.brokers);
+        let is_leaving = leaving.lock().contains(&(id, self.epoch));
+        if !is_leaving && self.warned.is_over(Instant::now()) {
+            let at = self.address().map(|(host, port)| format!(" at {host}:{port}")).unwrap_or_default();
+            tracing::warn!("The controller cannot reach broker {id}{at} (listener {listener}): {reason}");
         }
     }
 

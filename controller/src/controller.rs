@@ -36,7 +36,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::api_error::ApiError;
 use crate::closer_look::{BrokerConnections, CloserLooks, Look};
-use crate::decide::Rules;
+use crate::decide::{Rules, UNCLEAN_ELECTION};
 use crate::entropy::Entropy;
 use crate::event::{DecidedAnswer, Event, Request, Response};
 use crate::held::{Held, Progress};
@@ -329,6 +329,9 @@ impl<S: MetadataStore> Controller<S> {
                     // The last process of this broker may have looked dead. This one has just begun.
                     active.liveness.update(LivenessUpdate::Register(record.broker_id), now_ms, offset);
                 }
+                // Apache Kafka elects at once in ZooKeeper mode, and with its next periodic check in KRaft mode.
+                concerns_leaders |=
+                    matches!(record, Record::Config(config) if config.name == UNCLEAN_ELECTION);
             }
             let deltas = active.tip.publish();
             let changes = deltas.iter().map(|delta| &delta.changes);
@@ -486,6 +489,9 @@ impl<S: MetadataStore> Controller<S> {
             live.clear();
         }
         let liveness = &active.liveness;
+        if store.kraft().is_none() {
+            active.held.forget_lateness(|broker| liveness.metadata_offset(broker));
+        }
         active.held.release(now_ms, &live, |broker, offset| {
             if liveness.metadata_offset(broker) >= offset {
                 Progress::Applied

@@ -38,6 +38,7 @@ use metadata::image::BrokerRegistration;
 use protocol::ErrorCode;
 use protocol::records::{NoOpRecord, Record};
 pub use rules::Rules;
+pub(crate) use topic_rules::UNCLEAN_ELECTION;
 
 use crate::api_error::ApiError;
 use crate::entropy::Entropy;

@@ -9,9 +9,10 @@
 //! - A broker that does not hear of the records, because it is dead or cut off, delays an answer for [`HEAR_MS`].
 //! - A broker that knows the records and has not applied them, because it creates many logs or its disk is slow, delays
 //!   an answer for [`APPLY_MS`]. Later answers wait only until this broker knows the records. Brokers of Apache Kafka
-//!   are like this: they send a heartbeat every two seconds.
+//!   are like this: they send a heartbeat every two seconds. In ZooKeeper mode every broker reports at once, so answers wait
+//!   for it again when it has caught up.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use tokio::sync::oneshot;
 
@@ -56,8 +57,9 @@ pub(crate) struct Held {
     answers: VecDeque<HeldAnswer>,
     /// The last record that added or removed partitions. Brokers do not hurry to report that they have applied others.
     last_change: i64,
-    /// Brokers that once did not apply in time. As long as they live, answers wait only until they know the records.
-    late: BTreeSet<i32>,
+    /// Brokers that once did not apply in time, with the offset that they were late with. Answers wait only until
+    /// they know the records.
+    late: BTreeMap<i32, i64>,
 }
 
 impl Held {
@@ -94,17 +96,18 @@ impl Held {
         live: &[i32],
         mut progress: impl FnMut(i32, i64) -> Progress,
     ) {
-        self.late.retain(|broker| live.contains(broker));
+        self.late.retain(|broker, _| live.contains(broker));
         while let Some(answer) = self.answers.front() {
             let waited_ms = now_ms - answer.since_ms;
             let mut is_due = true;
             for broker in live {
                 match progress(*broker, answer.last_offset) {
                     Progress::Unheard if waited_ms < HEAR_MS => is_due = false,
-                    Progress::Known if self.late.contains(broker) => {}
-                    Progress::Known if waited_ms < APPLY_MS => is_due = false,
+                    Progress::Known if waited_ms < APPLY_MS && !self.late.contains_key(broker) => {
+                        is_due = false
+                    }
                     Progress::Known => {
-                        self.late.insert(*broker);
+                        self.late.entry(*broker).or_insert(answer.last_offset);
                     }
                     Progress::Unheard | Progress::Applied => {}
                 }
@@ -114,6 +117,11 @@ impl Held {
             }
             self.answers.pop_front().into_iter().for_each(HeldAnswer::send);
         }
+    }
+
+    /// Answers wait again for the brokers that have applied what they were late with. `applied` gives the offset of a broker.
+    pub(crate) fn forget_lateness(&mut self, applied: impl Fn(i32) -> i64) {
+        self.late.retain(|broker, offset| applied(*broker) < *offset);
     }
 
     /// Sends all answers, because this controller is no longer the active one. Their records are committed.
@@ -162,6 +170,16 @@ mod tests {
         assert!(goes(&mut held, 0, Progress::Known), "it was late once");
         held.release(0, &[1], |_, _| Progress::Applied);
         assert!(!goes(&mut held, 0, Progress::Known), "it was away since");
+    }
+
+    #[test]
+    fn a_late_broker_that_has_caught_up_is_awaited_again() {
+        let mut held = Held::default();
+        assert!(goes(&mut held, APPLY_MS, Progress::Known));
+        held.forget_lateness(|_| 6);
+        assert!(goes(&mut held, 0, Progress::Known), "it is still behind");
+        held.forget_lateness(|_| 7);
+        assert!(!goes(&mut held, 0, Progress::Known));
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! This broker in ZooKeeper: its registration, and what it reads there.
 //!
 //! ```text
-//!   connect ─▶ cluster id, broker id ─▶ follow the configurations ─▶ register
-//!                                             ▲     the session has expired: a new one, registered again with a new epoch
-//!                                             └───────────────┘
+//!   connect ─▶ cluster id, broker id ─▶ is another process this broker? ─▶ follow the configurations ─▶ register
 //! ```
+//!
+//! Three tasks go on until the end. One keeps a session, one follows the configurations, and one watches the registration and
+//! makes it again whenever it is gone.
 //!
 //! The epoch of the broker is the czxid of `/brokers/ids/N`. The session of a candidate for the controller is another one
 //! ([`crate::store::zookeeper`]): a broker can lose either without the other.
@@ -12,24 +13,29 @@
 pub(crate) mod author;
 mod registration;
 mod settings;
+pub(crate) mod standing;
+#[cfg(test)]
+mod tests;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use metadata::MetadataImage;
 use metadata::zookeeper::Znode;
 use metadata::zookeeper::znode::{BrokerZnode, ClusterIdZnode, LogDirEventZnode};
+use net::LogPause;
 use parking_lot::Mutex;
 use protocol::records::Record;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
-use zookeeper_client::{Client, Error};
+use zookeeper_client::{Client, Error, SessionState};
 
-use self::registration::{Registered, register, replace};
+use self::registration::{Registered, check_predecessor, register, replace, watch_own};
 use self::settings::Settings;
-use crate::ensemble::reader::Reader;
+use self::standing::Standing;
 use crate::ensemble::writer::WriteError;
-use crate::ensemble::{Ensemble, PAUSE, SEQUENTIAL, close, create};
+use crate::ensemble::{Ensemble, PAUSE, SEQUENTIAL, Sessions, close, create};
 
 pub use self::registration::RegistrationError;
 
@@ -60,16 +66,20 @@ pub struct Member {
 }
 
 struct Shared {
-    ensemble: Ensemble,
+    sessions: Sessions,
     /// `None` after the end.
-    client: Mutex<Option<Client>>,
+    client: watch::Sender<Option<Client>>,
+    standing: Arc<Standing>,
+    /// The epoch of a registration whose process is known to have ended.
+    ended: OnceLock<i64>,
     /// What is registered as long as this process lives.
-    registered: Mutex<Option<Registered>>,
+    registered: OnceLock<Registered>,
     /// The epoch of the newest registration; -1 before the first.
     epoch: watch::Sender<i64>,
-    observer: Mutex<Option<Observer>>,
-    /// Follows the configurations.
-    follower: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// The offset in the metadata of this node's controller up to which this broker has applied it.
+    told: watch::Sender<i64>,
+    settings: OnceLock<Settings>,
+    tasks: Mutex<Vec<AbortOnDropHandle<()>>>,
 }
 
 impl Member {
@@ -78,32 +88,53 @@ impl Member {
     /// # Errors
     /// No server answers.
     pub async fn connect(ensemble: Ensemble, patience: Duration) -> Result<Self, Unreachable> {
-        let connected = tokio::time::timeout(patience, ensemble.connect(&mut None)).await;
-        let client = connected.map_err(|_| Unreachable { connect: ensemble.connect.clone(), patience })?;
+        let sessions = Sessions::new(ensemble.clone());
+        let connected = tokio::time::timeout(patience, sessions.connect(&mut None)).await;
+        let client = connected.map_err(|_| Unreachable { connect: ensemble.connect, patience })?;
         let shared = Shared {
-            ensemble,
-            client: Mutex::new(Some(client)),
-            registered: Mutex::default(),
+            sessions,
+            standing: Arc::new(Standing::new(client.session_timeout())),
+            client: watch::Sender::new(Some(client.clone())),
+            ended: OnceLock::new(),
+            registered: OnceLock::new(),
             epoch: watch::Sender::new(-1),
-            observer: Mutex::default(),
-            follower: Mutex::default(),
+            told: watch::Sender::new(-1),
+            settings: OnceLock::new(),
+            tasks: Mutex::default(),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        let member = Self { shared: Arc::new(shared) };
+        member.spawn(member.clone().keep_session(client));
+        Ok(member)
     }
 
-    /// The id of the cluster. The first broker ever writes `proposal`.
+    /// Opens more sessions with the ZooKeeper of this cluster.
+    pub(crate) fn sessions(&self) -> Sessions {
+        self.shared.sessions.clone()
+    }
+
+    /// How this broker stands with ZooKeeper.
+    pub(crate) fn standing(&self) -> Arc<Standing> {
+        Arc::clone(&self.shared.standing)
+    }
+
+    /// How far the controller of this node has told this broker of its metadata.
+    pub(crate) fn told(&self) -> watch::Sender<i64> {
+        self.shared.told.clone()
+    }
+
+    /// The id of the cluster. The first broker ever writes `proposal`. Every later session must find the same id.
     pub async fn cluster_id(&self, proposal: &str) -> String {
-        let first = ClusterIdZnode(proposal.to_owned()).encode();
-        let data = self.ask(|client| {
-            let first = first.clone();
-            async move {
+        let first = &ClusterIdZnode(proposal.to_owned()).encode();
+        let data = self.ask(|client| async move {
+            if client.check_stat(ClusterIdZnode::PATH).await?.is_none() {
                 create(&client, "/cluster", b"").await?;
-                create(&client, ClusterIdZnode::PATH, &first).await?;
-                client.get_data(ClusterIdZnode::PATH).await
+                create(&client, ClusterIdZnode::PATH, first).await?;
             }
+            client.get_data(ClusterIdZnode::PATH).await
         });
         let (data, _) = data.await;
-        ClusterIdZnode::decode(&data).map_or_else(|_| proposal.to_owned(), |ClusterIdZnode(id)| id)
+        let id = ClusterIdZnode::decode(&data).map_or_else(|_| proposal.to_owned(), |ClusterIdZnode(id)| id);
+        self.shared.sessions.belong_to(id).to_owned()
     }
 
     /// A number that no other broker gets. The first is 1.
@@ -113,7 +144,19 @@ impl Member {
 
     /// Reads znodes. This waits until ZooKeeper answers.
     pub async fn read(&self, paths: Vec<String>) -> Znodes {
-        self.ask(|client| settings::read(client, paths.clone())).await
+        self.ask(|client| settings::read_newest(client, paths.clone())).await
+    }
+
+    /// Finds out whether the process that is registered with this id lives. This process must not listen yet.
+    ///
+    /// # Errors
+    /// It lives.
+    pub(crate) async fn check_predecessor(&self, id: i32) -> Result<(), RegistrationError> {
+        let ended = self.ask(|client| async move { check_predecessor(&client, id).await }).await?;
+        if let Some(epoch) = ended {
+            self.shared.ended.get_or_init(|| epoch);
+        }
+        Ok(())
     }
 
     /// Registers this broker, and keeps it registered. Returns the broker epoch.
@@ -121,22 +164,23 @@ impl Member {
     /// # Errors
     /// Another broker has this id, or one of these addresses.
     pub async fn register(&self, id: i32, znode: BrokerZnode) -> Result<i64, RegistrationError> {
-        let client = self.shared.client.lock().clone().ok_or(Error::SessionExpired)?;
-        let epoch = register(&client, id, &znode).await?;
-        *self.shared.registered.lock() = Some(Registered { id, znode });
-        self.shared.epoch.send_replace(epoch);
+        let own = Registered { id, znode };
+        let epoch = register(&self.client_now()?, &own, self.shared.ended.get().copied()).await?;
+        self.is_registered(epoch);
+        if self.shared.registered.set(own.clone()).is_ok() {
+            self.spawn(self.clone().keep_registered(own));
+        }
         Ok(epoch)
     }
 
     /// Registers this broker with a new epoch, as if its process had restarted.
     pub(crate) async fn register_anew(&self) -> Result<(), Error> {
-        let client = self.shared.client.lock().clone().ok_or(Error::SessionExpired)?;
-        let Some(Registered { id, znode }) = self.shared.registered.lock().clone() else { return Ok(()) };
-        let epoch = replace(&client, id, &znode).await?;
+        let Some(own) = self.shared.registered.get() else { return Ok(()) };
+        let (id, epoch) = (own.id, replace(&self.client_now()?, own).await?);
         tracing::warn!(
             "Broker {id} lacks records that other replicas have, and lets them lead. It has registered again: epoch {epoch}"
         );
-        self.shared.epoch.send_replace(epoch);
+        self.is_registered(epoch);
         Ok(())
     }
 
@@ -147,12 +191,9 @@ impl Member {
 
     /// Tells the controller that a log directory of this broker has failed.
     pub async fn log_dir_failed(&self, broker: i32) {
-        let event = LogDirEventZnode(broker).encode();
-        self.ask(|client| {
-            let event = event.clone();
-            async move { client.create(LogDirEventZnode::PATH, &event, &SEQUENTIAL).await }
-        })
-        .await;
+        let event = &LogDirEventZnode(broker).encode();
+        self.ask(|client| async move { client.create(LogDirEventZnode::PATH, event, &SEQUENTIAL).await })
+            .await;
     }
 
     /// Decides on a change that a broker may make itself, writes and observes it. Returns the answer, and the offset of the
@@ -164,99 +205,128 @@ impl Member {
         decide: impl Fn(&MetadataImage) -> (Vec<Record>, T),
     ) -> (T, i64) {
         loop {
-            let client = self.shared.client.lock().clone();
-            if let Some(client) = client {
-                match author::change(&client, known(), paths, &decide).await {
-                    Ok((answer, znodes)) => {
-                        let observe = self.shared.observer.lock().clone();
-                        return (answer, observe.map_or(-1, |observe| observe(znodes)));
-                    }
-                    // Somebody else was faster.
-                    Err(WriteError::Refused { .. }) => continue,
-                    Err(error) => tracing::debug!(%error, "ZooKeeper is asked again"),
-                }
+            let changed = author::change(&self.client().await, known(), paths, &decide).await;
+            match changed {
+                Ok((answer, paths)) => return (answer, self.refresh(&paths).await),
+                // Somebody else was faster.
+                Err(WriteError::Refused { .. }) => continue,
+                Err(error) => tracing::debug!(%error, "ZooKeeper is asked again"),
             }
             tokio::time::sleep(PAUSE).await;
         }
     }
 
-    /// Passes all configurations, quotas, credentials and ACLs to `observe`, and then every change of them. Returns after
-    /// the first part. The rest goes on in the background until [`Member::close`].
-    pub async fn follow(&self, observe: Observer) {
-        *self.shared.observer.lock() = Some(Arc::clone(&observe));
-        let mut settings = Settings::default();
-        let mut reader = self.ask(|client| async { Ok(Reader::new(client)) }).await;
-        self.begin(&mut settings, &mut reader, &observe).await;
-        let member = self.clone();
-        let following = tokio::spawn(async move {
-            loop {
-                let error = match settings.follow(&mut reader, &*observe).await {
-                    Ok(never) => match never {},
-                    Err(error) => error,
-                };
-                tracing::debug!(%error, "The configurations in ZooKeeper are read again");
-                reader = member.new_reader().await;
-                member.begin(&mut settings, &mut reader, &observe).await;
-            }
-        });
-        *self.shared.follower.lock() = Some(AbortOnDropHandle::new(following));
+    /// Passes these znodes to the broker as they are now, without waiting for their notifications. Returns the offset of the
+    /// change in the broker's metadata. This waits until ZooKeeper answers.
+    pub(crate) async fn refresh(&self, paths: &[String]) -> i64 {
+        let Some(settings) = self.shared.settings.get() else { return -1 };
+        self.ask(|client| settings.refresh(client, paths.to_vec())).await
     }
 
-    /// Reads everything and sets the watches, also those that tell of the end of the session. Tries for ever.
-    async fn begin(&self, settings: &mut Settings, reader: &mut Reader, observe: &Observer) {
-        while let Err(error) = settings.begin(reader, &**observe).await {
-            tracing::debug!(%error, "The configurations in ZooKeeper are read again");
-            *reader = self.new_reader().await;
-        }
+    /// Passes all configurations, quotas, credentials and ACLs to `observe`, and then every change of them. Returns after
+    /// the first part. The rest goes on in the background until [`Member::close`]. `turn` is held from each read until
+    /// `observe` has the result. Whoever else reads for the broker must do the same.
+    pub async fn follow(&self, observe: Observer, turn: Arc<tokio::sync::Mutex<()>>) {
+        let settings = self.shared.settings.get_or_init(|| Settings::new(observe, turn)).clone();
+        let mut following = self.ask(|client| settings.begin(client)).await;
+        let member = self.clone();
+        self.spawn(async move {
+            loop {
+                let Err(error) = settings.follow(following).await;
+                tracing::debug!(%error, "The configurations in ZooKeeper are read again");
+                tokio::time::sleep(PAUSE).await;
+                following = member.ask(|client| settings.begin(client)).await;
+            }
+        });
     }
 
     /// Ends the session: the controller hears at once that this broker is gone.
     pub async fn close(&self) {
-        if let Some(follower) = self.shared.follower.lock().take() {
-            follower.abort();
-        }
-        let client = self.shared.client.lock().take();
-        if let Some(client) = client {
+        self.shared.tasks.lock().clear();
+        if let Some(client) = self.shared.client.send_replace(None) {
             close(client).await;
         }
     }
 
-    /// A reader after a setback. If the client has given up its session, another client goes on with it.
-    async fn new_reader(&self) -> Reader {
-        tokio::time::sleep(PAUSE).await;
-        let old = self.shared.client.lock().clone();
-        if let Some(old) = old.filter(|old| old.state().is_terminated()) {
-            let mut session = Some(old.session().clone());
-            let client = self.shared.ensemble.connect(&mut session).await;
-            if client.session_id() != old.session_id() {
-                self.register_again(&client).await;
-            }
-            *self.shared.client.lock() = Some(client);
-        }
-        self.ask(|client| async { Ok(Reader::new(client)) }).await
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.shared.tasks.lock().push(AbortOnDropHandle::new(tokio::spawn(task)));
     }
 
-    /// The session has expired, and the registration with it.
-    async fn register_again(&self, client: &Client) {
-        let Some(Registered { id, znode }) = self.shared.registered.lock().clone() else { return };
-        let epoch = *self.shared.epoch.borrow();
+    /// Notes the state of the connection. If the client gives up its session, another client goes on with it, or with a new one.
+    async fn keep_session(self, mut client: Client) {
+        let Shared { sessions, standing, .. } = &*self.shared;
         loop {
-            match register(client, id, &znode).await {
-                Ok(new) => {
-                    tracing::warn!(
-                        "The session with ZooKeeper has expired. Broker {id} has registered again: epoch {new} after {epoch}"
-                    );
-                    self.shared.epoch.send_replace(new);
-                    return;
+            let mut states = client.state_watcher();
+            loop {
+                let state = states.state();
+                standing.set_connected(state == SessionState::SyncConnected, Instant::now());
+                if state.is_terminated() {
+                    break;
                 }
-                Err(error) if client.state().is_terminated() => {
-                    // The next reader finds this out, and begins anew.
-                    tracing::warn!("Broker {id} cannot register again: {error}");
-                    return;
+                states.changed().await;
+            }
+            let next = sessions.connect(&mut Some(client.session().clone())).await;
+            if next.session_id() != client.session_id() {
+                standing.has_expired();
+            }
+            client = next;
+            self.shared.client.send_modify(|kept| kept.iter_mut().for_each(|kept| *kept = client.clone()));
+        }
+    }
+
+    /// Watches the registration, and makes it again until that succeeds. It never takes the place of another process.
+    async fn keep_registered(self, own: Registered) {
+        let (id, warned) = (own.id, LogPause::default());
+        loop {
+            let client = self.client().await;
+            let error = match watch_own(&client, id).await {
+                Ok(Some((epoch, watcher))) => {
+                    self.is_registered(epoch);
+                    watcher.changed().await;
+                    continue;
                 }
-                Err(error) => tracing::warn!("Broker {id} cannot register again yet: {error}"),
+                Ok(None) => {
+                    self.shared.standing.set_registered(false);
+                    match register(&client, &own, None).await {
+                        Ok(epoch) => {
+                            tracing::warn!(
+                                "The registration of broker {id} in ZooKeeper was gone. It has registered again: epoch {epoch}"
+                            );
+                            self.is_registered(epoch);
+                            continue;
+                        }
+                        Err(error) => error,
+                    }
+                }
+                Err(error) => error.into(),
+            };
+            if warned.is_over(Instant::now()) {
+                tracing::warn!("Broker {id} may not be registered in ZooKeeper, and goes on trying: {error}");
             }
             tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn is_registered(&self, epoch: i64) {
+        self.shared.standing.set_registered(true);
+        // Two tasks can bring an epoch at the same time.
+        self.shared.epoch.send_modify(|known| *known = epoch.max(*known));
+    }
+
+    fn client_now(&self) -> Result<Client, Error> {
+        self.shared.client.borrow().clone().ok_or(Error::SessionExpired)
+    }
+
+    /// Waits for a client that has not given up its session. After the end there is none.
+    async fn client(&self) -> Client {
+        let mut clients = self.shared.client.subscribe();
+        loop {
+            let client = clients.borrow_and_update().clone();
+            if let Some(client) = client.filter(|client| !client.state().is_terminated()) {
+                return client;
+            }
+            // The sender lives as long as `self`.
+            let _ = clients.changed().await;
         }
     }
 
@@ -266,12 +336,9 @@ impl Member {
         F: Future<Output = Result<T, Error>>,
     {
         loop {
-            let client = self.shared.client.lock().clone();
-            if let Some(client) = client {
-                match question(client).await {
-                    Ok(answer) => return answer,
-                    Err(error) => tracing::debug!(%error, "ZooKeeper is asked again"),
-                }
+            match question(self.client().await).await {
+                Ok(answer) => return answer,
+                Err(error) => tracing::debug!(%error, "ZooKeeper is asked again"),
             }
             tokio::time::sleep(PAUSE).await;
         }

@@ -10,6 +10,11 @@
 //! | AssignReplicasToDirs that reports a lost replica | a new registration: the broker leaves the in-sync sets |
 //! | changes of configurations, quotas and delegation tokens | znodes, which this broker writes |
 //! | all others | the same request, to the controller that UpdateMetadata named |
+//!
+//! Invariant: a client hears of a change when it is in force on this broker. If that takes too long, for example because
+//! ZooKeeper is away, the answer is REQUEST_TIMED_OUT.
+
+mod acls;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,6 +41,7 @@ use protocol::request::{RequestHeader, parse_response_header};
 use protocol::versions::ApiKey;
 use protocol::{Decodable, Encodable, ErrorCode, Request, guard};
 use tokio::runtime::Handle;
+use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
 use crate::active_controller::{ActiveController, Unavailable};
@@ -146,12 +152,28 @@ impl MemberChannel {
         timeout: Duration,
     ) -> Result<EncodedAnswer, Unavailable> {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
+        let body = request.slice(header.body_start..);
+        match self.route(request, &header, client, timeout).await {
+            Err(Unavailable::TimedOut) => {
+                api::failed(&header, body, ErrorCode::REQUEST_TIMED_OUT).map_err(|_| Unavailable::TimedOut)
+            }
+            answer => answer,
+        }
+    }
+
+    async fn route(
+        &self,
+        request: Bytes,
+        header: &RequestHeader,
+        client: Requester,
+        timeout: Duration,
+    ) -> Result<EncodedAnswer, Unavailable> {
         if ONLY_CONTROLLER.contains(&header.api_key) {
             return self.answer_as_controller(request, client, timeout).await;
         }
         let body = request.slice(header.body_start..);
         let access = self.access(client.clone(), header.api_key);
-        let write = Write { access, header: &header, body, timeout };
+        let write = Write { access, header, body, timeout };
         match header.api_key {
             ApiKey::ALTER_CONFIGS => self.write::<AlterConfigsRequest>(write).await,
             ApiKey::INCREMENTAL_ALTER_CONFIGS => self.write::<IncrementalAlterConfigsRequest>(write).await,
@@ -168,11 +190,31 @@ impl MemberChannel {
             ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS
                 if !write.access.may(Operation::Alter, Resource::CLUSTER) =>
             {
-                api::failed(&header, write.body, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
+                api::failed(header, write.body, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)
                     .map_err(|_| Unavailable::Refused)
             }
+            ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS => self.change_acls(request, client, write).await,
             _ => self.forward_to_controller(request, client, timeout).await,
         }
+    }
+
+    /// The controller writes ACLs, and this broker reads them before it answers.
+    async fn change_acls(
+        &self,
+        request: Bytes,
+        client: Requester,
+        write: Write<'_>,
+    ) -> Result<EncodedAnswer, Unavailable> {
+        let Write { header, body, timeout, .. } = write;
+        let deadline = Instant::now() + timeout;
+        let answer = self.forward_to_controller(request, client, timeout).await?;
+        let paths = acls::changed(header, body, &answer.bytes).ok_or(Unavailable::Refused)?;
+        if paths.is_empty() {
+            return Ok(answer);
+        }
+        let read = self
+            .on_runtime(move |this| async move { timeout_at(deadline, this.member.refresh(&paths)).await });
+        Ok(EncodedAnswer { committed_offset: read.await?.map_err(|_| Unavailable::TimedOut)?, ..answer })
     }
 
     /// What a client may do, by the ACLs that this broker has read in ZooKeeper.
@@ -298,14 +340,29 @@ impl MemberChannel {
     ) -> Result<EncodedAnswer, Unavailable> {
         let header = RequestHeader::parse(&request).map_err(|_| Unavailable::Refused)?;
         let body = request.slice(header.body_start..);
-        let answer =
-            tokio::time::timeout(timeout, self.handle.handle_local(client, &header, body.clone())).await;
+        // Brokers act on the answers to their own requests, whatever this broker knows.
+        let is_awaited = client.is_some() && header.api_key != ApiKey::LIST_PARTITION_REASSIGNMENTS;
+        let answer = async {
+            let answer = self.handle.handle_local(client, &header, body.clone()).await?;
+            if is_awaited {
+                self.is_told(answer.committed_offset).await;
+            }
+            Ok(answer)
+        };
+        let answer = tokio::time::timeout(timeout, answer).await;
         let answer = answer.unwrap_or_else(|_| api::failed(&header, body, ErrorCode::REQUEST_TIMED_OUT));
         let answer = answer.inspect_err(|error| tracing::warn!("The controller refused a request: {error}"));
         // The offsets of the controller are not those of the broker's metadata.
         answer
             .map(|answer| EncodedAnswer { committed_offset: -1, ..answer })
             .map_err(|_| Unavailable::Refused)
+    }
+
+    /// Completes when this broker has applied what the controller of this node has committed up to `offset`.
+    async fn is_told(&self, offset: i64) {
+        let offset = offset.min(self.handle.image().provenance.last_offset);
+        // The sender lives as long as `self`.
+        let _ = self.member.told().subscribe().wait_for(|told| *told >= offset).await;
     }
 
     /// Completes when the broker has another epoch than in its last heartbeat: its session had expired.

@@ -2,12 +2,16 @@
 //!
 //! Only those threads write them. The values of one snapshot can come from slightly different moments.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use metadata::MetadataDelta;
 use parking_lot::Mutex;
 use raft::{Node, RoleName};
+use tokio::time::Instant;
+
+use crate::member::standing::{SessionSnapshot, Standing};
 
 /// The counters of one controller.
 #[derive(Debug, Default)]
@@ -15,6 +19,7 @@ pub(crate) struct Metrics {
     is_active: AtomicBool,
     activations: AtomicU64,
     raft: Mutex<Option<RaftSnapshot>>,
+    session: Option<Arc<Standing>>,
     pub(crate) elections: Times,
     pub(crate) commits: Times,
     pub(crate) processing: Times,
@@ -70,6 +75,8 @@ pub struct ControllerSnapshot {
     pub activations: u64,
     /// The state of the Raft node. `None` in ZooKeeper mode.
     pub raft: Option<RaftSnapshot>,
+    /// The session of this broker with ZooKeeper. `None` in KRaft mode.
+    pub session: Option<SessionSnapshot>,
     /// Time without a leader, for every election that this node saw.
     pub elections: TimesSnapshot,
     /// Time from the append of records to their commit.
@@ -131,6 +138,11 @@ fn role_name(role: RoleName) -> &'static str {
 }
 
 impl Metrics {
+    /// The metrics of a node in ZooKeeper mode.
+    pub(crate) fn with_session(session: Arc<Standing>) -> Self {
+        Self { session: Some(session), ..Self::default() }
+    }
+
     /// This node becomes the active controller, or stops being it.
     pub(crate) fn set_active(&self, is_active: bool) {
         if !self.is_active.swap(is_active, Ordering::Relaxed) && is_active {
@@ -164,6 +176,7 @@ impl Metrics {
             is_active: self.is_active.load(Ordering::Relaxed),
             activations: self.activations.load(Ordering::Relaxed),
             raft: *self.raft.lock(),
+            session: self.session.as_ref().map(|session| session.at(Instant::now())),
             elections: self.elections.snapshot(),
             commits: self.commits.snapshot(),
             processing: self.processing.snapshot(),

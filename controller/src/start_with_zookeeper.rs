@@ -26,7 +26,7 @@ use crate::control_requests::{self, Brokers};
 use crate::controller::{Setup, run};
 use crate::ensemble::Ensemble;
 use crate::handle::{ControllerHandle, Leaving, Shared};
-use crate::member::{Member, Unreachable};
+use crate::member::{Member, RegistrationError, Unreachable};
 use crate::metrics::Metrics;
 use crate::mutation_quotas::MutationQuotas;
 use crate::publisher::Publisher;
@@ -56,7 +56,6 @@ pub struct ZooKeeperArgs<'a> {
 /// serves clients blocks it.
 pub struct Joining {
     runtime: OwnRuntime,
-    ensemble: Ensemble,
     member: Member,
 }
 
@@ -69,8 +68,8 @@ impl Joining {
         let runtime =
             Builder::new_multi_thread().worker_threads(1).thread_name("zookeeper").enable_all().build()?;
         let runtime = OwnRuntime::from(runtime);
-        let member = runtime.block_on(Member::connect(ensemble.clone(), patience))?;
-        Ok(Self { runtime, ensemble, member })
+        let member = runtime.block_on(Member::connect(ensemble, patience))?;
+        Ok(Self { runtime, member })
     }
 
     /// The id of the cluster; the first broker ever writes `proposal`. This blocks until ZooKeeper answers.
@@ -84,19 +83,28 @@ impl Joining {
         self.runtime.block_on(self.member.next_number()).saturating_add(reserved)
     }
 
+    /// Makes sure that no other process is the broker `id`. The node does not listen yet. This blocks until ZooKeeper answers.
+    ///
+    /// # Errors
+    /// Such a process lives.
+    pub fn check_broker_id(&self, id: i32) -> Result<(), RegistrationError> {
+        self.runtime.block_on(self.member.check_predecessor(id))
+    }
+
     /// Starts the controller on a thread of its own.
     ///
     /// # Errors
     /// A thread could not be started, or there are no random numbers.
     pub fn start(self, args: &ZooKeeperArgs<'_>) -> Result<(ControllerHandle, Member, Handle), StartError> {
-        let Self { runtime, ensemble, member } = self;
+        let Self { runtime, member } = self;
         let config = ControllerConfig::of(&Layers::of(&args.node.properties));
         let (commands, command_receiver) = mpsc::channel(COMMANDS_MAX);
         let (pings, pinged) = mpsc::channel(PINGS_MAX);
         let (stop, stop_receiver) = oneshot::channel();
         let (ended, ended_receiver) = watch::channel(None);
         let (connections, departures) = BrokerConnections::new();
-        let (publisher, metrics) = (Arc::new(Publisher::new()), Arc::new(Metrics::default()));
+        let (publisher, metrics) =
+            (Arc::new(Publisher::new()), Arc::new(Metrics::with_session(member.standing())));
         let (leaving, node_id) = (Leaving::default(), args.node.node_id);
         let setup = Setup {
             rules: rules(args.node, args.cluster_id, &config).in_zookeeper_mode(),
@@ -113,11 +121,14 @@ impl Joining {
             stop: stop_receiver,
             clock: Clock::System(steady_ms),
         };
-        let (settings, links) = Settings::new(ensemble, node_id, member.epoch());
+        let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());
+        let (listener, limits) = (args.zookeeper.control_listener_name.clone(), Arc::new(limits(args)));
+        let settings = settings.reaching(listener.clone(), Arc::clone(&limits));
         let brokers = Brokers {
             node_id,
-            listener: args.zookeeper.control_listener_name.clone(),
-            limits: Arc::new(limits(args)),
+            listener,
+            limits,
+            own_told: member.told(),
             publisher: Arc::clone(&publisher),
             commands: commands.clone(),
             connections: Arc::clone(&connections),

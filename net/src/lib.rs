@@ -31,6 +31,7 @@ pub use budget::{Charge, Kept, MemoryBudget, Purpose};
 pub use clock::{Clock, steady_ms, wall_ms};
 pub use connection::{Bounds, ConnectionLimits};
 pub use listener::{BindError, Listener};
+pub use log_pause::LogPause;
 pub use login::{Protection, SaslListener};
 pub use names::{addresses_to_bind, bind_first, canonical_host_name, default_gateway};
 pub use outbox::{FileRange, FileSource, FrameMark, Outbox, SENDFILE_MIN_BYTES};

@@ -10,7 +10,7 @@ const PAUSE: Duration = Duration::from_secs(10);
 
 /// Knows when the log last had a line of one kind.
 #[derive(Debug, Default)]
-pub(crate) struct LogPause(Mutex<Option<Instant>>);
+pub struct LogPause(Mutex<Option<Instant>>);
 
 impl LogPause {
     pub(crate) const fn new() -> Self {
@@ -18,7 +18,7 @@ impl LogPause {
     }
 
     /// Whether a line may be written now. If so, the next pause begins.
-    pub(crate) fn is_over(&self, now: Instant) -> bool {
+    pub fn is_over(&self, now: Instant) -> bool {
         let mut last = self.0.lock();
         let is_over = last.is_none_or(|last| now.duration_since(last) >= PAUSE);
         if is_over {

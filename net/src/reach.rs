@@ -1,16 +1,19 @@
 //! Checks from outside whether a process is alive: does it answer at its address?
 //!
 //! If a process has ended, its operating system refuses connections. If a process hangs, the operating system still
-//! accepts connections for it, but no answer comes. So this module asks for the API versions. Every Kafka listener
-//! answers that at once, whatever its security protocol.
+//! accepts connections for it, but no answer comes. So this module asks for the API versions, which every Kafka
+//! listener tells before a login. A listener with TLS gets the first message of a handshake instead.
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use protocol::request::RequestHeader;
 use protocol::versions::ApiKey;
+use rustls::pki_types::ServerName;
+use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -34,6 +37,34 @@ pub enum Reach {
 
 /// Checks the process that listens at `host:port`. Takes at most `patience`.
 pub async fn look_at(host: &str, port: u16, patience: Duration) -> Reach {
+    let mut question = BytesMut::new();
+    RequestHeader::put(ApiKey::API_VERSIONS, 0, 0, None, &mut question);
+    let mut frame = BytesMut::new();
+    frame.put_u32(question.len() as u32);
+    frame.unsplit(question);
+    ask(host, port, &frame, patience).await
+}
+
+/// The same for a listener with TLS. The handshake is not completed, so this needs neither a key nor trust.
+pub async fn look_at_tls(host: &str, port: u16, patience: Duration) -> Reach {
+    match client_hello(host) {
+        Some(hello) => ask(host, port, &hello, patience).await,
+        None => look_at(host, port, patience).await,
+    }
+}
+
+/// `None` if TLS does not allow this name.
+fn client_hello(host: &str) -> Option<Vec<u8>> {
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().ok()?;
+    let config = config.with_root_certificates(RootCertStore::empty()).with_no_client_auth();
+    let name = ServerName::try_from(host.to_owned()).ok()?;
+    let mut hello = Vec::new();
+    ClientConnection::new(Arc::new(config), name).ok()?.write_tls(&mut hello).ok()?;
+    Some(hello)
+}
+
+async fn ask(host: &str, port: u16, question: &[u8], patience: Duration) -> Reach {
     let looked = async {
         let Ok(Ok(addresses)) = tokio::time::timeout(patience / 2, names::resolve(host, port)).await else {
             return Reach::Unknown;
@@ -41,7 +72,7 @@ pub async fn look_at(host: &str, port: u16, patience: Duration) -> Reach {
         for _ in 0..LOOKS {
             match connect(&addresses).await {
                 Ok(mut stream) => {
-                    if is_answered(&mut stream).await {
+                    if is_answered(&mut stream, question).await {
                         return Reach::Answering;
                     }
                     // The connection was closed without an answer. Try again, since the listener may just be closing.
@@ -71,13 +102,8 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, Reach> {
 }
 
 /// Sends a request, and returns whether any byte comes back before the connection is closed. Has no time limit.
-async fn is_answered(stream: &mut TcpStream) -> bool {
-    let mut question = BytesMut::new();
-    RequestHeader::put(ApiKey::API_VERSIONS, 0, 0, None, &mut question);
-    let mut frame = BytesMut::new();
-    frame.put_u32(question.len() as u32);
-    frame.unsplit(question);
-    stream.write_all(&frame).await.is_ok() && stream.read(&mut [0; 4]).await.is_ok_and(|read| read > 0)
+async fn is_answered(stream: &mut TcpStream, question: &[u8]) -> bool {
+    stream.write_all(question).await.is_ok() && stream.read(&mut [0; 4]).await.is_ok_and(|read| read > 0)
 }
 
 #[cfg(test)]

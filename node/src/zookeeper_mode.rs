@@ -16,7 +16,7 @@ use broker::{
 use bytes::Bytes;
 use controller::{
     ControllerHandle, EncodedAnswer, Ensemble, JoinError, Joining, Known, LeaderAndEpoch, Member,
-    MemberChannel, StartError, Unavailable, ZooKeeperArgs,
+    MemberChannel, RegistrationError, StartError, Unavailable, ZooKeeperArgs,
 };
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
@@ -38,6 +38,9 @@ pub(crate) enum ClusterError {
     /// The directories cannot be used.
     #[error(transparent)]
     Dirs(#[from] OpenError),
+    /// Another process is this broker.
+    #[error(transparent)]
+    Registration(#[from] RegistrationError),
     /// The broker has no id, and may not get one.
     #[error("broker.id is not set, and broker.id.generation.enable is false: set one of them")]
     NoId,
@@ -71,6 +74,7 @@ pub(crate) fn join(
     };
     config.set_broker_id(id);
     let dirs = dirs.claim(&cluster_id, id, random_id)?;
+    joining.check_broker_id(id)?;
     Ok((joining, dirs))
 }
 
@@ -97,7 +101,8 @@ pub(crate) async fn start(
     let told = ToldMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
     let (follower, observed) = (member.clone(), told.clone());
     let following = control.spawn(async move {
-        follower.follow(Arc::new(move |znodes| observed.observe(&znodes))).await;
+        let turn = observed.turn();
+        follower.follow(Arc::new(move |znodes| observed.observe(&znodes)), turn).await;
     });
     following.await.map_err(std::io::Error::other)?;
     control.spawn(follow_controller(told.controller(), leader_sender));

@@ -43,6 +43,12 @@ impl Relay {
         streams.into_iter().flatten().for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
     }
 
+    /// Ends the oldest connection, and leaves the others as they are. New ones end at once.
+    pub fn cut_first(&self) {
+        let streams = self.streams.lock().expect("nobody panicked").take();
+        streams.into_iter().flatten().take(2).for_each(|stream| drop(stream.shutdown(Shutdown::Both)));
+    }
+
     /// Passes connections on again.
     pub fn mend(&self) {
         self.streams.lock().expect("nobody panicked").get_or_insert_default();
@@ -55,6 +61,7 @@ fn pass_on(client: TcpStream, server: &str, streams: &Streams) -> io::Result<()>
     let server = TcpStream::connect(server)?;
     for (from, to) in [(&client, &server), (&server, &client)] {
         let (mut from, mut to) = (from.try_clone()?, to.try_clone()?);
+        to.set_nodelay(true)?;
         streams.push(from.try_clone()?);
         thread::spawn(move || {
             // An error ends the connection, as the end of the stream does.

@@ -22,6 +22,7 @@ const CREATE: i32 = 1;
 const DELETE: i32 = 2;
 const GET_DATA: i32 = 4;
 const GET_ACL: i32 = 6;
+const SET_ACL: i32 = 7;
 const GET_CHILDREN: i32 = 8;
 const NO_NODE: i32 = -101;
 
@@ -120,6 +121,18 @@ impl Znodes {
         put_text(&mut request, "anyone");
         request.put_i32(0);
         assert!(self.call(CREATE, &request).is_some(), "{path} has no parent");
+    }
+
+    /// Takes all rights to a znode away, except that everybody may read it.
+    pub fn make_read_only(&mut self, path: &str) {
+        let mut request = Vec::new();
+        self.put_path(&mut request, path);
+        request.put_i32(1);
+        request.put_i32(1);
+        put_text(&mut request, "world");
+        put_text(&mut request, "anyone");
+        request.put_i32(-1);
+        assert!(self.call(SET_ACL, &request).is_some(), "there is no {path}");
     }
 
     /// Deletes a znode. Returns whether there was one.

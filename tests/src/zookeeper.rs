@@ -127,6 +127,17 @@ impl ZooKeeper {
         self.start_all();
     }
 
+    /// Kills the only server, and starts it with the data that the last call has put aside. At first that is none.
+    pub fn swap_data(&mut self) {
+        self.kill_all();
+        let [used, aside, moving] = ["0", "aside", "moving"].map(|name| self.dir.path().join(name));
+        std::fs::create_dir_all(&aside).expect("a folder can be made");
+        for (from, to) in [(&used, &moving), (&aside, &used), (&moving, &aside)] {
+            std::fs::rename(from, to).expect("a folder can be renamed");
+        }
+        self.start_all();
+    }
+
     fn spawn(&mut self, at: usize) {
         let mut command;
         match self.kind {

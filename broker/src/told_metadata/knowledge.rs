@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use metadata::MetadataDelta;
-use metadata::image::{ConfigResource, MetadataImage};
+use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use metadata::local::{DroppedReplica, LocalChanges, LocalPartition};
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, PartitionRegistration};
 use metadata::zookeeper::control_requests::decode;
@@ -40,7 +40,7 @@ pub(super) struct Knowledge {
     /// The roles of the replicas here.
     roles: HashMap<TopicPartition, LocalPartition>,
     /// The configurations of topics that the image does not have yet, by their paths.
-    configs: HashMap<String, Znode>,
+    configs: HashMap<String, Option<Znode>>,
     has_observed: bool,
     /// Whether a controller has sent the brokers. This one may be missing, because the controller took it for dead.
     has_heard: bool,
@@ -91,8 +91,21 @@ impl Knowledge {
         let mut delta = MetadataDelta::new(self.image.clone());
         for (path, znode) in znodes {
             take_config(&mut delta, path, znode.as_ref());
+            if let Some(kept) = self.configs.get_mut(path) {
+                kept.clone_from(znode);
+            }
         }
         self.publish(delta, LocalChanges::default())
+    }
+
+    /// The paths of the configurations of those resources that this broker can describe.
+    pub(super) fn config_paths(&self, resources: impl Iterator<Item = ConfigResource>) -> Vec<String> {
+        let me = self.me.to_string();
+        let known = resources.filter(|resource| match resource.kind {
+            resource_type::TOPIC => self.image.topics.by_name(&resource.name).is_some(),
+            _ => resource.name.is_empty() || resource.name == me,
+        });
+        known.filter_map(|resource| ConfigEntity::Resource(resource).path()).collect()
     }
 
     /// The paths of the configurations of those topics that the image lacks. A topic may have a successor of its name.
@@ -103,9 +116,9 @@ impl Knowledge {
         new.filter_map(|(topic, _)| config_path(topic)).collect()
     }
 
-    /// Keeps the configurations of topics until a request creates them.
+    /// Keeps the configurations of topics until a request creates them. They follow what is observed meanwhile.
     pub(super) fn keep_configs(&mut self, znodes: Znodes) {
-        self.configs = znodes.into_iter().filter_map(|(path, znode)| Some((path, znode?))).collect();
+        self.configs = znodes.into_iter().collect();
     }
 
     pub(super) fn update_metadata(&mut self, request: &UpdateMetadataRequest) -> Option<MetadataDelta> {
@@ -199,7 +212,7 @@ impl Knowledge {
         let new =
             request.topic_states.iter().filter(|topic| self.image.topics.by_id(topic.topic_id).is_none());
         let records = new.filter_map(|topic| {
-            let znode = self.configs.get(&config_path(&topic.topic_name)?)?;
+            let znode = self.configs.get(&config_path(&topic.topic_name)?)?.as_ref()?;
             // If it is not valid, the next UpdateMetadata says so in the log.
             let config = ConfigZnode::decode(&znode.data).ok()?;
             Some(diff::config(&self.image, &ConfigResource::topic(topic.topic_name.as_str()), &config))
@@ -291,7 +304,7 @@ impl Knowledge {
         let created = delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id));
         let paths: Vec<String> = created.filter_map(|topic| config_path(&topic.name)).collect();
         for path in paths {
-            if let Some(znode) = self.configs.get(&path) {
+            if let Some(Some(znode)) = self.configs.get(&path) {
                 take_config(&mut delta, &path, Some(znode));
             }
         }
@@ -467,7 +480,12 @@ mod tests {
         assert_eq!(unread(&broker, TOPIC_ID), ["/config/topics/t"]);
         broker.keep_configs(config("5"));
         assert_eq!(retention(broker.leader_and_isr(&role(1, (0, 0)), &usable).0), "5");
-        assert_eq!(retention(broker.update_metadata(&shown(1, (0, 0), &[1, 2]))), "5");
+        broker.observe(&config("6"));
+        assert_eq!(
+            retention(broker.update_metadata(&shown(1, (0, 0), &[1, 2]))),
+            "6",
+            "it has changed since"
+        );
         assert!(unread(&broker, TOPIC_ID).is_empty());
         assert_eq!(unread(&broker, Uuid::from_u128(8)).len(), 1, "its successor has another configuration");
     }

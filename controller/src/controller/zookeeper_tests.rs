@@ -13,7 +13,7 @@ use zookeeper_client::{Acls, Client, CreateMode};
 
 use super::tests::{Bench, ask, bench};
 use super::*;
-use crate::ensemble::Ensemble;
+use crate::ensemble::{Ensemble, Sessions};
 use crate::store::zookeeper::{Links, Settings, ZooKeeperStore};
 
 const PERSISTENT: zookeeper_client::CreateOptions<'_> = CreateMode::Persistent.with_acls(Acls::anyone_all());
@@ -74,7 +74,7 @@ async fn the_controller_of_zookeeper_mode_acts_on_what_brokers_and_tools_write()
     setup.rules.leaders_see_every_change = false;
     let ensemble = Ensemble { connect: connect.clone(), session_timeout: Duration::from_secs(1) };
     let (settings, Links { deletions: replicas, .. }) =
-        Settings::new(ensemble, 9, tokio::sync::watch::channel(-1).1);
+        Settings::new(Sessions::new(ensemble), 9, tokio::sync::watch::channel(-1).1);
     let store = ZooKeeperStore::start(settings, Entropy::from_seed([1; 32]));
     let running = async { run(setup, store).await.unwrap() };
     let asking = async {

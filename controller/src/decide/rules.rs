@@ -59,7 +59,8 @@ pub struct Rules {
     /// The epoch of a broker is the offset of its registration. So the broker is unfenced when it has applied that. In
     /// ZooKeeper mode every sign of life is enough.
     pub broker_epochs_are_offsets: bool,
-    /// Whether a new topic may have replicas on brokers that are not registered. In ZooKeeper, a broker that is down is not.
+    /// Whether a new topic may have replicas on brokers that are not registered, and a reassignment may keep them there. In
+    /// ZooKeeper, a broker that is down is not registered.
     pub replicas_on_absent_brokers: bool,
     /// Whether a request may name a topic to delete more than once.
     pub deletes_repeated_topics: bool,

@@ -7,7 +7,8 @@ use metadata::image::{ConfigResource, TopicImage};
 use super::View;
 use super::configs::{MIN_INSYNC_REPLICAS, elr_enabled, with_layers};
 
-const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+/// The key that allows leaders from outside the ISR.
+pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 
 /// Which leaders an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -20,7 +20,7 @@ use protocol::records::Record;
 use uuid::Uuid;
 use zookeeper_client::{Client, Error};
 
-use super::{Znodes, settings};
+use super::settings;
 use crate::decide::quota_entity;
 use crate::ensemble::writer::{WriteError, write_unless_changed};
 use crate::event::Request;
@@ -51,8 +51,8 @@ pub(crate) fn paths(request: &Request) -> Vec<String> {
     entities.iter().filter_map(ConfigEntity::path).collect()
 }
 
-/// Decides on the newest state of the znodes at `paths`, and writes the records. Returns the answer, and the znodes as they
-/// are then.
+/// Decides on the newest state of the znodes at `paths`, and writes the records. Returns the answer, and the paths of the
+/// znodes that it is about.
 ///
 /// # Errors
 /// ZooKeeper does not answer, there is no controller, or somebody else has changed one of the znodes in this moment.
@@ -61,7 +61,7 @@ pub(super) async fn change<T>(
     mut image: MetadataImage,
     paths: &[String],
     decide: impl Fn(&MetadataImage) -> (Vec<Record>, T),
-) -> Result<(T, Znodes), WriteError> {
+) -> Result<(T, Vec<String>), WriteError> {
     let read = settings::read(client.clone(), paths.to_vec()).await?;
     // Brokers are not told of this level.
     image.features.finalized_metadata_version = Some(LEVEL);
@@ -76,7 +76,7 @@ pub(super) async fn change<T>(
     let image = delta.after().clone();
     let (records, answer) = decide(&image);
     if records.is_empty() {
-        return Ok((answer, read));
+        return Ok((answer, paths.to_vec()));
     }
     let mut delta = MetadataDelta::new(image);
     if let Err(error) = delta.replay_all(&records) {
@@ -101,7 +101,7 @@ pub(super) async fn change<T>(
         }
         write_unless_changed(client, multi).await?;
     }
-    Ok((answer, settings::read(client.clone(), paths).await?))
+    Ok((answer, paths))
 }
 
 fn multis(delta: &MetadataDelta) -> Vec<Vec<Op>> {

@@ -1,10 +1,24 @@
 //! The registration of a broker: the ephemeral znode `/brokers/ids/N`.
+//!
+//! The znode of a killed process stays until its session ends. The next process replaces it earlier only if two checks show that
+//! the owner is gone: nobody answers at its addresses, and nobody answers in ZooKeeper. An address alone is not enough, because
+//! `localhost` or the name of a container can lead to the new process while the old one runs.
+//!
+//! The question in ZooKeeper is a write of the same data, which makes the version even. The owner answers with another one. Brokers
+//! of Apache Kafka do not, and they ignore both.
+
+use std::time::Duration;
 
 use metadata::zookeeper::znode::BrokerZnode;
-use zookeeper_client::{Client, Error, MultiWriteError, MultiWriteResult, MultiWriter};
+use net::reach::Reach;
+use tokio::time::timeout;
+use zookeeper_client::{Client, Error, MultiWriteError, MultiWriteResult, MultiWriter, OneshotWatcher, Stat};
 
-use crate::closer_look::{Seen, look_at_all};
+use crate::closer_look::look_at_each;
 use crate::ensemble::EPHEMERAL;
+
+/// How long the owner of a registration has to answer in ZooKeeper. Each start after a kill waits for this time.
+const ANSWER_PATIENCE: Duration = Duration::from_millis(300);
 
 /// What this process has registered.
 #[derive(Clone, Debug)]
@@ -41,23 +55,74 @@ pub enum RegistrationError {
     ZooKeeper(#[from] Error),
 }
 
-/// Creates the znode, and returns the broker epoch: the czxid.
-///
-/// A znode of a dead process stays until its session ends. If it has the addresses of this broker, the process that wrote
-/// it is gone, because this process listens there now. So it is replaced at once. If it has other addresses, and nobody
-/// answers there, this waits for the end of the session.
-pub(super) async fn register(
+/// Finds out whether the process that is registered as broker `id` lives. Returns the epoch of its registration if it has ended,
+/// and `None` if there is none or it hangs. The caller does not listen yet, so whoever is at an address is somebody else.
+pub(super) async fn check_predecessor(
     client: &Client,
     id: i32,
-    znode: &BrokerZnode,
-) -> Result<i64, RegistrationError> {
-    check_addresses(client, id, znode).await?;
+) -> Result<Result<Option<i64>, RegistrationError>, Error> {
     let path = BrokerZnode::path(id);
+    let (data, stat) = match client.get_data(&path).await {
+        Err(Error::NoNode) => return Ok(Ok(None)),
+        found => found?,
+    };
+    let listeners = BrokerZnode::decode(&data).map(|old| old.listeners).unwrap_or_default();
+    let reached = look_at_each(&listeners).join_all().await;
+    if reached.contains(&Reach::Answering) {
+        return Ok(Err(taken(id, &data)));
+    }
+    match owner_answers(client, &path, &data, &stat).await {
+        Ok(true) => Ok(Err(taken(id, &data))),
+        Ok(false) => Ok(Ok(reached.iter().any(|reach| *reach != Reach::Silent).then_some(stat.czxid))),
+        Err(Error::NoNode) => Ok(Ok(None)),
+        Err(error) => Err(error),
+    }
+}
+
+async fn owner_answers(client: &Client, path: &str, data: &[u8], stat: &Stat) -> Result<bool, Error> {
+    if !is_asked(stat) {
+        match client.set_data(path, data, Some(stat.version)).await {
+            // A broker of Apache Kafka can protect its znode. It would not answer anyway.
+            Err(Error::NoAuth) => return Ok(false),
+            written => written?,
+        };
+    }
+    let (_, now, watcher) = client.get_and_watch_data(path).await?;
+    if is_asked(&now) {
+        // The next read tells in both cases.
+        let _ = timeout(ANSWER_PATIENCE, watcher.changed()).await;
+    }
+    Ok(!is_asked(&client.get_data(path).await?.1))
+}
+
+/// A new registration has the version 1.
+fn is_asked(stat: &Stat) -> bool {
+    stat.version % 2 == 0
+}
+
+fn taken(id: i32, data: &[u8]) -> RegistrationError {
+    let first = BrokerZnode::decode(data).ok().and_then(|other| other.listeners.into_iter().next());
+    let address = first.map_or("an unknown address".to_owned(), |end| format!("{}:{}", end.host, end.port));
+    RegistrationError::IdTaken { id, address }
+}
+
+/// Creates the znode, and returns the broker epoch: the czxid.
+///
+/// The registration with the epoch `ended` is replaced at once if it has the addresses of this broker. For any other, this waits
+/// until its session ends. If that outlasts two timeouts, its process lives.
+pub(super) async fn register(
+    client: &Client,
+    own: &Registered,
+    ended: Option<i64>,
+) -> Result<i64, RegistrationError> {
+    let Registered { id, znode } = own;
+    check_addresses(client, *id, znode).await?;
+    let path = BrokerZnode::path(*id);
     loop {
         if let Some(epoch) = create(client, &path, &znode.encode()).await? {
             return Ok(epoch);
         }
-        let (data, stat) = match client.get_data(&path).await {
+        let (data, stat, watcher) = match client.get_and_watch_data(&path).await {
             Err(Error::NoNode) => continue,
             found => found?,
         };
@@ -65,35 +130,52 @@ pub(super) async fn register(
             // The answer to an earlier attempt was lost.
             return Ok(stat.czxid);
         }
-        let old = BrokerZnode::decode(&data).map(|old| old.listeners).unwrap_or_default();
-        if old == znode.listeners {
+        let has_ended = ended == Some(stat.czxid);
+        if has_ended && BrokerZnode::decode(&data).is_ok_and(|old| old.listeners == znode.listeners) {
             match client.delete(&path, Some(stat.version)).await {
                 Ok(()) | Err(Error::NoNode | Error::BadVersion) => {}
                 Err(error) => return Err(error.into()),
             }
             continue;
         }
-        let addresses: Vec<(String, u16)> = old.into_iter().map(|end| (end.host, end.port)).collect();
-        if let Some((host, port)) = addresses.first().cloned()
-            && look_at_all(addresses).await != Seen::Gone
-        {
-            return Err(RegistrationError::IdTaken { id, address: format!("{host}:{port}") });
+        tracing::warn!(
+            "Another process is registered as broker {id}. This one waits until that session has ended"
+        );
+        if timeout(2 * client.session_timeout(), watcher.changed()).await.is_err() && !has_ended {
+            return Err(taken(*id, &data));
         }
-        tracing::info!("Broker {id} waits until the session of its last process has ended");
-        let (_, watcher) = client.check_and_watch_stat(&path).await?;
-        watcher.changed().await;
     }
 }
 
-/// Replaces the registration of this process in one step, and returns the new broker epoch.
-pub(super) async fn replace(client: &Client, id: i32, znode: &BrokerZnode) -> Result<i64, Error> {
+/// The epoch of the registration and a watch on it, if it is one of this session. Answers a process that asks whether this one
+/// lives.
+pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, OneshotWatcher)>, Error> {
     let path = BrokerZnode::path(id);
+    let (data, stat, watcher) = match client.get_and_watch_data(&path).await {
+        Err(Error::NoNode) => return Ok(None),
+        found => found?,
+    };
+    if stat.ephemeral_owner != client.session_id().0 {
+        return Ok(None);
+    }
+    if is_asked(&stat) {
+        tracing::warn!(
+            "Somebody else has written the registration of broker {id}. Has a second process this id?"
+        );
+        client.set_data(&path, &data, Some(stat.version)).await?;
+    }
+    Ok(Some((stat.czxid, watcher)))
+}
+
+/// Replaces the registration of this process in one step, and returns the new broker epoch.
+pub(super) async fn replace(client: &Client, own: &Registered) -> Result<i64, Error> {
+    let path = BrokerZnode::path(own.id);
     let stat = client.check_stat(&path).await?;
     // Without a registration of this session, there is a newer one, or there will be one soon.
-    let own = stat.filter(|stat| stat.ephemeral_owner == client.session_id().0).ok_or(Error::NoNode)?;
+    let stat = stat.filter(|stat| stat.ephemeral_owner == client.session_id().0).ok_or(Error::NoNode)?;
     let mut multi = client.new_multi_writer();
-    multi.add_delete(&path, Some(own.version))?;
-    create_with(multi, &path, &znode.encode()).await?.ok_or(Error::NodeExists)
+    multi.add_delete(&path, Some(stat.version))?;
+    create_with(multi, &path, &own.znode.encode()).await?.ok_or(Error::NodeExists)
 }
 
 /// `None` if the znode exists.

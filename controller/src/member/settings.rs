@@ -1,72 +1,93 @@
 //! The configurations, quotas, credentials and ACLs in ZooKeeper, as every broker follows them.
 //!
 //! Whoever changes one writes a notification afterwards. A notification only names the znode that must be read again.
+//!
+//! Invariant: the broker gets the states of a znode in their order. A session never reads an older state after a newer one, and
+//! each reader has the turn from its read until the broker has the result.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use metadata::MetadataImage;
 use metadata::zookeeper::{Znode, diff};
+use parking_lot::Mutex;
 use zookeeper_client::{Client, Error};
 
-use super::Znodes;
+use super::{Observer, Znodes};
 use crate::ensemble::reader::Reader;
 use crate::ensemble::watcher::{Found, Notifications, Target};
 
-/// What was read so far.
-#[derive(Default)]
+/// The way from ZooKeeper to the broker. Clones share it.
+#[derive(Clone)]
 pub(super) struct Settings {
-    notifications: Notifications,
+    observer: Observer,
+    turn: Arc<tokio::sync::Mutex<()>>,
     /// The znodes that the observer knows.
-    known: BTreeSet<String>,
+    known: Arc<Mutex<BTreeSet<String>>>,
+}
+
+/// The watches of one client, and the notifications that it has seen.
+pub(super) struct Following {
+    reader: Reader,
+    notifications: Notifications,
 }
 
 impl Settings {
+    pub(super) fn new(observer: Observer, turn: Arc<tokio::sync::Mutex<()>>) -> Self {
+        Self { observer, turn, known: Arc::default() }
+    }
+
     /// Reads everything, and sets the watches on the notifications.
-    pub(super) async fn begin(
-        &mut self,
-        reader: &mut Reader,
-        observe: &(dyn Fn(Znodes) -> i64 + Send + Sync),
-    ) -> Result<(), Error> {
+    pub(super) async fn begin(&self, client: Client) -> Result<Following, Error> {
+        let _turn = self.turn.lock().await;
+        client.sync("/").await?;
+        let mut reader = Reader::new(client);
         let (tree, notifications) = reader.read_settings().await?;
-        self.notifications = notifications;
-        let now: BTreeSet<String> = tree.iter().map(|(path, _)| path.to_owned()).collect();
-        let gone = self.known.difference(&now).map(|path| (path.clone(), None));
+        let known = std::mem::take(&mut *self.known.lock());
+        let gone = known.into_iter().filter(|path| tree.get(path).is_none()).map(|path| (path, None));
         let found = tree.iter().map(|(path, znode)| (path.to_owned(), Some(znode.clone())));
-        observe(found.chain(gone).collect());
-        self.known = now;
-        Ok(())
+        self.observe(found.chain(gone).collect());
+        Ok(Following { reader, notifications })
     }
 
     /// Waits for notifications, and reads what they name. Ends with the connection.
-    pub(super) async fn follow(
-        &mut self,
-        reader: &mut Reader,
-        observe: &(dyn Fn(Znodes) -> i64 + Send + Sync),
-    ) -> Result<Infallible, Error> {
+    pub(super) async fn follow(&self, following: Following) -> Result<Infallible, Error> {
+        let Following { mut reader, mut notifications } = following;
         loop {
             let mut changed = BTreeSet::new();
             for target in reader.fired().await.into_iter().flatten() {
                 let Found::Children(names) = reader.read(&target).await? else { continue };
-                let unread = self.notifications.unread(target.path(), &names);
+                let unread = notifications.unread(target.path(), &names);
                 for path in diff::children(&MetadataImage::empty(), target.path(), &unread).read {
                     let notification = reader.read(&Target::Data(path.clone())).await?;
                     changed.extend(named(&path, notification.data()));
                 }
             }
-            let mut znodes = Vec::new();
-            for path in changed {
-                let znode = reader.read(&Target::Data(path.clone())).await?.data().cloned();
-                match znode {
-                    Some(_) => self.known.insert(path.clone()),
-                    None => self.known.remove(&path),
-                };
-                znodes.push((path, znode));
-            }
-            if !znodes.is_empty() {
-                observe(znodes);
+            if !changed.is_empty() {
+                let paths: Vec<String> = changed.into_iter().collect();
+                let _turn = self.turn.lock().await;
+                let znodes = reader.data(&paths).await?;
+                self.observe(paths.into_iter().zip(znodes).collect());
             }
         }
+    }
+
+    /// Reads znodes, and passes them on. Returns the offset of the change in the broker's metadata.
+    pub(super) async fn refresh(&self, client: Client, paths: Vec<String>) -> Result<i64, Error> {
+        let _turn = self.turn.lock().await;
+        Ok(self.observe(read_newest(client, paths).await?))
+    }
+
+    fn observe(&self, znodes: Znodes) -> i64 {
+        let mut known = self.known.lock();
+        for (path, znode) in &znodes {
+            match znode {
+                Some(_) => known.insert(path.clone()),
+                None => known.remove(path),
+            };
+        }
+        (self.observer)(znodes)
     }
 }
 
@@ -80,6 +101,12 @@ fn named(path: &str, notification: Option<&Znode>) -> Vec<String> {
             Vec::new()
         }
     }
+}
+
+/// Reads znodes with all that was written before. The server of this session may be behind that of the writer.
+pub(super) async fn read_newest(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
+    client.sync("/").await?;
+    read(client, paths).await
 }
 
 /// Reads znodes once.

@@ -34,6 +34,7 @@ use metadata::loader::Loader;
 use metadata::zookeeper::znode::{Place, TopicZnode};
 use metadata::zookeeper::{Op, Znode, diff, load, op};
 use metadata::{MetadataImage, snapshot};
+use net::client::ClientLimits;
 use net::steady_ms;
 use protocol::features::MetadataVersion;
 use protocol::records::Record;
@@ -46,7 +47,7 @@ use self::keeper::{Command, Elected, Keeper, News};
 use self::succession::Candidate;
 use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::deletions::Deletions;
-use crate::ensemble::Ensemble;
+use crate::ensemble::Sessions;
 use crate::ensemble::watcher::{Age, Found, NOTIFICATIONS, Notifications, Target, is_overwritten};
 use crate::entropy::Entropy;
 use crate::event::Event;
@@ -64,11 +65,7 @@ type FailedDirs = BTreeMap<i32, u32>;
 /// How this node reaches ZooKeeper, and who it is.
 #[derive(Debug)]
 pub struct Settings {
-    ensemble: Ensemble,
-    /// The id of this broker.
-    broker_id: i32,
-    /// The epoch of this broker; -1 until it is registered.
-    broker_epoch: watch::Receiver<i64>,
+    candidate: Candidate,
     /// Gets the controller epoch while this node is the active controller.
     leads: watch::Sender<Option<i32>>,
     deletions: Deletions,
@@ -93,7 +90,7 @@ pub(crate) struct Links {
 impl Settings {
     /// The settings of the candidate `broker_id`. `broker_epoch` is -1 until its broker is registered.
     pub(crate) fn new(
-        ensemble: Ensemble,
+        sessions: Sessions,
         broker_id: i32,
         broker_epoch: watch::Receiver<i64>,
     ) -> (Self, Links) {
@@ -102,9 +99,14 @@ impl Settings {
         let (reporter, reports) = mpsc::unbounded_channel();
         let (failed_dirs, failures) = watch::channel(FailedDirs::new());
         let links = Links { leading, deletions: deletions.clone(), reports: reporter, failed_dirs: failures };
-        let settings =
-            Self { ensemble, broker_id, broker_epoch, leads, deletions, replicas_gone, reports, failed_dirs };
-        (settings, links)
+        let (listener, limits) = Default::default();
+        let candidate = Candidate { sessions, broker_id, broker_epoch, listener, limits };
+        (Self { candidate, leads, deletions, replicas_gone, reports, failed_dirs }, links)
+    }
+
+    /// The candidate watches over the controller by this listener. Without one, it waits for the end of that session.
+    pub(crate) fn reaching(self, listener: String, limits: Arc<ClientLimits>) -> Self {
+        Self { candidate: Candidate { listener, limits, ..self.candidate }, ..self }
     }
 }
 
@@ -168,10 +170,7 @@ impl ZooKeeperStore {
     pub fn start(settings: Settings, entropy: Entropy) -> Self {
         let (commands, orders) = mpsc::unbounded_channel();
         let (reporter, news) = mpsc::unbounded_channel();
-        let Settings { ensemble, broker_id, broker_epoch, .. } = &settings;
-        let (ensemble, broker_epoch) = (ensemble.clone(), broker_epoch.clone());
-        let candidate = Candidate { ensemble, broker_id: *broker_id, broker_epoch };
-        let keeper = Keeper::new(candidate, orders, reporter);
+        let keeper = Keeper::new(settings.candidate.clone(), orders, reporter);
         let store = Self::new(settings, entropy, commands, news);
         tokio::spawn(keeper.run(store.stop.clone()));
         store
@@ -182,7 +181,7 @@ impl ZooKeeperStore {
     pub(crate) fn with_steps(settings: Settings, entropy: Entropy, seed: u64) -> (Self, steps::Steps) {
         let (commands, orders) = mpsc::unbounded_channel();
         let (reporter, news) = mpsc::unbounded_channel();
-        let steps = steps::Steps::new(settings.broker_id, orders, reporter, seed);
+        let steps = steps::Steps::new(settings.candidate.broker_id, orders, reporter, seed);
         (Self::new(settings, entropy, commands, news), steps)
     }
 

@@ -1,4 +1,4 @@
-//! The metric families of the controller: `kafka.controller` and `kafka.server:type=raft-metrics`.
+//! The metric families of the controller: `kafka.controller`, `kafka.server:type=raft-metrics` and the session with ZooKeeper.
 
 use controller::{ControllerSnapshot, TimesSnapshot};
 use metadata::MetadataImage;
@@ -9,6 +9,7 @@ use super::text::{Kind, Text};
 pub(super) fn write(text: &mut Text, controller: &ControllerSnapshot, image: &MetadataImage) {
     write_controller(text, controller, image);
     write_raft(text, controller);
+    write_session(text, controller);
 }
 
 fn write_controller(text: &mut Text, controller: &ControllerSnapshot, image: &MetadataImage) {
@@ -101,6 +102,26 @@ fn write_raft(text: &mut Text, controller: &ControllerSnapshot) {
         "commit_latency",
         "Time from the append of metadata to its commit, in ms.",
         &controller.commits,
+    );
+}
+
+fn write_session(text: &mut Text, controller: &ControllerSnapshot) {
+    let Some(session) = &controller.session else { return };
+    let name = |name: &str| format!("kafka_server_sessionexpirelistener_{name}");
+    text.family(&name("sessionstate"), Kind::Gauge, "State of the broker's session with ZooKeeper.")
+        .sample(&[("state", session.state())], 1);
+    let help = "1 while the broker is registered in ZooKeeper, as far as it can know.";
+    text.gauge("minikafka_zookeeper_registered", help, u8::from(session.is_registered));
+    text.counter(&name("zookeepersyncconnects_total"), "Connections to ZooKeeper.", session.connects);
+    text.counter(
+        &name("zookeeperdisconnects_total"),
+        "Connections to ZooKeeper that ended.",
+        session.disconnects,
+    );
+    text.counter(
+        &name("zookeeperexpires_total"),
+        "Sessions with ZooKeeper that expired.",
+        session.expirations,
     );
 }
 

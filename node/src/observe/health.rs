@@ -3,7 +3,8 @@
 //! - Live: every important loop of the process has just answered a call.
 //! - Ready: the broker was unfenced since its start, and has applied all metadata that this node knows to be committed.
 //!   Every replica of this broker is open, and every log directory works. A node that is only a controller is ready
-//!   while the quorum has a leader.
+//!   while the quorum has a leader. In ZooKeeper mode the broker must be registered there. Without a connection it counts as
+//!   registered for as long as a session lasts.
 
 use std::future::Future;
 use std::time::Duration;
@@ -25,15 +26,19 @@ pub(super) struct HealthVerdict {
     bad: &'static str,
     /// The problems, as text. Empty if all is well.
     pub(super) reasons: Vec<String>,
+    /// The state of the session with ZooKeeper, if the check is about it.
+    session: Option<&'static str>,
 }
 
 impl HealthVerdict {
     /// The body of the HTTP answer.
     pub(super) fn to_json(&self) -> String {
         let status = if self.reasons.is_empty() { self.good } else { self.bad };
-        let mut text = json!({ "status": status, "reasons": self.reasons }).to_string();
-        text.push('\n');
-        text
+        let mut body = json!({ "status": status, "reasons": self.reasons });
+        if let Some(session) = self.session {
+            body["zookeeper"] = session.into();
+        }
+        format!("{body}\n")
     }
 }
 
@@ -55,7 +60,7 @@ pub(super) async fn live(observed: &Observed) -> HealthVerdict {
         controller,
     );
     let reasons = [data, control, controller].into_iter().flatten().collect();
-    HealthVerdict { good: "live", bad: "not live", reasons }
+    HealthVerdict { good: "live", bad: "not live", reasons, session: None }
 }
 
 /// Checks that a runtime runs a new task.
@@ -99,7 +104,19 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
     if observed.is_broker {
         reasons.extend(observed.probe.unready());
     }
-    HealthVerdict { good: "ready", bad: "not ready", reasons }
+    let session = observed.controller.get().and_then(|controller| controller.metrics().session);
+    if let Some(session) = session.filter(|session| !session.is_registered) {
+        reasons.push(match session.is_connected {
+            true => "the broker is not registered in ZooKeeper".to_owned(),
+            false => "the broker has no session with ZooKeeper".to_owned(),
+        });
+    }
+    HealthVerdict {
+        good: "ready",
+        bad: "not ready",
+        reasons,
+        session: session.map(|session| session.state()),
+    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! ZooKeeper mode, the built-in server, and the migration to KRaft.
 
+mod changes;
 mod migration;
 mod mode;
 mod server;
+mod sessions;
 mod steps;

@@ -10,7 +10,7 @@ use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::kafka_tools::Tools;
 use minikafka_tests::load::Committer;
 use minikafka_tests::needs::Need;
-use minikafka_tests::node::{Node, PATIENCE, Target};
+use minikafka_tests::node::{CLUSTER_ID, Node, PATIENCE, Target};
 use minikafka_tests::setup;
 use minikafka_tests::wire::{Wire, batch, name};
 use minikafka_tests::zookeeper::ZooKeeper;
@@ -23,6 +23,8 @@ use protocol::messages::{
 };
 use protocol::{ErrorCode, StrBytes};
 use uuid::Uuid;
+
+use crate::changes::set_config;
 
 const CONFIGS: &str = "kafka.admin.ConfigCommand";
 const CONSUMER: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
@@ -294,6 +296,27 @@ fn a_cluster_of_three_becomes_a_quorum() {
         cluster.wait_identical(&[1, 2, 3], "t", partition);
     }
     cluster.nodes.iter_mut().for_each(Node::stop);
+}
+
+#[test]
+fn a_segment_size_that_kraft_mode_refuses_is_raised_and_named() {
+    let server = ZooKeeper::start();
+    let mut node = Node::prepared(Target::Ours, &[]);
+    let mut znodes = server.znodes("");
+    for folder in ["", "/cluster", "/brokers", "/brokers/ids", "/brokers/topics", "/config", "/config/topics"]
+    {
+        znodes.create(&format!("/kafka{folder}"), "");
+    }
+    znodes.create("/kafka/cluster/id", &format!(r#"{{"version":"1","id":"{CLUSTER_ID}"}}"#));
+    znodes.create("/kafka/brokers/topics/t", r#"{"version":1,"partitions":{"0":[2]}}"#);
+    znodes.create("/kafka/config/topics/t", r#"{"version":1,"config":{"segment.bytes":"10000"}}"#);
+    let ended = migrate(&[], &server, &node.config(), &["--standalone"]);
+    let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
+    assert!(said.contains("segment.bytes of topic t is raised from 10000 to 1048576"), "{said}");
+    assert!(said.contains("more than an hour ahead"), "{said}");
+    node.start();
+    let mut wire = Wire::connect(&node.bootstrap()).expect("the broker listens");
+    assert_eq!(set_config(&mut wire, "t", "retention.ms", "5000"), ErrorCode::NONE);
 }
 
 /// The only file of the metadata log before the first start.

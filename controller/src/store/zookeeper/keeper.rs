@@ -117,7 +117,7 @@ impl Keeper {
     async fn work(&mut self) -> String {
         let mut session = None;
         loop {
-            let client = self.candidate.ensemble.connect(&mut session).await;
+            let client = self.candidate.sessions.connect(&mut session).await;
             self.client = Some(client.clone());
             while !client.state().is_terminated() {
                 let setback = self.stand_for_election(&client).await;

@@ -14,6 +14,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use metadata::image::Endpoint;
 use metadata::zookeeper::Op;
 use metadata::zookeeper::znode::{BrokerZnode, ControllerEpochZnode, ControllerZnode};
 use net::client::{ClientLimits, Connection};
@@ -24,24 +25,26 @@ use zookeeper_client::{Client, Error};
 use super::election::Epoch;
 use crate::closer_look::{Seen, look_at_all};
 use crate::ensemble::writer::{WriteError, write};
-use crate::ensemble::{Ensemble, PAUSE};
+use crate::ensemble::{PAUSE, Sessions};
 
 /// The pause before the next attempt to reach a controller that was never reached.
 const UNREACHED: Duration = Duration::from_secs(1);
 /// How often a candidate asks the controller's broker for a sign of life, and how long it waits for one.
 const QUIET: Duration = Duration::from_secs(1);
-/// How long the opening of a connection may take.
-const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A node that stands for election.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Candidate {
     /// The way to ZooKeeper.
-    pub(super) ensemble: Ensemble,
+    pub(super) sessions: Sessions,
     /// The id of its broker.
     pub(super) broker_id: i32,
     /// The epoch of its broker; -1 until it is registered.
     pub(super) broker_epoch: watch::Receiver<i64>,
+    /// The listener by which a controller reaches brokers.
+    pub(super) listener: String,
+    /// The limits and the security of such connections.
+    pub(super) limits: Arc<ClientLimits>,
 }
 
 /// Completes when `/controller` of a dead process is deleted. If that cannot be found out, this never completes.
@@ -65,14 +68,14 @@ async fn watch_over(client: &Client, candidate: &Candidate, epoch: Epoch) -> Res
             let _ = candidate.broker_epoch.clone().wait_for(|epoch| *epoch >= 0).await;
             break;
         }
-        let addresses = addresses(client, controller).await?;
-        let Some(connection) = connect(&addresses).await else {
+        let listeners = listeners(client, controller).await?;
+        let Some(connection) = connect(candidate, &listeners).await else {
             // It is elected before its broker is registered.
             tokio::time::sleep(UNREACHED).await;
             continue;
         };
         end_of(&connection).await;
-        if look_at_all(addresses).await != Seen::There {
+        if look_at_all(&listeners).await != Seen::There {
             break;
         }
         tokio::time::sleep(PAUSE).await;
@@ -97,23 +100,17 @@ async fn end_of(connection: &Connection) {
     }
 }
 
-/// The addresses of a broker; none if it is not registered.
-async fn addresses(client: &Client, broker: i32) -> Result<Vec<(String, u16)>, Error> {
-    let listeners = match client.get_data(&BrokerZnode::path(broker)).await {
-        Ok((data, _)) => BrokerZnode::decode(&data).map(|znode| znode.listeners).unwrap_or_default(),
-        Err(Error::NoNode) => Vec::new(),
-        Err(error) => return Err(error),
-    };
-    Ok(listeners.into_iter().map(|listener| (listener.host, listener.port)).collect())
+/// The listeners of a broker; none if it is not registered.
+async fn listeners(client: &Client, broker: i32) -> Result<Vec<Endpoint>, Error> {
+    match client.get_data(&BrokerZnode::path(broker)).await {
+        Ok((data, _)) => Ok(BrokerZnode::decode(&data).map(|znode| znode.listeners).unwrap_or_default()),
+        Err(Error::NoNode) => Ok(Vec::new()),
+        Err(error) => Err(error),
+    }
 }
 
-/// A connection to one of the addresses.
-async fn connect(addresses: &[(String, u16)]) -> Option<Connection> {
-    let limits = Arc::new(ClientLimits { connect_timeout: PATIENCE, ..ClientLimits::default() });
-    for (host, port) in addresses {
-        if let Ok(connection) = Connection::open(host, *port, Arc::clone(&limits)).await {
-            return Some(connection);
-        }
-    }
-    None
+/// A connection like those of a controller, with their TLS and their login.
+async fn connect(candidate: &Candidate, listeners: &[Endpoint]) -> Option<Connection> {
+    let listener = listeners.iter().find(|listener| listener.name == candidate.listener)?;
+    Connection::open(&listener.host, listener.port, Arc::clone(&candidate.limits)).await.ok()
 }

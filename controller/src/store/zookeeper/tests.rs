@@ -11,6 +11,7 @@ use protocol::records::TopicRecord;
 use zookeeper_client::{Acls, Client, CreateMode};
 
 use super::*;
+use crate::ensemble::Ensemble;
 use crate::store::conformance::{
     VERSION, appends_in_order, refuses_what_does_not_fit, reports_everything_before_it_leads, stops_in_order,
     topics, until_it_leads, wait_for,
@@ -32,7 +33,7 @@ fn connect(server: &Service) -> String {
 
 fn store(server: &Service, broker_id: i32) -> ZooKeeperStore {
     let ensemble = Ensemble { connect: connect(server), session_timeout: Duration::from_secs(1) };
-    let (settings, _) = Settings::new(ensemble, broker_id, watch::channel(-1).1);
+    let (settings, _) = Settings::new(Sessions::new(ensemble), broker_id, watch::channel(-1).1);
     ZooKeeperStore::start(settings, Entropy::from_seed([broker_id as u8; 32]))
 }
 
@@ -217,7 +218,7 @@ async fn a_controller_does_not_notice_a_short_absence_of_zookeeper() {
 #[tokio::test]
 async fn a_topic_is_read_once_however_often_the_folder_changes() {
     let ensemble = Ensemble { connect: String::new(), session_timeout: Duration::from_secs(1) };
-    let (settings, _) = Settings::new(ensemble, 1, watch::channel(-1).1);
+    let (settings, _) = Settings::new(Sessions::new(ensemble), 1, watch::channel(-1).1);
     let (commands, mut commanded) = mpsc::unbounded_channel();
     let (reporter, news) = mpsc::unbounded_channel();
     let mut store = ZooKeeperStore::new(settings, Entropy::from_seed([1; 32]), commands, news);

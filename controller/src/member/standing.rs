@@ -1,0 +1,88 @@
+//! How a broker stands with ZooKeeper, for its health check and its metrics.
+
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+/// The session of a broker at one moment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SessionSnapshot {
+    /// Whether there is a connection with a session.
+    pub is_connected: bool,
+    /// Whether the broker has its znode. Without a connection, that holds for as long as a session lasts.
+    pub is_registered: bool,
+    /// How often a connection was made.
+    pub connects: u64,
+    /// How often a connection has ended.
+    pub disconnects: u64,
+    /// How often a new session has replaced an expired one.
+    pub expirations: u64,
+}
+
+impl SessionSnapshot {
+    /// The state, with the name that Kafka's `SessionState` has for it.
+    pub fn state(&self) -> &'static str {
+        if self.is_connected { "CONNECTED" } else { "CONNECTING" }
+    }
+}
+
+/// What is known of the session.
+#[derive(Debug)]
+pub(crate) struct Standing {
+    session_timeout: Duration,
+    /// The last news, and the end of the last connection while there is none.
+    known: Mutex<(SessionSnapshot, Option<Instant>)>,
+}
+
+impl Standing {
+    pub(super) fn new(session_timeout: Duration) -> Self {
+        Self { session_timeout, known: Mutex::default() }
+    }
+
+    pub(super) fn set_connected(&self, is_connected: bool, now: Instant) {
+        let (session, lost_at) = &mut *self.known.lock();
+        if std::mem::replace(&mut session.is_connected, is_connected) != is_connected {
+            session.connects += u64::from(is_connected);
+            session.disconnects += u64::from(!is_connected);
+            *lost_at = (!is_connected).then_some(now);
+        }
+    }
+
+    pub(super) fn set_registered(&self, is_registered: bool) {
+        self.known.lock().0.is_registered = is_registered;
+    }
+
+    pub(super) fn has_expired(&self) {
+        let (session, _) = &mut *self.known.lock();
+        session.expirations += 1;
+        session.is_registered = false;
+    }
+
+    pub(crate) fn at(&self, now: Instant) -> SessionSnapshot {
+        let (session, lost_at) = *self.known.lock();
+        let may_live = lost_at.is_none_or(|lost_at| now.duration_since(lost_at) < self.session_timeout);
+        SessionSnapshot { is_registered: session.is_registered && may_live, ..session }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_registration_outlasts_its_connection_for_one_session() {
+        let (standing, start) = (Standing::new(Duration::from_secs(18)), Instant::now());
+        let at = |second| start + Duration::from_secs(second);
+        standing.set_connected(true, at(0));
+        standing.set_registered(true);
+        standing.set_connected(false, at(10));
+        standing.set_connected(false, at(20));
+        assert_eq!([27, 28].map(|second| standing.at(at(second)).is_registered), [true, false]);
+        standing.set_connected(true, at(30));
+        assert!(standing.at(at(30)).is_registered, "ZooKeeper was away, and has kept the session");
+        standing.has_expired();
+        let counts = SessionSnapshot { connects: 2, disconnects: 1, expirations: 1, ..Default::default() };
+        assert_eq!(standing.at(at(31)), SessionSnapshot { is_connected: true, ..counts });
+    }
+}
