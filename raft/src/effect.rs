@@ -88,7 +88,7 @@ pub enum Peer {
 /// Why records were not appended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
-    /// This node is not the leader of that epoch.
+    /// This node is not the leader of that epoch, or [`Effect::Leading`] has not come yet.
     #[error("not the leader of that epoch")]
     Fenced,
     /// A batch would exceed 8 MiB.
@@ -120,6 +120,12 @@ pub enum UpgradeError {
     },
 }
 
+/// How two quorums with the same cluster id come about, and what to do.
+pub const TWO_QUORUMS: &str = "Two quorums have the same cluster id: new voters in controller.quorum.voters were started \
+    without the old ones, or most controllers have lost their disks. To keep the old metadata, stop all nodes, format \
+    the new controllers again, and start the old controllers first. To give up the metadata of a node, remove its \
+    folder __cluster_metadata-0";
+
 /// Why a node stopped.
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
@@ -129,13 +135,29 @@ pub enum Fault {
     /// The bytes are not a valid log: a wrong CRC, a gap in the offsets, or an unknown control record.
     #[error("metadata log content: {0}")]
     Content(#[from] crate::batch::BatchError),
-    /// The leader asks this node to remove committed records.
-    #[error("leader asks to truncate to {to}, below the high watermark {high_watermark}")]
-    TruncationBelowHighWatermark {
-        /// The offset to truncate to.
-        to: i64,
-        /// The high watermark of this node.
-        high_watermark: i64,
+    /// The leader's log does not continue the committed records of this node.
+    #[error(
+        "node {leader_id} leads the quorum, but lacks committed metadata that this node has, at offset {offset}. \
+         {TWO_QUORUMS}"
+    )]
+    LeaderLacksRecords {
+        /// The leader.
+        leader_id: i32,
+        /// An offset at which the logs differ.
+        offset: i64,
+    },
+    /// Two nodes have won the same epoch.
+    #[error(
+        "node {other} leads the quorum in epoch {epoch}, but lacks the committed metadata of node {known}, which \
+         has led the same epoch. {TWO_QUORUMS}"
+    )]
+    TwoLeaders {
+        /// The epoch.
+        epoch: i32,
+        /// The leader that this node knows.
+        known: i32,
+        /// The other one.
+        other: i32,
     },
     /// The epoch is the largest possible number. No quorum reaches it by itself, so a peer must have claimed it.
     #[error("epoch {} has no successor for another election", i32::MAX)]

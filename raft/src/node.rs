@@ -11,9 +11,11 @@
 //! - `epoch` never goes down. `voted` changes at most once per epoch, from none to a candidate.
 //! - Leader, vote and epoch are persisted (an effect) before any message tells other nodes about them.
 //! - `high_watermark` never goes down, and the log is never truncated below it.
+//! - A leader appends data only after the first batch of its epoch is committed.
 //! - An observer is always Unattached or Follower.
 
 mod begin_end;
+mod committed;
 mod connections;
 mod control_log;
 mod describe;
@@ -40,6 +42,7 @@ use crate::quorum_state::QuorumState;
 use crate::replica::{Endpoint, OffsetAndEpoch, ReplicaKey};
 use crate::rng::Rng;
 use crate::voters::{VoterHistory, VoterSet};
+use committed::Committed;
 use connections::Connections;
 use leader::Leader;
 use newcomer::Newcomers;
@@ -120,6 +123,7 @@ pub struct Node<L> {
     role: Role,
     history: VoterHistory,
     high_watermark: Option<i64>,
+    committed: Committed,
     persisted: Option<QuorumState>,
     announced_leader: (Option<i32>, i32),
     connections: Connections,
@@ -167,6 +171,7 @@ impl<L: Log> Node<L> {
             role: Role::Unattached(Unattached { leader_id: None, election_deadline: i64::MAX }),
             history: VoterHistory::new(config.static_voters.clone()),
             high_watermark: None,
+            committed: Committed::default(),
             persisted: quorum_state.clone(),
             announced_leader: (None, 0),
             connections: Connections::default(),
@@ -339,7 +344,8 @@ impl<L: Log> Node<L> {
     }
 
     fn handle_append(&mut self, id: u64, epoch: i32, batches: Vec<Vec<bytes::Bytes>>) -> Result<(), Fault> {
-        let result = if epoch == self.epoch && matches!(self.role, Role::Leader(_)) {
+        let is_leading = matches!(&self.role, Role::Leader(leader) if leader.high_watermark.is_some());
+        let result = if epoch == self.epoch && is_leading {
             self.append_data(batches)?
         } else {
             Err(AppendError::Fenced)

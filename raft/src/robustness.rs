@@ -297,7 +297,8 @@ proptest! {
             // Only a leader that itself breaks the protocol may stop a node.
             let fault = effects.iter().find(|effect| matches!(effect, Effect::Fault(_)));
             if let Some(Effect::Fault(fault)) = fault {
-                prop_assert!(matches!(fault, crate::Fault::TruncationBelowHighWatermark { .. }), "{fault}");
+                use crate::Fault::{LeaderLacksRecords, TwoLeaders};
+                prop_assert!(matches!(fault, LeaderLacksRecords { .. } | TwoLeaders { .. }), "{fault}");
                 return Ok(());
             }
         }

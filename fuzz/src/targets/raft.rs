@@ -183,7 +183,7 @@ impl Bench {
                 }
                 Effect::Fault(fault) => {
                     let is_known = match fault {
-                        Fault::TruncationBelowHighWatermark { .. } => true,
+                        Fault::LeaderLacksRecords { .. } | Fault::TwoLeaders { .. } => true,
                         Fault::NoEpochLeft => self.persisted.leader_epoch == i32::MAX,
                         _ => false,
                     };

@@ -74,11 +74,11 @@ impl<L: Log> Node<L> {
         for batch in batch::batches(bytes) {
             let batch = batch?;
             next = Some(batch.next_offset());
-            if batch.is_control() {
-                for (offset, record) in control::decode_batch(&batch)? {
-                    self.follow_control(offset, &record);
-                }
+            let records = if batch.is_control() { control::decode_batch(&batch)? } else { Vec::new() };
+            for (offset, record) in &records {
+                self.follow_control(*offset, record);
             }
+            self.committed.note(&batch, &records, self.history.kraft_version() == 0);
         }
         Ok(next)
     }

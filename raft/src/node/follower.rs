@@ -124,6 +124,7 @@ impl<L: Log> Node<L> {
         if response.top_level_error != ErrorCode::NONE {
             return Ok(false);
         }
+        self.check_one_leader(response)?;
         // Only one candidate may know an epoch without a leader. If it loses its disk, an observer with that epoch would be
         // ahead of the quorum, and could start no election. So an observer keeps its epoch, and looks for a leader.
         let is_leaderless = response.leader.epoch > self.epoch && response.leader.id.is_none();
@@ -148,7 +149,9 @@ impl<L: Log> Node<L> {
         self.alarms = 0;
         self.lost_elections = 0;
         self.newcomers.forget_others();
+        self.committed.compared_in = Some(self.epoch);
         if offset != self.log.log_end_offset() {
+            self.compare(offset, response)?;
             return Ok(true);
         }
         if let Some(diverging) = response.diverging_epoch {
@@ -158,6 +161,7 @@ impl<L: Log> Node<L> {
             if id.offset < 0 || id.epoch < 0 {
                 return Ok(false);
             }
+            self.check_uncommitted(id.offset)?;
             self.log.start_snapshot(id)?;
             if let Role::Follower(follower) = &mut self.role {
                 follower.download = Some(Download::new(id));
@@ -188,19 +192,21 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// Removes records that the leader does not have. `diverging` is the end of the last
-    /// common epoch in the leader's log.
-    fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
-        let log_start = self.log.log_start_offset();
-        let to = match self.log.end_offset_for_epoch(diverging.epoch) {
+    /// Where this log and the leader's part, at the latest. `diverging` is the end of the last common epoch in the
+    /// leader's log.
+    pub(super) fn common_end(&self, diverging: OffsetAndEpoch) -> i64 {
+        match self.log.end_offset_for_epoch(diverging.epoch) {
             Some(local) if local.epoch == diverging.epoch => local.offset.min(diverging.offset),
             Some(local) => local.offset,
-            None => log_start,
-        };
-        if let Some(high_watermark) = self.high_watermark.filter(|high_watermark| to < *high_watermark) {
-            return Err(Fault::TruncationBelowHighWatermark { to, high_watermark });
+            None => self.log.log_start_offset(),
         }
-        let to = to.max(log_start);
+    }
+
+    /// Removes records that the leader does not have.
+    fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
+        let to = self.common_end(diverging);
+        self.check_uncommitted(to)?;
+        let to = to.max(self.log.log_start_offset());
         if to >= self.log.log_end_offset() {
             return Ok(false);
         }

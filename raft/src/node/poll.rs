@@ -6,7 +6,7 @@ use super::connections::Sent;
 use crate::effect::{Effect, Fault, Peer};
 use crate::log::Log;
 use crate::message::{FetchRequest, FetchSnapshotRequest, Request};
-use crate::replica::Address;
+use crate::replica::{Address, OffsetAndEpoch, ReplicaKey};
 
 impl<L: Log> Node<L> {
     /// Does everything that is due at `now_ms`.
@@ -131,7 +131,7 @@ impl<L: Log> Node<L> {
 
     /// Fetches from `peer`, unless another fetch is in flight.
     fn fetch_from(&mut self, peer: Peer) {
-        if self.connections.is_fetching() {
+        if self.connections.is_fetching() || !self.connections.is_ready(peer, self.now_ms) {
             return;
         }
         let cluster_id = Some(self.config.cluster_id.clone());
@@ -152,15 +152,22 @@ impl<L: Log> Node<L> {
             self.send(peer, sent, Request::FetchSnapshot(request));
             return;
         }
-        let fetch_offset = self.log.log_end_offset();
+        let (position, replica, max_wait_ms, max_bytes) = match self.position_to_compare() {
+            Some(position) => (position, ReplicaKey { id: -1, directory_id: None }, 0, 1),
+            None => {
+                let end = OffsetAndEpoch { offset: self.log.log_end_offset(), epoch: self.last_epoch() };
+                (end, replica, i32::try_from(self.config.fetch_max_wait_ms).unwrap_or(i32::MAX), max_bytes)
+            }
+        };
+        let fetch_offset = position.offset;
         let request = FetchRequest {
             cluster_id,
             replica,
-            max_wait_ms: i32::try_from(self.config.fetch_max_wait_ms).unwrap_or(i32::MAX),
+            max_wait_ms,
             max_bytes,
             current_leader_epoch: self.epoch,
             fetch_offset,
-            last_fetched_epoch: self.last_epoch(),
+            last_fetched_epoch: position.epoch,
             high_watermark: self.high_watermark.unwrap_or(-1),
         };
         self.send(peer, Sent::Fetch { offset: fetch_offset }, Request::Fetch(request));
