@@ -219,5 +219,6 @@ async fn connect(ctx: &Context, broker: i32) -> Result<Connection, ClientError> 
         security: ctx.config.to_brokers.clone(),
         ..ClientLimits::default()
     };
-    Connection::open(&endpoint.host, endpoint.port, Arc::new(limits)).await
+    Connection::open_to_peer(format!("Broker {broker}"), &endpoint.host, endpoint.port, Arc::new(limits))
+        .await
 }

@@ -391,7 +391,8 @@ impl Peer {
             ..ClientLimits::default()
         };
         let port = u16::try_from(endpoint.port).map_err(|_| ClientError::Disconnected)?;
-        Connection::open(&endpoint.host, port, Arc::new(limits)).await
+        Connection::open_to_peer(format!("Broker {}", self.broker), &endpoint.host, port, Arc::new(limits))
+            .await
     }
 }
 

@@ -338,7 +338,8 @@ impl Link {
             return Ok(connection.clone());
         }
         let limits = self.limits.clone();
-        let connection = Connection::open(&address.host, address.port, limits).await?;
+        let connection =
+            Connection::open_to_peer("The active controller", &address.host, address.port, limits).await?;
         *open = Some((address.clone(), connection.clone()));
         Ok(connection)
     }

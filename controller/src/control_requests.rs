@@ -252,7 +252,8 @@ impl BrokerSender {
             }
             self.link = None;
             if let Some((host, port)) = self.address() {
-                match Connection::open(&host, port, Arc::clone(&self.brokers.limits)).await {
+                let peer = format!("Broker {}", self.id);
+                match Connection::open_to_peer(peer, &host, port, Arc::clone(&self.brokers.limits)).await {
                     Ok(connection) => {
                         let known = BrokerConnection::new(&self.brokers.connections, self.id);
                         self.link = Some(Link { connection: connection.clone(), _known: known });

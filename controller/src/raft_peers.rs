@@ -15,6 +15,7 @@ use std::time::Duration;
 use net::client::{Backoff, ClientError, ClientLimits, Connection};
 use protocol::ErrorCode;
 use protocol::features::KRAFT_VERSION;
+use raft::effect::TWO_QUORUMS;
 use raft::message::{Request, Response};
 use raft::{Address, Peer, SendError};
 use tokio::runtime::Handle;
@@ -27,6 +28,10 @@ use crate::store::kraft::quorum::{PeerAnswer, Peers};
 /// Pauses between attempts to connect. Longer pauses would only extend the time without a leader.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);
 const RECONNECT_MAX: Duration = Duration::from_millis(200);
+/// A peer hears of a new leader within this time.
+const APART: Duration = Duration::from_secs(5);
+/// The pause after a line about another quorum.
+const APART_REPEAT: Duration = Duration::from_secs(60);
 /// Capacity of the queue of answers. In practice one answer for each peer waits for the Raft node.
 const ANSWERS: usize = 64;
 
@@ -68,7 +73,7 @@ impl Peers for RaftPeers {
         let Self { limits, listener, answers, runtime, .. } = self;
         let slot = self.slots.entry(to).or_insert_with(|| {
             let (slot, requests) = watch::channel(None);
-            let link = Link::new(limits.clone(), listener.clone());
+            let link = Link::new(to, limits.clone(), listener.clone());
             runtime.spawn(serve(link, requests, answers.clone()));
             slot
         });
@@ -104,6 +109,7 @@ async fn serve(
 
 /// The connection to one peer.
 struct Link {
+    peer: Peer,
     limits: Arc<ClientLimits>,
     listener: Arc<str>,
     address: Option<Address>,
@@ -112,12 +118,15 @@ struct Link {
     not_before: Option<Instant>,
     /// The top-level error of the last answer to a vote or a fetch.
     refusal: ErrorCode,
+    /// Since when the answers of the peer show another quorum. After a line in the log, this is in the future.
+    apart_since: Option<Instant>,
 }
 
 impl Link {
-    fn new(limits: Arc<ClientLimits>, listener: Arc<str>) -> Self {
+    fn new(peer: Peer, limits: Arc<ClientLimits>, listener: Arc<str>) -> Self {
         let backoff = Backoff::new(RECONNECT_MIN, RECONNECT_MAX);
         Self {
+            peer,
             limits,
             listener,
             address: None,
@@ -125,6 +134,7 @@ impl Link {
             backoff,
             not_before: None,
             refusal: ErrorCode::NONE,
+            apart_since: None,
         }
     }
 
@@ -141,6 +151,7 @@ impl Link {
         };
         if let Ok(response) = &result {
             self.tell_refusal(&outgoing.address, response);
+            self.tell_other_quorum(&outgoing, response);
         }
         result.map_err(|error| {
             let Address { host, port } = &outgoing.address;
@@ -171,6 +182,32 @@ impl Link {
         tracing::error!("The controller at {host}:{port} refuses this node with {}: {remedy}", error.name());
     }
 
+    /// Says if the peer goes on with a leader that cannot be that of this node's quorum: another one in the epoch that this
+    /// node leads, or one of an older epoch. The Raft node ends only if it would have to follow such a leader.
+    fn tell_other_quorum(&mut self, outgoing: &Outgoing, response: &Response) {
+        let leader = match (&outgoing.request, response) {
+            (Request::BeginQuorumEpoch(own), Response::BeginQuorumEpoch(answer)) => Some(&answer.leader)
+                .filter(|its| its.epoch == own.leader_epoch && its.id != Some(own.leader_id)),
+            (_, Response::Fetch(answer)) => {
+                Some(&answer.leader).filter(|_| answer.error == ErrorCode::UNKNOWN_LEADER_EPOCH)
+            }
+            _ => None,
+        };
+        let Some((id, epoch)) = leader.and_then(|leader| Some((leader.id?, leader.epoch))) else {
+            self.apart_since = None;
+            return;
+        };
+        let now = Instant::now();
+        if now.duration_since(*self.apart_since.get_or_insert(now)) >= APART {
+            self.apart_since = Some(now + APART_REPEAT);
+            let Address { host, port } = &outgoing.address;
+            tracing::error!(
+                "The controller at {host}:{port} has node {id} as its leader in epoch {epoch}, which does not fit the \
+                 quorum of this node. Unless it is cut off from the other controllers: {TWO_QUORUMS}"
+            );
+        }
+    }
+
     async fn connection(&mut self, address: &Address) -> Result<Connection, ClientError> {
         if let Some(connection) = self.connection.as_ref().filter(|connection| connection.is_open()) {
             return Ok(connection.clone());
@@ -178,7 +215,11 @@ impl Link {
         if let Some(at) = self.not_before.take() {
             tokio::time::sleep_until(at).await;
         }
-        match Connection::open(&address.host, address.port, self.limits.clone()).await {
+        let peer = match self.peer {
+            Peer::Node(id) => format!("The voter {id} of the quorum"),
+            Peer::Bootstrap(_) => "A controller of the quorum".to_owned(),
+        };
+        match Connection::open_to_peer(peer, &address.host, address.port, self.limits.clone()).await {
             Ok(connection) => {
                 self.backoff.reset();
                 self.connection = Some(connection.clone());

@@ -15,6 +15,7 @@
 
 mod issued;
 mod login;
+mod outage;
 mod outgoing;
 
 use std::collections::{BTreeMap, VecDeque};

@@ -189,7 +189,8 @@ impl Fetcher {
             security: self.ctx.config.to_brokers.clone(),
             ..ClientLimits::default()
         };
-        Connection::open(&endpoint.host, endpoint.port, Arc::new(limits)).await
+        let peer = format!("The leader of followed partitions, broker {},", self.leader);
+        Connection::open_to_peer(peer, &endpoint.host, endpoint.port, Arc::new(limits)).await
     }
 
     /// The positions for the next request. If partitions are paused, also notes when the first one continues.

@@ -76,6 +76,6 @@ impl Peers {
             ..ClientLimits::default()
         };
         let port = u16::try_from(endpoint.port).map_err(|_| ClientError::Disconnected)?;
-        Connection::open(&endpoint.host, port, Arc::new(limits)).await
+        Connection::open_to_peer(format!("Broker {broker}"), &endpoint.host, port, Arc::new(limits)).await
     }
 }

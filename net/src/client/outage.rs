@@ -1,0 +1,145 @@
+//! Names in the log the nodes of the cluster that this process cannot reach.
+//!
+//! Nodes start one after the other, and restart. So an address is named only when it has failed for some seconds, and
+//! after that rarely, however many connections try it. A peer that answers costs nothing here.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::{ClientError, ClientLimits, Connection};
+
+/// How long an address fails before the first warning.
+const QUIET: Duration = Duration::from_secs(5);
+/// The time between two warnings about one address.
+const REPEAT: Duration = Duration::from_secs(60);
+/// After this time without an attempt, nobody knows whether the address has failed all the time.
+const FORGET: Duration = Duration::from_secs(15);
+
+static OUTAGES: Mutex<Outages> = Mutex::new(Outages(BTreeMap::new()));
+
+/// The addresses that fail.
+struct Outages(BTreeMap<String, Outage>);
+
+struct Outage {
+    since: Instant,
+    last_failure: Instant,
+    warned: Option<Instant>,
+}
+
+impl Outages {
+    /// Notes an attempt that has failed. If a warning is due, returns how long the address has failed.
+    fn failed(&mut self, address: &str, began: Instant, now: Instant) -> Option<Duration> {
+        self.0.retain(|_, outage| now.duration_since(outage.last_failure) < REPEAT);
+        let new = Outage { since: began, last_failure: now, warned: None };
+        let outage = self.0.entry(address.to_owned()).or_insert(new);
+        if began.duration_since(outage.last_failure) >= FORGET {
+            outage.since = began;
+        }
+        outage.last_failure = now;
+        let lasted = now.duration_since(outage.since);
+        let is_due = lasted >= QUIET && outage.warned.is_none_or(|at| now.duration_since(at) >= REPEAT);
+        is_due.then(|| {
+            outage.warned = Some(now);
+            lasted
+        })
+    }
+
+    /// Notes a connection. Returns whether there was a warning about the address.
+    fn reached(&mut self, address: &str) -> bool {
+        self.0.remove(address).is_some_and(|outage| outage.warned.is_some())
+    }
+}
+
+/// An attempt to connect. It counts when it is dropped: a caller may give up a silent peer before the time limit.
+struct Attempt<P: Display> {
+    peer: P,
+    address: String,
+    began: Instant,
+    /// `None` if the peer has answered.
+    failure: Option<String>,
+}
+
+impl<P: Display> Drop for Attempt<P> {
+    fn drop(&mut self) {
+        let Self { peer, address, began, failure } = self;
+        let Some(why) = failure else {
+            let was_named = OUTAGES.lock().reached(address);
+            if was_named {
+                tracing::info!("{peer} at {address} answers again");
+            }
+            return;
+        };
+        let lasted = OUTAGES.lock().failed(address, *began, Instant::now());
+        if let Some(seconds) = lasted.map(|lasted| lasted.as_secs()) {
+            tracing::warn!(
+                "{peer} at {address} cannot be reached since {seconds} s: {why}. Check that it runs, and that this \
+                 address is right"
+            );
+        }
+    }
+}
+
+impl Connection {
+    /// Like [`Connection::open`], for a node of the cluster that the caller tries again and again. If it stays
+    /// unreachable, the log says so. `peer` begins that sentence.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Connection::open`].
+    pub async fn open_to_peer(
+        peer: impl Display,
+        host: &str,
+        port: u16,
+        limits: Arc<ClientLimits>,
+    ) -> Result<Self, ClientError> {
+        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let failure = Some(ClientError::TimedOut.to_string());
+        let mut attempt = Attempt { peer, address, began: Instant::now(), failure };
+        let opened = Self::open(host, port, limits).await;
+        attempt.failure = match &opened {
+            // A peer that refuses the login has answered, and the refusal has its own warning.
+            Ok(_) | Err(ClientError::Authentication(_) | ClientError::Tls(_)) => None,
+            Err(ClientError::Connect { source, .. }) => Some(source.to_string()),
+            Err(error) => Some(error.to_string()),
+        };
+        opened
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds at which attempts lead to a warning. Each attempt takes `takes` seconds.
+    fn warned(
+        outages: &mut Outages,
+        start: Instant,
+        takes: u64,
+        begins: impl Iterator<Item = u64>,
+    ) -> Vec<u64> {
+        let at = |second| start + Duration::from_secs(second);
+        let warns = |began: &u64| outages.failed("host:1", at(*began), at(began + takes)).is_some();
+        begins.filter(warns).map(|began| began + takes).collect()
+    }
+
+    #[test]
+    fn an_address_is_named_late_and_rarely() {
+        let (mut outages, start) = (Outages(BTreeMap::new()), Instant::now());
+        assert_eq!(warned(&mut outages, start, 0, 0..5), [0; 0]);
+        assert!(!outages.reached("host:1"), "a peer that starts a little later is not named");
+        assert_eq!(warned(&mut outages, start, 0, 10..140), [15, 75, 135]);
+        assert!(outages.reached("host:1"));
+        assert_eq!(warned(&mut outages, start, 10, (200..280).step_by(10)), [210, 270], "a silent peer");
+    }
+
+    #[test]
+    fn single_failures_far_apart_are_no_outage() {
+        let (mut outages, start) = (Outages(BTreeMap::new()), Instant::now());
+        assert_eq!(warned(&mut outages, start, 0, (0..300).step_by(20)), [0; 0]);
+    }
+}
