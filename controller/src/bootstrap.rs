@@ -6,7 +6,6 @@
 use std::io;
 use std::path::Path;
 
-use protocol::features::feature;
 use protocol::records::Record;
 use raft::snapshot::{BOOTSTRAP_ID, file_name};
 use storage::dirs::CLUSTER_METADATA_DIR;
@@ -24,17 +23,6 @@ pub enum BootstrapError {
         file: String,
         /// What is wrong with it.
         source: SnapshotError,
-    },
-    /// The directory was formatted for a newer release.
-    #[error(
-        "the directory is formatted for {name} {level}, which this version does not support: format it with \
-         --release-version 4.1 or older"
-    )]
-    Unsupported {
-        /// The feature.
-        name: String,
-        /// Its level.
-        level: i16,
     },
 }
 
@@ -60,21 +48,6 @@ fn read(path: &Path) -> Result<Vec<Record>, SnapshotError> {
         Ok(bytes) => Ok(snapshot_file::decode(&bytes)?.0),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(error) => Err(error.into()),
-    }
-}
-
-/// Refuses feature levels that this software does not support.
-pub(crate) fn check_levels(records: &[Record]) -> Result<(), BootstrapError> {
-    let levels = records.iter().filter_map(|record| match record {
-        Record::FeatureLevel(record) => Some((&record.name, record.feature_level)),
-        _ => None,
-    });
-    let is_unsupported = |(name, level): &(&String, i16)| {
-        feature(name).map_or(*level > 0, |feature| !(feature.min..=feature.max).contains(level))
-    };
-    match { levels }.find(is_unsupported) {
-        Some((name, level)) => Err(BootstrapError::Unsupported { name: name.clone(), level }),
-        None => Ok(()),
     }
 }
 
@@ -120,14 +93,5 @@ mod tests {
         let older = [level("metadata.version", 20)];
         fs::write(dir.path().join(BOOTSTRAP_FILE), snapshot(&older)).unwrap();
         assert_eq!(read_bootstrap(dir.path()).unwrap().unwrap(), older);
-    }
-
-    #[test]
-    fn levels_of_newer_releases_are_refused() {
-        assert!(check_levels(&[level("metadata.version", 27), level("streams.version", 0)]).is_ok());
-        for (name, too_high) in [("metadata.version", 33), ("share.version", 2), ("streams.version", 1)] {
-            let error = check_levels(&[level(name, too_high)]).unwrap_err().to_string();
-            assert!(error.contains(&format!("{name} {too_high}")), "{error}");
-        }
     }
 }

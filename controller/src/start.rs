@@ -21,14 +21,14 @@ use protocol::features::{FEATURES, MetadataVersion};
 use protocol::messages::ControllerRegistrationRequest;
 use protocol::messages::controller_registration_request::{Feature, Listener};
 use protocol::records::Record;
-use raft::{Address, Endpoint as RaftEndpoint, Log as _, ReplicaKey, Voter, VoterSet};
+use raft::{Address, Endpoint as RaftEndpoint, ReplicaKey, Voter, VoterSet};
 use storage::dirs::ignores_case;
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::{mpsc, oneshot, watch};
 use uuid::Uuid;
 
 use crate::active_controller::ActiveController;
-use crate::bootstrap::{BootstrapError, check_levels, read_bootstrap};
+use crate::bootstrap::{BootstrapError, read_bootstrap};
 use crate::closer_look::BrokerConnections;
 use crate::controller::{Periods, Setup, run};
 use crate::decide::Rules;
@@ -99,7 +99,7 @@ pub enum StartError {
 pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let (node, config) = (args.node, ControllerConfig::of(&Layers::of(&args.node.properties)));
     let log = KraftLog::open(Path::new(&node.metadata_log_dir), log_config(&args, &config))?;
-    let (bootstrap, mut entropy) = (first_records(node, &log)?, entropy()?);
+    let (bootstrap, mut entropy) = (first_records(node)?, entropy()?);
     let (leader, leader_receiver) = watch::channel(LeaderAndEpoch::default());
     let (raft, raft_inbox) = mpsc::channel(COMMANDS_MAX);
     let (commands, command_receiver) = mpsc::channel(COMMANDS_MAX);
@@ -198,13 +198,9 @@ fn keep_registered(
 }
 
 /// The records for an empty log, which `storage format` wrote.
-fn first_records(node: &NodeConfig, log: &KraftLog) -> Result<Vec<Record>, StartError> {
-    let bootstrap = read_bootstrap(Path::new(&node.metadata_log_dir))?
-        .unwrap_or_else(|| bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &BTreeMap::new(), []));
-    if node.is_controller && log.log_end_offset() == 0 {
-        check_levels(&bootstrap)?;
-    }
-    Ok(bootstrap)
+fn first_records(node: &NodeConfig) -> Result<Vec<Record>, StartError> {
+    let written = read_bootstrap(Path::new(&node.metadata_log_dir))?;
+    Ok(written.unwrap_or_else(|| bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &BTreeMap::new(), [])))
 }
 
 /// Runs the Raft node and the controller, each on its own thread. The Raft node ends soon after the controller.

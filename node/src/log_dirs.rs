@@ -10,7 +10,7 @@ pub(crate) mod zookeeper;
 use std::path::Path;
 
 use metadata::config::node::NodeConfig;
-use storage::dirs::{CLUSTER_METADATA_DIR, DirError, LogDir, MetaProperties};
+use storage::dirs::{CLUSTER_METADATA_DIR, DirError, LogDir, MetaProperties, check_versions};
 use uuid::Uuid;
 
 /// The directories of a node. All are formatted for this node, and locked.
@@ -40,6 +40,9 @@ pub(crate) enum OpenError {
     /// The directory is in use, or it cannot be read although it must be.
     #[error(transparent)]
     Dir(#[from] DirError),
+    /// Another release has written the metadata.
+    #[error(transparent)]
+    Unreadable(#[from] controller::Unreadable),
     /// A directory is not formatted, or it is formatted for another node.
     #[error("{0}")]
     Mismatch(String),
@@ -50,7 +53,7 @@ pub(crate) enum OpenError {
 ///
 /// # Errors
 ///
-/// A directory is in use by another process, or a directory does not belong to this node.
+/// A directory is in use by another process, or does not belong to this node, or has files of another release.
 pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<OpenDirs, OpenError> {
     let mut paths: Vec<&String> = config.log_dirs.iter().collect();
     if !paths.contains(&&config.metadata_log_dir) {
@@ -62,7 +65,10 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
     }
     for path in &paths {
         check_formatted(path, config)?;
+        check_versions(Path::new(path))?;
     }
+    // This comes before the locks, which are files too.
+    controller::check_readable(Path::new(&config.metadata_log_dir), config.is_controller)?;
     let mut opened: Vec<(&String, LogDir, MetaProperties)> = Vec::new();
     for path in paths {
         match open_formatted(path) {

@@ -30,8 +30,14 @@ pub struct QuorumState {
 
 /// The text is not a valid `quorum-state` file.
 #[derive(Debug, thiserror::Error)]
-#[error("quorum-state: {0}")]
-pub struct QuorumStateError(String);
+pub enum QuorumStateError {
+    /// The file is damaged.
+    #[error("quorum-state: {0}")]
+    Malformed(String),
+    /// Another release has written the file.
+    #[error("quorum-state: unknown data_version {0}")]
+    Version(i32),
+}
 
 impl QuorumState {
     /// The text of the file, without a newline.
@@ -61,7 +67,7 @@ impl QuorumState {
 
     /// Reads a file of either version.
     pub fn decode(text: &str) -> Result<QuorumState, QuorumStateError> {
-        let error = |error: serde_json::Error| QuorumStateError(error.to_string());
+        let error = |error: serde_json::Error| QuorumStateError::Malformed(error.to_string());
         let Version { data_version } = serde_json::from_str(text).map_err(error)?;
         let present = |id: i32| (id >= 0).then_some(id);
         match data_version {
@@ -77,8 +83,9 @@ impl QuorumState {
             }
             1 => {
                 let file: FileV1 = serde_json::from_str(text).map_err(error)?;
-                let directory = protocol::parse_base64_id(&file.voted_directory_id)
-                    .ok_or_else(|| QuorumStateError("votedDirectoryId is not a uuid".to_owned()))?;
+                let directory = protocol::parse_base64_id(&file.voted_directory_id).ok_or_else(|| {
+                    QuorumStateError::Malformed("votedDirectoryId is not a uuid".to_owned())
+                })?;
                 Ok(QuorumState {
                     leader_id: present(file.leader_id),
                     leader_epoch: file.leader_epoch,
@@ -87,7 +94,7 @@ impl QuorumState {
                     is_newcomer: false,
                 })
             }
-            other => Err(QuorumStateError(format!("unknown data_version {other}"))),
+            other => Err(QuorumStateError::Version(other)),
         }
     }
 }

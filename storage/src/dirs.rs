@@ -9,6 +9,7 @@ mod clean_shutdown;
 mod meta_properties;
 mod offset_checkpoint;
 mod partition_metadata;
+mod versions;
 
 use std::collections::HashMap;
 use std::fs;
@@ -25,6 +26,7 @@ use crate::platform::DirLock;
 pub use clean_shutdown::CleanShutdown;
 pub use meta_properties::MetaProperties;
 pub use partition_metadata::{read_partition_metadata, remove_partition_metadata, write_partition_metadata};
+pub use versions::{UNKNOWN_REMEDY, check_versions};
 
 /// Folder of the metadata log in the metadata log directory. It is no replica of a topic.
 pub const CLUSTER_METADATA_DIR: &str = "__cluster_metadata-0";

@@ -14,6 +14,7 @@ pub(crate) mod driver;
 pub(crate) mod log;
 pub(crate) mod quorum;
 pub(crate) mod snapshot_file;
+pub(crate) mod stored;
 
 use std::io;
 use std::ops::{Deref, DerefMut};

@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 
 use metadata::config::node::NodeConfig;
-use storage::dirs::{DirError, LogDir, MetaProperties};
+use storage::dirs::{DirError, LogDir, MetaProperties, check_versions};
 use uuid::Uuid;
 
 use super::{OpenDirs, OpenError, refuse, verify_ids};
@@ -40,6 +40,7 @@ pub(crate) fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
 }
 
 fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
+    check_versions(Path::new(path))?;
     let dir = LogDir::open(Path::new(path))?;
     let properties = dir.meta_properties()?;
     if properties.as_ref().is_some_and(|properties| properties.version != 0) {

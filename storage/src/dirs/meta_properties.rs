@@ -8,7 +8,7 @@ use std::path::Path;
 
 use uuid::Uuid;
 
-use super::DirError;
+use super::{DirError, UNKNOWN_REMEDY};
 use crate::error::StorageError;
 
 pub(super) const FILE: &str = "meta.properties";
@@ -65,7 +65,7 @@ impl MetaProperties {
         }
         properties.version = match version {
             Some(version @ (0 | 1)) => version,
-            Some(other) => return Err(format!("unknown version {other}")),
+            Some(other) => return Err(format!("unknown version {other}. {UNKNOWN_REMEDY}")),
             // Only brokers in ZooKeeper mode may leave it out.
             None if has_broker_id => 0,
             None => return Err("no version".into()),

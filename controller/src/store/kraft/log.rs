@@ -202,6 +202,16 @@ fn header_timestamp(path: &Path) -> io::Result<Option<i64>> {
     }))
 }
 
+/// The election state in the folder of a log.
+pub(super) fn read_quorum_state(dir: &Path) -> io::Result<Option<QuorumState>> {
+    match fs::read_to_string(dir.join(raft::quorum_state::FILE_NAME)) {
+        Ok(text) if text.trim().is_empty() => Ok(None),
+        Ok(text) => QuorumState::decode(&text).map(Some).map_err(io::Error::other),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 fn failed(error: impl std::error::Error + Send + Sync + 'static) -> LogError {
     LogError(Box::new(error))
 }
@@ -321,12 +331,7 @@ impl raft::Log for KraftLog {
 
 impl MetadataLog for KraftLog {
     fn read_quorum_state(&self) -> io::Result<Option<QuorumState>> {
-        match fs::read_to_string(self.dir.join(raft::quorum_state::FILE_NAME)) {
-            Ok(text) if text.trim().is_empty() => Ok(None),
-            Ok(text) => QuorumState::decode(&text).map(Some).map_err(io::Error::other),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
+        read_quorum_state(&self.dir)
     }
 
     fn write_quorum_state(&mut self, state: &QuorumState) -> io::Result<()> {
