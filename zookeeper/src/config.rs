@@ -127,6 +127,7 @@ impl Config {
             min_session_timeout: session_timeout(&mut keys, "minSessionTimeout", 2 * tick_time)?,
             max_session_timeout: session_timeout(&mut keys, "maxSessionTimeout", 20 * tick_time)?,
             max_client_connections: keys.number("maxClientCnxns")?,
+            keeps_stored_sessions: true,
             container_interval: 60_000,
             commands: allowed_commands(&keys.text("4lw.commands.whitelist")),
             super_digest: Some(keys.text("DigestAuthenticationProvider.superDigest"))
@@ -136,6 +137,14 @@ impl Config {
         IGNORED.iter().for_each(|key| drop(keys.0.remove(*key)));
         settings.description = describe(port, tick_time, data.as_ref(), &settings);
         Ok(Self { host, port, data, max_frame, settings, unused: keys.0.into_keys().collect() })
+    }
+
+    /// Ends the sessions in the data at the start, with their ephemeral znodes. This is for a server whose clients
+    /// cannot live longer than itself.
+    #[must_use]
+    pub fn without_stored_sessions(mut self) -> Self {
+        self.settings.keeps_stored_sessions = false;
+        self
     }
 
     /// Whether the data is gone when the server ends.

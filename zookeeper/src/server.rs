@@ -44,6 +44,8 @@ pub(crate) struct Settings {
     pub(crate) max_session_timeout: i32,
     /// The most connections of one address; 0 for any number.
     pub(crate) max_client_connections: usize,
+    /// Whether the sessions in the data go on after a start.
+    pub(crate) keeps_stored_sessions: bool,
     /// Time between two checks of containers and of nodes with a time to live, in milliseconds.
     pub(crate) container_interval: i64,
     /// The four-letter words that are answered; `None` for all.
@@ -146,11 +148,11 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// A server with this database. Each stored session gets its full time-out again.
+    /// A server with this database. Each stored session gets its full time-out again, or ends with the first tick.
     pub(crate) fn new(settings: Settings, database: Database, now: Now) -> Self {
         let mut deadlines = Deadlines::default();
         for (session, timeout) in &database.sessions {
-            deadlines.set(*session, *timeout, now.steady);
+            deadlines.set(*session, if settings.keeps_stored_sessions { *timeout } else { 0 }, now.steady);
         }
         Self {
             next_session: sessions::first_id(now.wall),

@@ -28,7 +28,8 @@ impl BuiltInZooKeeper {
             (text("maxClientCnxns"), text("0")),
         ]);
         keys.extend(data.map(|data| (text("dataDir"), data.display().to_string())));
-        let config = Config::new(keys).map_err(|error| error.to_string())?;
+        // The server locks its data, and the brokers of its last process have ended together with it.
+        let config = Config::new(keys).map_err(|error| error.to_string())?.without_stored_sessions();
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("zookeeper-server").enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;

@@ -193,6 +193,7 @@ fn settings(max_session_timeout: i32) -> Settings {
         min_session_timeout: 1000,
         max_session_timeout,
         max_client_connections: 0,
+        keeps_stored_sessions: true,
         container_interval: 60_000,
         commands: None,
         super_digest: None,
