@@ -11,6 +11,7 @@
 
 mod built_in_zookeeper;
 mod host;
+mod old_quorum;
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
@@ -76,6 +77,10 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     let _server;
     let metadata = match options.zookeeper.as_deref() {
         None => {
+            if !place.is_temporary && !place.is_of_one_node() {
+                old_quorum::migrate(&place.data, &place.nodes())
+                    .map_err(|error| StartError::Unsupported(error.to_string()))?;
+            }
             let dirs = (1..=brokers).map(|id| place.of_node(id)).collect::<Vec<_>>();
             Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, port: 0 }
         }
@@ -136,6 +141,13 @@ impl Place {
     /// The directory of one node.
     fn of_node(&self, id: u32) -> PathBuf {
         if id == 1 && self.is_of_one_node() { self.data.clone() } else { self.data.join(id.to_string()) }
+    }
+
+    /// The directory of the first node, and those of all other nodes that have run here.
+    fn nodes(&self) -> Vec<PathBuf> {
+        let others = (2..=BROKERS_MAX).map(|id| self.data.join(id.to_string()));
+        let others = others.filter(|dir| dir.join("meta.properties").exists());
+        std::iter::once(self.of_node(1)).chain(others).collect()
     }
 
     /// The directory of the built-in ZooKeeper server.
