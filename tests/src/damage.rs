@@ -302,7 +302,8 @@ fn garble(file: &mut Vec<u8>, random: &mut Random) -> Option<String> {
             "all bytes random".to_owned()
         }
         _ => {
-            let bit = random.between(0, 8);
+            // Another digit at the start of a checkpoint is no damage, but a version that ends the start.
+            let bit = random.between(if at == 0 { 4 } else { 0 }, 8);
             if let Some(byte) = file.get_mut(at) {
                 *byte ^= 1 << bit;
             }

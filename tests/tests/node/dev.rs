@@ -16,13 +16,13 @@ use protocol::ErrorCode;
 use serde_json::Value;
 
 /// A running `minikafka dev`.
-struct Dev {
+pub(crate) struct Dev {
     child: Child,
-    output: Output,
+    pub(crate) output: Output,
 }
 
 impl Dev {
-    fn start(words: &[&str], environment: &[(&str, &str)]) -> Dev {
+    pub(crate) fn start(words: &[&str], environment: &[(&str, &str)]) -> Dev {
         let mut child = dying_with_the_test(setup::minikafka())
             .args(["dev", "--port", "0"])
             .args(words)
@@ -38,7 +38,7 @@ impl Dev {
     }
 
     /// The addresses of the brokers. Waits until they are ready.
-    fn brokers(&self) -> Vec<String> {
+    pub(crate) fn brokers(&self) -> Vec<String> {
         let addresses = |line: &str| {
             let (_, list) = line.split_once("Bootstrap address: ")?;
             let list = list.split_whitespace().next()?;
@@ -47,7 +47,7 @@ impl Dev {
         self.output.wait(0, PATIENCE, addresses).expect("it names its brokers").1
     }
 
-    fn stop(mut self) {
+    pub(crate) fn stop(mut self) {
         let pid = rustix::process::Pid::from_child(&self.child);
         rustix::process::kill_process(pid, rustix::process::Signal::TERM).expect("it lives");
         assert!(self.child.wait().expect("it ends").success());
@@ -154,6 +154,27 @@ fn fewer_brokers_than_were_killed_are_refused() {
     dev.stop();
 }
 
+/// The sessions of killed brokers are in the data of ZooKeeper. A start on other ports must not wait for their end.
+#[test]
+fn zookeeper_mode_starts_at_once_after_a_kill() {
+    if Target::from_env() == Target::Apache {
+        return;
+    }
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let data = dir.path().display().to_string();
+    let session = "zookeeper.session.timeout.ms=60000";
+    let words = ["--zookeeper", "--data", &data, "--brokers", "2", "--override", session];
+    let dev = Dev::start(&words, &[]);
+    Wire::connect(&dev.brokers()[0]).expect("it listens").create_by_metadata("kept");
+    drop(dev);
+    let began = Instant::now();
+    let dev = Dev::start(&words, &[]);
+    let mut wire = Wire::connect(&dev.brokers()[0]).expect("it listens");
+    assert!(began.elapsed().as_secs() < 30, "{}", dev.output.tail());
+    assert!(wire.all_topics().expect("an answer").contains_key("kept"));
+    dev.stop();
+}
+
 /// Three brokers must be ready without waiting for any timeout. The time is only printed, because
 /// it depends on the machine.
 #[test]
@@ -176,6 +197,7 @@ fn three_brokers_serve_at_once() {
         assert!(began.elapsed() < PATIENCE, "no broker takes a record");
     }
     println!("the first record is acknowledged after {:?}", began.elapsed());
+    assert!(!dev.output.text(0).contains("cannot be reached"), "{}", dev.output.tail());
     dev.stop();
 }
 

@@ -6,6 +6,7 @@ mod dynamic_configs;
 mod few_threads;
 mod golden_wire;
 mod observability;
+mod releases;
 mod side_by_side;
 mod starting;
 mod startup;

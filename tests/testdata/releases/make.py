@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""Makes the data folders of a release, which tests/tests/node/releases.rs opens.
+
+    make.py 1 PROGRAM [PROGRAM_OF_FORMAT_2]     writes format-1.tar.gz; the program is that of commit 539ba9f8
+    make.py 2 PROGRAM                           writes format-2.tar.gz; the program is that of commit dbc5723d
+
+It needs the Python package confluent-kafka. Run it once for each new format, and never again for an old one.
+"""
+import os, re, shutil, signal, socket, subprocess, sys, tarfile, tempfile, time
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic
+
+FORMAT, PROGRAM = int(sys.argv[1]), os.path.abspath(sys.argv[2])
+METADATA = "__cluster_metadata-0"
+SMALL = ["offsets.topic.num.partitions=2", "log.index.size.max.bytes=4096"]
+SMALL += ["transaction.state.log.num.partitions=2"] if FORMAT > 1 else []
+
+
+class Running:
+    """A process, from its start until it is stopped or killed."""
+
+    def __init__(self, words, program=PROGRAM, patience=60):
+        words += [word for key in SMALL for word in ("--override", key)]
+        self.log = tempfile.NamedTemporaryFile("w+")
+        self.process = subprocess.Popen([program, *words], stdout=self.log, stderr=self.log)
+        self.client, end = None, time.time() + patience
+        while not self.client and time.time() < end and self.process.poll() is None:
+            time.sleep(0.1)
+            if found := re.search(r"Bootstrap address: (\S+)", open(self.log.name).read()):
+                self.client = {"bootstrap.servers": found[1], "broker.address.family": "v4", "log_level": 0}
+
+    def end(self, how):
+        self.process.send_signal(signal.SIGINT if how == "stopped" else signal.SIGKILL)
+        self.process.wait()
+
+
+def dev(folder, brokers, *more, **options):
+    return Running(["dev", "--port", "0", "--data", folder, "--brokers", str(brokers), *more], **options)
+
+
+def start(folder):
+    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
+    port, controller = [s.getsockname()[1] for s in sockets]
+    [s.close() for s in sockets]
+    with open("server.properties", "w") as file:
+        file.write(f"""process.roles=broker,controller
+node.id=1
+controller.listener.names=CONTROLLER
+controller.quorum.bootstrap.servers=127.0.0.1:{controller}
+listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
+advertised.listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
+log.dirs={folder}/data
+offsets.topic.replication.factor=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+""")
+    words = ["storage", "format", "-t", "bWluaWthZmthLXRlc3RzIQ", "-c", "server.properties", "--standalone"]
+    subprocess.run([PROGRAM, *words], check=True, stdout=subprocess.DEVNULL)
+    return Running(["start", "server.properties"])
+
+
+def topic(client, name, replicas):
+    """Three partitions with the records NAME-0 to NAME-8."""
+    admin, failed = AdminClient(client), []
+    config = {"retention.ms": "-1", "max.message.bytes": "123456"}
+    admin.create_topics([NewTopic(name, 3, replicas, config=config)])[name].result(30)
+    producer = Producer({**client, "enable.idempotence": True, "compression.type": "gzip"})
+    for n in range(9):
+        producer.produce(name, f"{name}-{n}", partition=n % 3, on_delivery=lambda error, _: error and failed.append(error))
+    assert producer.flush(30) == 0 and not failed
+
+
+def fill(client, replicas):
+    topic(client, "orders", replicas)
+    admin = AdminClient(client)
+    entry = ConfigEntry("log.cleaner.backoff.ms", "23456", incremental_operation=AlterConfigOpType.SET)
+    [done.result(30) for done in admin.incremental_alter_configs([ConfigResource("broker", "1", incremental_configs=[entry])]).values()]
+    consumer = Consumer({**client, "group.id": "readers"})
+    committed = consumer.commit(offsets=[TopicPartition("orders", p, p + 1) for p in range(3)], asynchronous=False)
+    assert not any(offset.error for offset in committed)
+    if FORMAT > 1:
+        admin.create_topics([NewTopic("payments", 1, replicas, config={"retention.ms": "-1"})])["payments"].result(30)
+        producer = Producer({**client, "transactional.id": "bank"})
+        producer.init_transactions(30)
+        for value, end in [("committed", producer.commit_transaction), ("aborted", producer.abort_transaction), ("open", None)]:
+            producer.begin_transaction()
+            producer.produce("payments", value)
+            assert producer.flush(30) == 0
+            end and end(30)
+    consumer.close()
+
+
+def replace(folder, by):
+    shutil.rmtree(folder)
+    os.rename(by, folder)
+
+
+def first_voter_behind(program_2):
+    """Folders whose first voter lacks committed records, before and after the release of format 2 has opened them."""
+    def opened(folder, times):
+        for _ in range(times):
+            dev(folder, 3, program=program_2, patience=4).end("stopped")
+
+    # It lacks what the others have written while they stopped.
+    node = dev("behind-a-stop", 3)
+    fill(node.client, 3)
+    shutil.copytree(f"behind-a-stop/1/{METADATA}", "earlier")
+    node.end("stopped")
+    replace(f"behind-a-stop/1/{METADATA}", "earlier")
+    # It lacks a restart, or a topic.
+    for folder in ("behind-a-restart", "behind-a-topic"):
+        node = dev(folder, 3)
+        fill(node.client, 3)
+        node.end("stopped")
+        shutil.copytree(f"{folder}/1", "earlier")
+        node = dev(folder, 3)
+        if "topic" in folder:
+            topic(node.client, "late", 3)
+        node.end("stopped")
+        replace(f"{folder}/1", "earlier")
+    # After two starts, the other nodes have appended records of the first node to different ones.
+    for folder, times in [("behind-a-stop", 1), ("behind-a-restart", 2), ("behind-a-topic", 1)]:
+        opened(shutil.copytree(folder, f"{folder}-opened-{times}"), times)
+    shutil.rmtree("behind-a-restart")
+    # It lacks a topic, and has got another one alone.
+    folder = shutil.copytree("behind-a-topic", "two-histories")
+    node = dev(folder, 1, program=program_2)
+    topic(node.client, "alone", 1)
+    node.end("stopped")
+
+
+def anonymous(info):
+    info.uid = info.gid = 0
+    info.uname = info.gname = ""
+    return info
+
+
+archive = os.path.join(os.path.dirname(os.path.abspath(__file__)), f"format-{FORMAT}.tar.gz")
+program_2 = os.path.abspath(sys.argv[3]) if len(sys.argv) > 3 else None
+with tempfile.TemporaryDirectory() as work:
+    os.chdir(work)
+    snapshots = ["--override", "metadata.log.max.record.bytes.between.snapshots=1000"]
+    kinds = {"dev-1": (lambda f: dev(f, 1), 1), "dev-3": (lambda f: dev(f, 3), 3), "start": (start, 1)}
+    kinds["dev-3-snapshots"] = (lambda f: dev(f, 3, *snapshots), 3)
+    if FORMAT > 1:
+        kinds["zookeeper-3"] = (lambda f: dev(f, 3, "--zookeeper"), 3)
+    for kind, (run, replicas) in kinds.items():
+        for how in ("stopped", "killed"):
+            node = run(f"{kind}-{how}")
+            try:
+                fill(node.client, replicas)
+            finally:
+                node.end(how)
+    if program_2:
+        first_voter_behind(program_2)
+    with tarfile.open(archive, "w:gz", format=tarfile.GNU_FORMAT) as tar:
+        for folder in sorted(filter(os.path.isdir, os.listdir())):
+            tar.add(folder, filter=anonymous)

@@ -1,0 +1,275 @@
+//! Data folders of other releases. Those of our own releases open with all their content, and those that are too new
+//! stay as they are.
+//!
+//! `tests/testdata/releases/make.py` has made our folders, and says what is in them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use client::{Client, IsolationLevel, OffsetReset, Record, Resource};
+use minikafka_tests::node::{Node, PATIENCE, Target};
+use minikafka_tests::setup;
+use tempfile::TempDir;
+
+use crate::dev::Dev;
+
+const METADATA: &str = "__cluster_metadata-0";
+/// The folders get older every day, and their committed offsets must not expire.
+const KEEP_OFFSETS: (&str, &str) = ("offsets.retention.minutes", "2000000000");
+
+/// A folder of an archive, unpacked in a temporary directory.
+struct Folder {
+    path: PathBuf,
+    _temporary: TempDir,
+}
+
+impl Folder {
+    fn of(archive: &str, name: &str) -> Folder {
+        let temporary = TempDir::new().expect("a directory");
+        let archive = setup::root().join(format!("tests/testdata/{archive}.tar.gz"));
+        let status =
+            Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(temporary.path()).arg(name).status();
+        assert!(status.expect("tar runs").success(), "{name}");
+        Folder { path: temporary.path().join(name), _temporary: temporary }
+    }
+
+    fn of_format(format: u32, name: &str) -> Folder {
+        Folder::of(&format!("releases/format-{format}"), name)
+    }
+
+    fn dev(&self, more: &[&str]) -> Dev {
+        let (data, keep) =
+            (self.path.display().to_string(), format!("{}={}", KEEP_OFFSETS.0, KEEP_OFFSETS.1));
+        Dev::start(&[&["--data", &data, "--override", &keep], more].concat(), &[])
+    }
+
+    /// Starts `dev` twice, and checks the content each time.
+    fn opens(&self, more: &[&str], topics: &[&str]) {
+        for round in 0..2 {
+            println!("{}, start {round}", self.path.display());
+            let dev = self.dev(more);
+            check(&dev.brokers(), topics, round);
+            assert!(!dev.output.text(0).contains("stray"), "{}", dev.output.text(0));
+            dev.stop();
+        }
+    }
+
+    /// The metadata log of a node of `dev`.
+    fn metadata(&self, node: u32) -> PathBuf {
+        self.path.join(format!("{node}/{METADATA}"))
+    }
+}
+
+/// All files below `dir`, with their bytes.
+fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(dir).expect("a folder").map(|entry| entry.expect("an entry").path());
+    let below = |path: PathBuf| match path.is_dir() {
+        true => files(&path),
+        false => BTreeMap::from([(path.clone(), fs::read(path).expect("a file"))]),
+    };
+    paths.flat_map(below).collect()
+}
+
+/// Checks the records, offsets and configurations of a folder through each broker. Writes one more record into each
+/// partition; `round` says how often that has happened before.
+fn check(brokers: &[String], topics: &[&str], round: usize) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let content = Box::pin(async {
+        let client = || Client::builder().bootstrap_servers(brokers.join(","));
+        let client =
+            client().auto_offset_reset(OffsetReset::Earliest).isolation_level(IsolationLevel::ReadCommitted);
+        let client = client.build()?;
+        for topic in topics {
+            match *topic {
+                "payments" => check_transactions(&client, brokers, round).await?,
+                topic => check_records(&client, topic, round).await?,
+            }
+        }
+        let committed = client.admin().committed("readers", None).await?;
+        assert_eq!(committed.values().map(|committed| committed.offset).collect::<Vec<_>>(), [1, 2, 3]);
+        let resources = [Resource::Topic("orders".to_owned()), Resource::Broker(Some(1))];
+        let entries = client.admin().describe_configs(&resources).await?.all()?;
+        for (key, value) in [("max.message.bytes", "123456"), ("log.cleaner.backoff.ms", "23456")] {
+            let found = entries.iter().flat_map(|(_, entries)| entries).find(|entry| entry.name == key);
+            assert_eq!(found.and_then(|entry| entry.value.as_deref()), Some(value), "{key}");
+        }
+        client::Result::Ok(())
+    });
+    runtime.block_on(content).expect("the content is served");
+}
+
+async fn check_records(client: &Client, topic: &str, round: usize) -> client::Result<()> {
+    let producer = client.producer()?;
+    for partition in 0..3 {
+        producer.send(Record::to(topic).partition(partition).value("new")).await?.await?;
+        let old = (0..3).map(|n| format!("{topic}-{}", 3 * n + partition));
+        let expected: Vec<String> = old.chain(vec!["new".to_owned(); round + 1]).collect();
+        assert_eq!(read(client, topic, partition, expected.len()).await?, expected);
+    }
+    Ok(())
+}
+
+/// One transaction is committed, one is aborted, and one is open until its id is used again.
+async fn check_transactions(client: &Client, brokers: &[String], round: usize) -> client::Result<()> {
+    let bank = Client::builder().bootstrap_servers(brokers.join(",")).transactional_id("bank").build()?;
+    let producer = bank.producer()?;
+    producer.init_transactions().await?;
+    producer.begin()?;
+    producer.send(Record::to("payments").value("new")).await?.await?;
+    producer.commit().await?;
+    let expected = [vec!["committed"], vec!["new"; round + 1]].concat();
+    assert_eq!(read(client, "payments", 0, expected.len()).await?, expected);
+    Ok(())
+}
+
+/// At least `count` values from the start of a partition.
+async fn read(client: &Client, topic: &str, partition: i32, count: usize) -> client::Result<Vec<String>> {
+    let (mut consumer, mut values, began) = (client.consumer()?, Vec::new(), Instant::now());
+    consumer.assign([(topic, partition)]);
+    while values.len() < count {
+        assert!(began.elapsed() < PATIENCE, "{topic}-{partition} has only {values:?}");
+        let received = consumer.poll(Duration::from_secs(1)).await?;
+        let value = |record: client::Received| {
+            String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned()
+        };
+        values.extend(received.into_iter().map(value));
+    }
+    Ok(values)
+}
+
+/// Opens every kind of folder that all formats have.
+fn all_open(format: u32, topics: &[&str]) {
+    for how in ["stopped", "killed"] {
+        for kind in ["dev-1", "dev-3", "dev-3-snapshots"] {
+            Folder::of_format(format, &format!("{kind}-{how}")).opens(&[], topics);
+        }
+        let folder = Folder::of_format(format, &format!("start-{how}"));
+        let node = Node::at(Target::Ours, &folder.path, &[KEEP_OFFSETS]).started();
+        check(&[node.bootstrap()], topics, 0);
+    }
+}
+
+#[test]
+fn folders_of_format_1_open() {
+    all_open(1, &["orders"]);
+}
+
+#[test]
+fn folders_of_format_2_open() {
+    all_open(2, &["orders", "payments"]);
+    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
+        Folder::of_format(2, name).opens(&["--zookeeper"], &["orders", "payments"]);
+    }
+}
+
+#[test]
+fn a_first_voter_that_is_behind_loses_nothing() {
+    for name in ["behind-a-stop", "behind-a-stop-opened-1", "behind-a-restart-opened-2"] {
+        Folder::of_format(1, name).opens(&[], &["orders"]);
+    }
+    for name in ["behind-a-topic", "behind-a-topic-opened-1"] {
+        Folder::of_format(1, name).opens(&[], &["orders", "late"]);
+    }
+}
+
+#[test]
+fn any_one_of_the_voters_is_enough() {
+    for (name, kept) in [("dev-3-killed", 1), ("dev-3-stopped", 2), ("dev-3-snapshots-killed", 3)] {
+        let folder = Folder::of_format(1, name);
+        for node in (1..=3).filter(|node| *node != kept) {
+            fs::remove_dir_all(folder.metadata(node)).expect("the log can be removed");
+        }
+        folder.opens(&[], &["orders"]);
+    }
+}
+
+/// Each step of the migration is a rename. The test leaves a folder as it is after each of them.
+#[test]
+fn an_interrupted_migration_goes_on() {
+    for moved in 0..=4 {
+        let folder = Folder::of_format(1, "behind-a-topic");
+        let rename = |from: PathBuf, to: PathBuf| {
+            fs::create_dir_all(to.parent().expect("a parent")).expect("a folder");
+            fs::rename(from, to).expect("the log can be moved");
+        };
+        if moved == 0 {
+            let half = folder.path.join("metadata.tmp").join(METADATA);
+            fs::create_dir_all(&half).expect("a folder");
+            fs::write(half.join("00000000000000000000.log"), "half a batch").expect("a file");
+        } else {
+            // A node that cannot start shows the log that the migration writes.
+            let other = Folder::of_format(1, "behind-a-topic");
+            assert!(other.dev(&["--override", "num.partitions=x"]).output.wait_end(PATIENCE));
+            rename(other.metadata(1), folder.path.join("metadata.new").join(METADATA));
+            (1..moved).for_each(|node| {
+                rename(folder.metadata(node), folder.path.join(format!("metadata.old/{node}")))
+            });
+        }
+        let dev = folder.dev(&[]);
+        check(&dev.brokers(), &["orders", "late"], 0);
+        assert!(!folder.path.join("metadata.tmp").exists() && !folder.path.join("metadata.new").exists());
+    }
+}
+
+/// Clients have created one topic under the three voters, and another one under the first node alone.
+#[test]
+fn the_user_chooses_between_two_histories() {
+    for (kept, topic) in [(1, "alone"), (2, "late")] {
+        let folder = Folder::of_format(1, "two-histories");
+        let before = files(&folder.path);
+        let dev = folder.dev(&[]);
+        dev.output
+            .wait(0, PATIENCE, |line| line.contains("Choose one of the two").then_some(()))
+            .expect("a refusal");
+        drop(dev);
+        assert!(files(&folder.path) == before);
+        for node in (1..=3).filter(|node| *node != kept) {
+            fs::remove_dir_all(folder.metadata(node)).expect("the log can be removed");
+        }
+        check(&folder.dev(&[]).brokers(), &["orders", topic], 0);
+    }
+}
+
+/// The start in `dir` fails with this text, and changes no file.
+fn is_refused(dir: &Path, named: &str) {
+    let mut node = Node::at(Target::Ours, dir, &[]);
+    let before = files(&node.data());
+    let (code, text) = node.try_start().expect_err("it must not start");
+    assert!(
+        code == Some(1) && text.contains(named) && text.contains("start the release that wrote"),
+        "{text}"
+    );
+    let after = files(&node.data());
+    let changed: Vec<_> =
+        after.keys().chain(before.keys()).filter(|at| before.get(*at) != after.get(*at)).collect();
+    assert!(changed.is_empty(), "{named}: {changed:?}");
+}
+
+#[test]
+fn a_folder_of_apache_kafka_4_4_stays_as_it_is() {
+    let folder = Folder::of("4.4.0-kraft-clean", "data");
+    is_refused(
+        folder.path.parent().expect("a parent"),
+        "metadata.version 33, share.version 2, streams.version 1",
+    );
+}
+
+#[test]
+fn a_file_of_an_unknown_version_stays_as_it_is() {
+    for (file, known, unknown, named) in [
+        ("meta.properties", "version=1", "version=2", "unknown version 2"),
+        ("__cluster_metadata-0/quorum-state", "\"data_version\":1", "\"data_version\":2", "data_version 2"),
+        ("__cluster_metadata-0/leader-epoch-checkpoint", "0\n", "1\n", "leader-epoch-checkpoint: version 1"),
+        ("orders-1/leader-epoch-checkpoint", "0\n", "1\n", "leader-epoch-checkpoint: version 1"),
+        ("log-start-offset-checkpoint", "0\n", "1\n", "log-start-offset-checkpoint: version 1"),
+    ] {
+        let folder = Folder::of_format(2, "start-stopped");
+        let path = folder.path.join("data").join(file);
+        let text = fs::read_to_string(&path).expect("a text file");
+        fs::write(path, text.replacen(known, unknown, 1)).expect("the file can be written");
+        is_refused(&folder.path, named);
+    }
+}
