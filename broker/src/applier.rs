@@ -17,6 +17,7 @@ use crate::internal_topic::ShardLoad;
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
+use crate::told_metadata::ToldMetadata;
 
 /// Applies one change on another thread. If that thread hangs in a log directory, it is abandoned
 /// when the directory is given up. Another thread then starts again without the directory.
@@ -46,6 +47,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let turn = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
+    let zookeeper = ctx.told.as_ref().map(ToldMetadata::znodes);
+    Handle::current().block_on(ctx.groups.metadata_coming(delta, image.clone(), zookeeper));
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));
@@ -88,7 +91,6 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     }
     let lost = changes.iter().filter(|change| !change.leads);
     ctx.shares.resign(&lost.map(|lost| (lost.partition.topic_id, lost.partition.name.partition)).collect());
-    let deleted: Vec<_> = delta.changes.topics_deleted.values().map(|t| t.0.name.to_string()).collect();
     ctx.metadata.publish(image);
     ctx.groups.metadata_changed(delta);
     if delta.adds_or_removes_partitions() {
@@ -101,10 +103,10 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     for change in changes.iter().filter(|change| change.is_deleted) {
         change.partition.end_waits();
     }
-    for topic in deleted {
-        ctx.groups.topic_deleted(&topic);
+    if !delta.changes.topics_deleted.is_empty() {
+        ctx.groups.topics_deleted();
+        ctx.share_states.topics_deleted();
     }
-    delta.changes.topics_deleted.keys().for_each(|topic| ctx.share_states.topic_deleted(*topic));
 }
 
 /// The leader of a partition has recovered, and begins to lead. If the partition has groups, they are loaded now.

@@ -13,6 +13,7 @@
 //! - The partition's log has every record that the shard has applied, in the same order.
 //! - A response that depends on a record leaves when the record is below the high watermark.
 //! - Every parked request gets exactly one response. If leadership is lost, this is NOT_COORDINATOR.
+//! - News for a shard (a high watermark, deleted topics) waits beside its lock until the shard has taken it in.
 
 pub(crate) mod partition;
 mod replay;
@@ -54,13 +55,19 @@ pub trait Shard: Send + Sized + 'static {
     /// The log has been read up to `end_offset`. The shard is ready for use.
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 
+    /// Removes what the shard keeps for topics that are deleted. The runtime calls it after the load and after each deletion of
+    /// topics, and again after an error.
+    fn drop_deleted_topics(&mut self, _cx: &mut Cx<'_, Self::Response>) -> Result<(), ErrorCode> {
+        Ok(())
+    }
+
     /// The leadership is lost. Every parked request gets `error`.
     fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Self::Response)>);
 
     /// The next timer fires at this tick or later.
     fn next_timer_ms(&mut self) -> Option<i64>;
 
-    /// Processes the high watermark and all due timers. The runtime calls it after
+    /// Processes the high watermark and due timers. The runtime calls it after
     /// each use of the shard, when the high watermark moves, and when timers are due.
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 }

@@ -36,6 +36,7 @@ mod shard;
 mod share;
 mod streams;
 mod subscription;
+mod topic_identity;
 mod uncommitted;
 
 use std::net::IpAddr;
@@ -178,6 +179,11 @@ pub trait TopicLookup: Send + Sync + 'static {
 
     /// All metadata of the cluster.
     fn metadata(&self) -> Arc<MetadataImage>;
+
+    /// Whether the cluster is in ZooKeeper mode. The records then have the formats of Apache Kafka 3.9.
+    fn is_zookeeper_mode(&self) -> bool {
+        false
+    }
 }
 
 /// Converts text to a string of a response.

@@ -81,6 +81,12 @@ impl MetadataCache {
         lacks(&self.coming.load()) && lacks(&self.image.load())
     }
 
+    /// Whether a topic that has existed is deleted. Without metadata, nothing is.
+    pub(crate) fn is_topic_deleted(&self, id: Uuid) -> bool {
+        let image = self.coming.load();
+        image.provenance.last_offset >= 0 && image.topics.by_id(id).is_none()
+    }
+
     /// Publishes an image. The replicas must already follow it.
     pub(crate) fn publish(&self, image: Arc<MetadataImage>) {
         let offset = image.provenance.last_offset;
@@ -213,6 +219,10 @@ impl TopicLookup for MetadataCache {
 
     fn metadata(&self) -> Arc<MetadataImage> {
         self.image()
+    }
+
+    fn is_zookeeper_mode(&self) -> bool {
+        self.is_told()
     }
 }
 

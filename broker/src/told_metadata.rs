@@ -183,6 +183,11 @@ impl ToldMetadata {
         self.learn(Stamp::from(request), own_epoch, |knowledge| knowledge.stop_replica(request, logs))
     }
 
+    /// The way to read in ZooKeeper.
+    pub(crate) fn znodes(&self) -> Arc<dyn ZnodeReader> {
+        self.shared.znodes.clone()
+    }
+
     /// The roles of all replicas here.
     pub(crate) fn roles(&self) -> LocalChanges {
         self.shared.told.lock().knowledge.roles()

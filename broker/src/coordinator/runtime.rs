@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dashmap::DashMap;
@@ -30,7 +30,7 @@ use super::{Appended, Cx, Entry, Load, Now, Reply, Shard, ShardLog, Token, Topic
 
 /// How long a request waits for the lock of a shard while the disk responds.
 const LOCK_PATIENCE: Duration = Duration::from_millis(500);
-/// When the lock of a shard is not free, its timers fire after this delay.
+/// When the lock of a shard is not free, its timers fire after this delay. So does a failed removal of deleted topics.
 const STUCK_MS: i64 = 1_000;
 
 /// The coordinator of everything whose partition of an internal topic this broker leads.
@@ -52,6 +52,8 @@ pub(crate) struct Cell<S: Shard> {
     /// The newest known high watermark. The shard may not have processed it yet.
     high_watermark: AtomicI64,
     taken_in: AtomicI64,
+    /// Topics were deleted, and the shard has not looked at that yet.
+    has_deleted_topics: AtomicBool,
     inner: Mutex<Inner<S>>,
 }
 
@@ -59,18 +61,15 @@ struct Inner<S: Shard> {
     state: CellState<S>,
     waiting: HashMap<Token, oneshot::Sender<S::Response>>,
     alarm: Option<i64>,
+    /// When the shard tries again to drop deleted topics.
+    drop_again: Option<i64>,
 }
-
-/// An event for every shard.
-type Event<S> = dyn Fn(&mut S, &mut Cx<'_, <S as Shard>::Response>) + Send + Sync;
 
 enum CellState<S: Shard> {
     Loading {
         epoch: i32,
         /// The number of the load that will end this state.
         load: u64,
-        /// What has happened during the load. The log that was read before may not know of it.
-        missed: Vec<Arc<Event<S>>>,
     },
     Active {
         epoch: i32,
@@ -185,12 +184,12 @@ impl<S: Shard> Coordinator<S> {
                 biased;
                 () = shutdown.cancelled() => return,
                 () = self.alarm_changed.notified() => {}
-                () = sleep_until(wake) => self.fire_alarms(),
+                () = sleep_until(wake) => self.fire_alarms().await,
             }
         }
     }
 
-    fn fire_alarms(&self) {
+    async fn fire_alarms(&self) {
         let now = self.now().ticks_ms;
         loop {
             let partition = {
@@ -210,6 +209,8 @@ impl<S: Shard> Coordinator<S> {
                 let answers = self.settle(&cell, &mut inner);
                 self.release(&cell, inner, answers);
             }
+            // The tasks that this turn has woken wait on this thread.
+            tokio::task::yield_now().await;
         }
     }
 
@@ -248,18 +249,17 @@ impl<S: Shard> Coordinator<S> {
         let cell =
             self.shards.entry(partition).or_insert_with(|| Arc::new(Cell::new(partition))).value().clone();
         let mut inner = cell.inner.lock();
-        if inner.state.epoch() >= leader_epoch {
-            return None;
-        }
         match &mut inner.state {
             CellState::Active { epoch, .. } | CellState::Loading { epoch, .. } => {
-                *epoch = leader_epoch;
+                *epoch = leader_epoch.max(*epoch);
+                self.release(&cell, inner, Vec::new());
                 return None;
             }
+            CellState::Resigned { epoch } if *epoch >= leader_epoch => return None,
             CellState::Resigned { .. } => {}
         }
         let number = self.token().0;
-        inner.state = CellState::Loading { epoch: leader_epoch, load: number, missed: Vec::new() };
+        inner.state = CellState::Loading { epoch: leader_epoch, load: number };
         cell.high_watermark.store(0, Ordering::SeqCst);
         cell.taken_in.store(0, Ordering::SeqCst);
         Some(Load::new(number, partition, S::new(&self.shared)))
@@ -267,7 +267,10 @@ impl<S: Shard> Coordinator<S> {
 
     /// Whether the result of a load is still needed. This broker may have lost the leadership since the load began.
     pub fn is_wanted(&self, load: &Load<S>) -> bool {
-        self.cell(load.partition).is_some_and(|cell| cell.inner.lock().state.is_loaded_by(load))
+        let Some(cell) = self.cell(load.partition) else { return false };
+        let is_wanted = cell.inner.lock().state.is_loaded_by(load);
+        self.catch_up(&cell);
+        is_wanted
     }
 
     /// The log cannot be read. Requests get the same response as if another broker led the partition.
@@ -277,27 +280,25 @@ impl<S: Shard> Coordinator<S> {
         if inner.state.is_loaded_by(load) {
             inner.state = CellState::Resigned { epoch: inner.state.epoch() };
         }
+        self.release(&cell, inner, Vec::new());
     }
 
     /// The whole log has been read. The shard is available from now on, unless this broker has lost the leadership.
     pub fn finish_load(&self, load: Load<S>, high_watermark: i64) {
         let Some(cell) = self.cell(load.partition) else { return };
         let mut inner = cell.inner.lock();
-        let (epoch, missed) = match &mut inner.state {
-            CellState::Loading { epoch, load: number, missed } if *number == load.number => {
-                (*epoch, std::mem::take(missed))
-            }
-            _ => return,
-        };
+        if !inner.state.is_loaded_by(&load) {
+            return self.release(&cell, inner, Vec::new());
+        }
+        let epoch = inner.state.epoch();
         let Load { partition, mut shard, end_offset, .. } = load;
         cell.high_watermark.fetch_max(high_watermark, Ordering::SeqCst);
         let mut answers = Vec::new();
         let log = self.partition_log(partition);
         let mut cx = Cx { now: self.now(), leader_epoch: epoch, log: &log, answers: &mut answers };
         shard.loaded(end_offset, high_watermark, &mut cx);
-        for event in missed {
-            event(&mut shard, &mut cx);
-        }
+        // Perhaps the partition had no coordinator when a topic was deleted.
+        cell.has_deleted_topics.store(true, Ordering::SeqCst);
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
         answers.append(&mut self.settle(&cell, &mut inner));
         self.release(&cell, inner, answers);
@@ -314,7 +315,7 @@ impl<S: Shard> Coordinator<S> {
             return;
         };
         if leader_epoch.is_some_and(|epoch| inner.state.epoch() > epoch) {
-            return;
+            return self.release(&cell, inner, Vec::new());
         }
         let epoch = leader_epoch.unwrap_or(-1);
         let state = std::mem::replace(&mut inner.state, CellState::Resigned { epoch });
@@ -334,18 +335,11 @@ impl<S: Shard> Coordinator<S> {
         }
     }
 
-    /// Passes an event to every shard of this broker. A shard that is being loaded gets it after the load.
-    pub(crate) fn tell_all(&self, event: impl Fn(&mut S, &mut Cx<'_, S::Response>) + Send + Sync + 'static) {
-        let event: Arc<Event<S>> = Arc::new(event);
+    /// Topics were deleted. Each shard drops them as soon as its lock is free. This method never waits for a lock.
+    pub fn topics_deleted(&self) {
         for cell in self.cells() {
-            if let Ok(mut inner) = cell.lock(&*self.log)
-                && let CellState::Loading { missed, .. } = &mut inner.state
-            {
-                missed.push(event.clone());
-                continue;
-            }
-            // A shard that cannot be used now is not told.
-            let _ = self.with(&cell, |shard, cx| (event(shard, cx), None));
+            cell.has_deleted_topics.store(true, Ordering::SeqCst);
+            self.catch_up(&cell);
         }
     }
 }
@@ -404,17 +398,30 @@ impl<S: Shard> Coordinator<S> {
         }
     }
 
-    /// Applies the high watermark, fires due timers, and sets the next alarm.
+    /// Applies the news, fires due timers, and sets the next alarm.
     fn settle(&self, cell: &Cell<S>, inner: &mut Inner<S>) -> Vec<(Token, S::Response)> {
         let mut answers = Vec::new();
         let CellState::Active { epoch, shard } = &mut inner.state else { return answers };
         let high_watermark = cell.high_watermark.load(Ordering::SeqCst);
         let log = self.partition_log(cell.partition);
         let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, answers: &mut answers };
+        let is_due = inner.drop_again.is_some_and(|at| at <= cx.now.ticks_ms);
+        if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_due {
+            let failed = shard.drop_deleted_topics(&mut cx).err();
+            if let Some(error) = failed.filter(|_| inner.drop_again.is_none()) {
+                let (partition, error) = (cell.partition, error.name());
+                tracing::warn!(
+                    partition,
+                    error,
+                    "a coordinator cannot yet remove what it has of deleted topics"
+                );
+            }
+            inner.drop_again = failed.map(|_| cx.now.ticks_ms + STUCK_MS);
+        }
         shard.settle(high_watermark, &mut cx);
         cell.taken_in.store(high_watermark, Ordering::SeqCst);
         // An alarm that is too early costs only one look at the shard, so the alarm does not move to a later time.
-        if let Some(next) = shard.next_timer_ms()
+        if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.drop_again).min()
             && inner.alarm.is_none_or(|at| next < at)
         {
             let mut alarms = self.alarms.lock();
@@ -432,16 +439,18 @@ impl<S: Shard> Coordinator<S> {
     }
 
     /// Unlocks the shard and sends the responses. Then it applies
-    /// a high watermark that arrived while the shard was locked.
+    /// the news that arrived while the shard was locked.
     fn release(&self, cell: &Cell<S>, inner: MutexGuard<'_, Inner<S>>, answers: Vec<(Token, S::Response)>) {
         deliver(inner, answers);
         self.catch_up(cell);
     }
 
-    /// Applies a new high watermark. If another thread holds the lock, this method returns
-    /// at once: that thread checks the high watermark again after it unlocks the shard.
+    /// Applies the news. If another thread holds the lock, this method returns
+    /// at once: that thread looks for news again after it unlocks the shard.
     fn catch_up(&self, cell: &Cell<S>) {
-        while cell.high_watermark.load(Ordering::SeqCst) > cell.taken_in.load(Ordering::SeqCst) {
+        while cell.high_watermark.load(Ordering::SeqCst) > cell.taken_in.load(Ordering::SeqCst)
+            || cell.has_deleted_topics.load(Ordering::SeqCst)
+        {
             let Some(mut inner) = cell.inner.try_lock() else { return };
             if !matches!(inner.state, CellState::Active { .. }) {
                 return;
@@ -469,10 +478,12 @@ impl<S: Shard> Cell<S> {
             partition,
             high_watermark: AtomicI64::new(0),
             taken_in: AtomicI64::new(0),
+            has_deleted_topics: AtomicBool::new(false),
             inner: Mutex::new(Inner {
                 state: CellState::Resigned { epoch: -1 },
                 waiting: HashMap::new(),
                 alarm: None,
+                drop_again: None,
             }),
         }
     }

@@ -1,18 +1,24 @@
 //! The cluster, as the groups see it: the metadata, and when topics in it have last changed.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use metadata::delta::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
+use parking_lot::RwLock;
+use tokio::sync::mpsc;
 
 use super::consumer::Settings;
 use super::newer::View;
+use super::topic_identity::KnownTopics;
 use super::{Now, TopicLookup, share, streams};
 
 /// The metadata, and the offsets of its last changes that concern groups.
 pub(crate) struct ClusterView {
     pub(super) topics: Arc<dyn TopicLookup>,
+    pub(super) known: RwLock<KnownTopics>,
+    /// In ZooKeeper mode: takes the names of topics that have offsets and are not in the metadata.
+    pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
     topics_changed: AtomicI64,
     topics_created: AtomicI64,
 }
@@ -26,7 +32,13 @@ pub(super) struct Seen {
 
 impl ClusterView {
     pub(super) fn new(topics: Arc<dyn TopicLookup>) -> Self {
-        Self { topics, topics_changed: AtomicI64::new(-1), topics_created: AtomicI64::new(-1) }
+        Self {
+            known: RwLock::new(KnownTopics::new(topics.is_zookeeper_mode())),
+            missing: OnceLock::new(),
+            topics,
+            topics_changed: AtomicI64::new(-1),
+            topics_created: AtomicI64::new(-1),
+        }
     }
 
     /// The metadata has changed. The groups look at their topics again when their next heartbeats come.

@@ -68,6 +68,8 @@ pub(crate) struct ConsumerGroup {
     targets: HashMap<Arc<str>, Partitions>,
     /// The member that may still read each partition.
     holders: HashMap<(Uuid, i32), Arc<str>>,
+    /// The number of members that name each topic.
+    topics: BTreeMap<Arc<str>, usize>,
     /// The number of members with each pattern.
     patterns: BTreeMap<Arc<str>, usize>,
     matches: BTreeMap<Arc<str>, Matches>,
@@ -191,6 +193,7 @@ impl NewerGroup for ConsumerGroup {
             static_members: HashMap::new(),
             targets: HashMap::new(),
             holders: HashMap::new(),
+            topics: BTreeMap::new(),
             patterns: BTreeMap::new(),
             matches: BTreeMap::new(),
             has_old_metadata: false,
@@ -292,22 +295,23 @@ impl ConsumerGroup {
         if let Some(instance) = &metadata.instance_id {
             self.static_members.insert(instance.clone(), id.clone());
         }
+        for topic in &metadata.topics {
+            *self.topics.entry(topic.clone()).or_default() += 1;
+        }
         if let Some(pattern) = metadata.pattern() {
             *self.patterns.entry(pattern.clone()).or_default() += 1;
         }
         let before = std::mem::replace(&mut self.members.entry(id).or_default().metadata, metadata);
-        self.forget_pattern(&before);
+        self.forget_subscription(&before);
     }
 
-    fn forget_pattern(&mut self, metadata: &MemberMetadata) {
-        if let Some(pattern) = metadata.pattern()
-            && let Some(users) = self.patterns.get_mut(pattern)
-        {
-            *users -= 1;
-            if *users == 0 {
-                self.patterns.remove(pattern);
-            }
-        }
+    fn forget_subscription(&mut self, metadata: &MemberMetadata) {
+        let forget = |counts: &mut BTreeMap<Arc<str>, usize>, name: &Arc<str>| match counts.get_mut(name) {
+            Some(users) if *users > 1 => *users -= 1,
+            _ => drop(counts.remove(name)),
+        };
+        metadata.topics.iter().for_each(|topic| forget(&mut self.topics, topic));
+        metadata.pattern().into_iter().for_each(|pattern| forget(&mut self.patterns, pattern));
     }
 
     fn set_current(&mut self, member_id: &str, current: Current) {
@@ -330,7 +334,7 @@ impl ConsumerGroup {
     fn remove_member(&mut self, member_id: &str) {
         let Some(member) = self.members.remove(member_id) else { return };
         self.release(member_id, &member.current);
-        self.forget_pattern(&member.metadata);
+        self.forget_subscription(&member.metadata);
         if let Some(instance) = &member.metadata.instance_id
             && self.static_members.get(instance).is_some_and(|id| **id == *member_id)
         {

@@ -5,13 +5,13 @@ mod shares;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod topics;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use metadata::authorizer::{Access, Resource};
-use metadata::delta::MetadataDelta;
 use protocol::ErrorCode;
 use protocol::acl::Operation;
 use protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
@@ -59,22 +59,6 @@ impl GroupCoordinator {
     /// The topics that exist.
     pub(crate) fn topics(&self) -> &dyn TopicLookup {
         &*self.shared.cluster.topics
-    }
-
-    /// The metadata has changed, and the API handlers see it already.
-    pub(crate) fn metadata_changed(&self, delta: &MetadataDelta) {
-        self.shared.cluster.note(delta);
-    }
-
-    /// A topic was deleted. The offsets that were committed for it are deleted too.
-    pub fn topic_deleted(&self, topic: &str) {
-        let topic = topic.to_owned();
-        self.tell_all(move |shard, cx| {
-            if let Err(error) = shard.topic_deleted(&topic, cx) {
-                // They are removed later, when they expire.
-                tracing::warn!(topic, error = error.name(), "cannot delete offsets of a deleted topic");
-            }
-        });
     }
 }
 

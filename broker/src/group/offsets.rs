@@ -9,6 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 /// The committed offset of a group for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CommittedOffset {
@@ -24,6 +26,8 @@ pub(super) struct CommittedOffset {
     pub(super) expire_ms: Option<i64>,
     /// The offset of this record in the log.
     pub(super) record_offset: i64,
+    /// The id of the topic. Nil if the record has none, until the shard has found it out.
+    pub(super) topic_id: Uuid,
 }
 
 /// Offsets by topic and partition.
@@ -84,12 +88,23 @@ impl Offsets {
             .collect()
     }
 
-    /// Every group and partition with an offset for a topic.
-    pub(super) fn of_topic(&self, topic: &str) -> BTreeSet<(Arc<str>, i32)> {
-        let all = self.committed.iter().chain(self.pending.values().flatten());
-        all.filter_map(|(group, topics)| Some((group, topics.get(topic)?)))
-            .flat_map(|(group, partitions)| partitions.keys().map(|partition| (group.clone(), *partition)))
-            .collect()
+    /// All committed and pending offsets, with their groups and topics.
+    pub(super) fn by_topic(
+        &mut self,
+    ) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, &mut BTreeMap<i32, CommittedOffset>)> {
+        let all = self.committed.iter_mut().chain(self.pending.values_mut().flatten());
+        all.flat_map(|(group, topics)| topics.iter_mut().map(move |(topic, offsets)| (group, topic, offsets)))
+    }
+
+    /// The committed offset and the pending offsets of a partition.
+    pub(super) fn all_of<'a>(
+        &'a self,
+        group: &'a str,
+        topic: &'a str,
+        partition: i32,
+    ) -> impl Iterator<Item = &'a CommittedOffset> {
+        let all = self.committed.get(group).into_iter().chain(self.pending_of(group));
+        all.filter_map(move |topics| topics.get(topic)?.get(&partition))
     }
 
     /// Stores an offset from a commit outside of a transaction. Returns the previous committed offset.
@@ -236,6 +251,7 @@ mod tests {
             commit_ms: 0,
             expire_ms: None,
             record_offset,
+            topic_id: Uuid::nil(),
         }
     }
 
@@ -270,7 +286,7 @@ mod tests {
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         offsets.commit_pending(8, &group, "t", 1, offset(5, 12));
         assert_eq!(offsets.partitions("g").len(), 2);
-        assert_eq!(offsets.of_topic("t").len(), 2);
+        assert_eq!(offsets.by_topic().count(), 3);
         offsets.remove("g", "t", 0);
         assert!(offsets.has_open_transactions("g"));
         offsets.remove("g", "t", 1);

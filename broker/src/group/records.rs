@@ -13,12 +13,16 @@ use crate::coordinator::Entry;
 use super::classic::{StoredGroup, StoredMember};
 use super::offsets::CommittedOffset;
 
+/// The newest version of an offset's value that Apache Kafka 3.9 writes. It has no topic id.
+const ZOOKEEPER_OFFSET_VERSION: i16 = 3;
+
 /// The record of a committed offset.
 pub(super) fn offset(
     group: &str,
     topic: &str,
     partition: i32,
     committed: &CommittedOffset,
+    is_zookeeper_mode: bool,
 ) -> Result<Entry, ErrorCode> {
     let value = OffsetCommitValue {
         offset: committed.offset,
@@ -26,9 +30,11 @@ pub(super) fn offset(
         metadata: committed.metadata.to_string(),
         commit_timestamp: committed.commit_ms,
         expire_timestamp: committed.expire_ms.unwrap_or(-1),
-        ..OffsetCommitValue::default()
+        topic_id: committed.topic_id,
     };
-    entry(&OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value)))
+    let record = OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value));
+    let newest = if is_zookeeper_mode { ZOOKEEPER_OFFSET_VERSION } else { i16::MAX };
+    entry_in(record.value_version().min(newest), &record)
 }
 
 /// The tombstone of a committed offset.
@@ -73,6 +79,7 @@ pub(super) fn read_offset(value: OffsetCommitValue, record_offset: i64) -> Commi
         commit_ms: value.commit_timestamp,
         expire_ms: (value.expire_timestamp != -1).then_some(value.expire_timestamp),
         record_offset,
+        topic_id: value.topic_id,
     }
 }
 
@@ -104,10 +111,13 @@ fn offset_key(group: &str, topic: &str, partition: i32) -> OffsetCommitKey {
 
 /// Encodes a record. INVALID_REQUEST if a string is too long: newer requests allow longer strings than the records.
 pub(super) fn entry(record: &OffsetsRecord) -> Result<Entry, ErrorCode> {
+    entry_in(record.value_version(), record)
+}
+
+fn entry_in(version: i16, record: &OffsetsRecord) -> Result<Entry, ErrorCode> {
     let mut key = BytesMut::new();
     let mut value = BytesMut::new();
-    let encoded =
-        record.encode_key(&mut key).and_then(|()| record.encode_value(record.value_version(), &mut value));
+    let encoded = record.encode_key(&mut key).and_then(|()| record.encode_value(version, &mut value));
     encoded.map_err(|_| ErrorCode::INVALID_REQUEST)?;
     Ok(Entry { key: key.freeze(), value: (!record.is_tombstone()).then(|| value.freeze()) })
 }

@@ -166,6 +166,10 @@ impl coordinator::Shard for Shard {
         self.arm_retention(cx.now);
     }
 
+    fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        self.drop_lost_offsets(cx)
+    }
+
     fn unload(mut self, error: ErrorCode, answers: &mut Vec<(Token, ShardResponse)>) {
         for group in self.groups.values_mut() {
             let mut out = Vec::new();
@@ -191,6 +195,9 @@ impl coordinator::Shard for Shard {
 
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
         self.high_watermark = self.high_watermark.max(high_watermark);
+        // The removal of a member takes long in a large group, and many sessions may end together. The runtime comes back
+        // for the other timers, and requests get the lock in between.
+        let mut has_removed = false;
         loop {
             self.uncommitted.forget_below(self.high_watermark);
             self.end_transactions();
@@ -200,7 +207,8 @@ impl coordinator::Shard for Shard {
                 let (id, deferred) = first.remove_entry();
                 self.timers.cancel(&ShardTimer::Deferred(id));
                 self.complete(deferred, Ok(()), cx);
-            } else if let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
+            } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
+                has_removed = matches!(timer, ShardTimer::Member(..));
                 self.fire(timer, cx);
             } else {
                 return;

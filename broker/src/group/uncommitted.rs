@@ -99,6 +99,7 @@ mod tests {
             commit_ms: 0,
             expire_ms: None,
             record_offset: 0,
+            topic_id: uuid::Uuid::nil(),
         }
     }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use protocol::ErrorCode;
-use uuid::Uuid;
 
 use crate::coordinator::{Coordinator, Reply, TopicLog};
 use crate::metadata_cache::MetadataCache;
@@ -39,14 +38,5 @@ impl ShareCoordinator {
         let parked =
             self.parked(&key.coordinator_key(), |shard, token, cx| shard.answer(key, request, token, cx));
         parked.map(|Answer(answer)| answer)
-    }
-
-    /// A topic was deleted. The states of its partitions are deleted too.
-    pub(crate) fn topic_deleted(&self, topic: Uuid) {
-        self.tell_all(move |shard, cx| {
-            if let Err(error) = shard.topic_deleted(topic, cx) {
-                tracing::warn!(error = error.name(), "cannot delete the share states of a deleted topic");
-            }
-        });
     }
 }

@@ -154,6 +154,15 @@ impl Shard for StateShard {
         (self.end_offset, self.high_watermark) = (end_offset, high_watermark);
     }
 
+    fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        let keys = self.kept.keys().filter(|key| self.common.metadata.is_topic_deleted(key.topic));
+        let records: Vec<_> = keys.map(|key| ShareStateRecord::Snapshot(stored_key(key), None)).collect();
+        for chunk in records.chunks(SNAPSHOTS_AT_ONCE) {
+            self.write(chunk.to_vec(), cx)?;
+        }
+        Ok(())
+    }
+
     fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Answer)>) {
         answers.extend(self.waiting.into_values().map(|waiting| (waiting.token, error.into())));
     }
@@ -368,16 +377,6 @@ impl StateShard {
         let Some(cut) = self.next_cut.filter(|cut| cut.end_offset <= self.high_watermark) else { return };
         cx.log.delete_before(cut.start_offset);
         (self.pruned_to, self.next_cut) = (cut.start_offset, None);
-    }
-
-    /// The states of a topic that no longer exists are deleted.
-    pub(super) fn topic_deleted(&mut self, topic: uuid::Uuid, cx: &Cx<'_>) -> Result<(), ErrorCode> {
-        let keys = self.kept.keys().filter(|key| key.topic == topic);
-        let records: Vec<_> = keys.map(|key| ShareStateRecord::Snapshot(stored_key(key), None)).collect();
-        for chunk in records.chunks(SNAPSHOTS_AT_ONCE) {
-            self.write(chunk.to_vec(), cx)?;
-        }
-        Ok(())
     }
 }
 

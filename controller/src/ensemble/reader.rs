@@ -20,6 +20,7 @@ pub(crate) struct Reader {
     /// The watches that have not fired.
     armed: BTreeSet<Target>,
     watches: JoinSet<Target>,
+    sets_watches: bool,
 }
 
 type Answer<'a> =
@@ -27,7 +28,12 @@ type Answer<'a> =
 
 impl Reader {
     pub(crate) fn new(client: Client) -> Self {
-        Self { client, armed: BTreeSet::new(), watches: JoinSet::new() }
+        Self { client, armed: BTreeSet::new(), watches: JoinSet::new(), sets_watches: true }
+    }
+
+    /// A reader for one look.
+    pub(crate) fn without_watches(client: Client) -> Self {
+        Self { sets_watches: false, ..Self::new(client) }
     }
 
     /// Reads all metadata.
@@ -129,7 +135,7 @@ impl Reader {
     }
 
     fn needs_watch(&self, target: &Target) -> bool {
-        target.is_watched() && !self.armed.contains(target)
+        self.sets_watches && target.is_watched() && !self.armed.contains(target)
     }
 
     /// Reads the data of many znodes at once.
@@ -153,6 +159,7 @@ impl Reader {
                     version: stat.version,
                     czxid: stat.czxid,
                     mzxid: stat.mzxid,
+                    ctime: stat.ctime,
                 }));
             }
         }

@@ -84,6 +84,6 @@ fn named(path: &str, notification: Option<&Znode>) -> Vec<String> {
 
 /// Reads znodes once.
 pub(super) async fn read(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
-    let znodes = Reader::new(client).data(&paths).await?;
+    let znodes = Reader::without_watches(client).data(&paths).await?;
     Ok(paths.into_iter().zip(znodes).collect())
 }

@@ -102,6 +102,6 @@ fn partition(bytes: &[u8]) {
         ));
         drop(groups.delete_group(&group.group_id));
     }
-    groups.topic_deleted("t");
+    groups.topics_deleted();
     groups.resign(0, None);
 }

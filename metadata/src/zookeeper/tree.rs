@@ -16,6 +16,8 @@ pub struct Znode {
     pub czxid: i64,
     /// The id of the last transaction that wrote its data.
     pub mzxid: i64,
+    /// When it was created, in ms since 1970, by the clock of ZooKeeper.
+    pub ctime: i64,
 }
 
 /// The znodes by path.
@@ -110,8 +112,10 @@ impl Tree {
         if self.znodes.contains_key(&path) {
             return Err(OpError::NodeExists);
         }
-        self.znodes
-            .insert(path, Znode { data: data.clone(), version: 0, czxid: self.zxid, mzxid: self.zxid });
+        self.znodes.insert(
+            path,
+            Znode { data: data.clone(), version: 0, czxid: self.zxid, mzxid: self.zxid, ctime: 0 },
+        );
         Ok(())
     }
 }

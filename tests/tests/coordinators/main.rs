@@ -2,6 +2,8 @@
 
 mod applications;
 mod consumer_groups;
+mod deleted_topics;
+mod group_requests;
 mod late_requests;
 mod librdkafka_epochs;
 mod share_groups;

@@ -47,7 +47,8 @@ impl ConsumerGroup {
         let has_changed = self.epoch == 0 || before.topics != metadata.topics || has_new_pattern;
         let joined = Joined { id: &sender.id, metadata, replaces: sender.replaces };
         let subscriptions = LazyCell::new(|| {
-            Subscriptions::new(self.members_with(joined).map(|(_, member)| member), &self.matches)
+            let gone = [joined.id].into_iter().chain(joined.replaces.filter(|old| *old != joined.id));
+            Subscriptions::of(self, gone, Some(joined.metadata), &self.matches)
         });
         let (mut epoch, mut noted) = (self.epoch, self.noted);
         if has_changed || noted.checked_at.is_none_or(|at| at < view.topics_changed) {
@@ -180,8 +181,7 @@ impl ConsumerGroup {
             change.records.push(self.pattern_record(&pattern, Some(&found)));
             matches.insert(pattern, found);
         }
-        let members = self.members.values().map(|member| &member.metadata);
-        let hash = Subscriptions::new(members, &matches).hash(view.metadata);
+        let hash = Subscriptions::of(self, [], None, &matches).hash(view.metadata);
         if has_changed || hash != self.metadata_hash {
             change.records.push(self.epoch_record(self.epoch + 1, hash));
             change.noted.checked_at = Some(view.metadata.provenance.last_offset);

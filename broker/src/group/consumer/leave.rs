@@ -58,9 +58,7 @@ impl ConsumerGroup {
             return Change { records, alarms, classic: Some(Box::new(classic)), ..self.unchanged(answer) };
         }
         let mut records: Vec<_> = gone.iter().flat_map(|id| self.removal(id)).collect();
-        let rest =
-            self.members.iter().filter(|(id, _)| !gone.contains(id)).map(|(_, member)| &member.metadata);
-        let subscriptions = Subscriptions::new(rest, &self.matches);
+        let subscriptions = Subscriptions::of(self, gone.iter().copied(), None, &self.matches);
         let unused = self.matches.keys().filter(|pattern| !subscriptions.has_pattern(pattern));
         records.extend(unused.map(|pattern| self.pattern_record(pattern, None)));
         records.push(self.epoch_record(self.epoch + 1, subscriptions.hash(view.metadata)));

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use metadata::image::{MetadataImage, TopicImage};
 use twox_hash::XxHash3_64;
 
+use super::ConsumerGroup;
 use super::assignor::Subscribed;
 use super::member::MemberMetadata;
 use super::pattern::Matches;
@@ -34,21 +35,57 @@ impl<'a> Subscriptions<'a> {
         members: impl IntoIterator<Item = &'a MemberMetadata>,
         matches: &'a BTreeMap<Arc<str>, Matches>,
     ) -> Self {
-        let mut all = Self::default();
+        Self::default().with(members, matches)
+    }
+
+    /// The subscriptions of a group in which members come and go. It does not look at the other members.
+    pub(super) fn of(
+        group: &'a ConsumerGroup,
+        gone: impl IntoIterator<Item = &'a Arc<str>>,
+        come: Option<&'a MemberMetadata>,
+        matches: &'a BTreeMap<Arc<str>, Matches>,
+    ) -> Self {
+        let topics = group
+            .topics
+            .iter()
+            .map(|(topic, by_name)| (&**topic, Subscribers { by_name: *by_name, by_pattern: 0 }));
+        let patterns = group.patterns.iter().map(|(pattern, users)| (&**pattern, *users));
+        let mut all =
+            Self { topics: topics.collect(), patterns: patterns.collect(), members: group.members.len() };
+        for member in gone.into_iter().filter_map(|id| group.members.get(id)) {
+            all.members -= 1;
+            for topic in &member.metadata.topics {
+                all.topics.entry(topic).and_modify(|topic| topic.by_name -= 1);
+            }
+            if let Some(pattern) = member.metadata.pattern() {
+                all.patterns.entry(pattern).and_modify(|users| *users -= 1);
+            }
+        }
+        all.topics.retain(|_, topic| topic.by_name > 0);
+        all.patterns.retain(|_, users| *users > 0);
+        all.with(come, matches)
+    }
+
+    /// Adds members, and then the topics of all patterns.
+    fn with(
+        mut self,
+        members: impl IntoIterator<Item = &'a MemberMetadata>,
+        matches: &'a BTreeMap<Arc<str>, Matches>,
+    ) -> Self {
         for member in members {
-            all.members += 1;
+            self.members += 1;
             for topic in &member.topics {
-                all.topics.entry(topic).or_default().by_name += 1;
+                self.topics.entry(topic).or_default().by_name += 1;
             }
             if let Some(pattern) = member.pattern() {
-                *all.patterns.entry(pattern).or_default() += 1;
+                *self.patterns.entry(pattern).or_default() += 1;
             }
         }
-        let used = matches.iter().filter(|(pattern, _)| all.patterns.contains_key(&***pattern));
+        let used = matches.iter().filter(|(pattern, _)| self.patterns.contains_key(&***pattern));
         for topic in used.flat_map(|(_, matches)| &matches.topics) {
-            all.topics.entry(topic).or_default().by_pattern += 1;
+            self.topics.entry(topic).or_default().by_pattern += 1;
         }
-        all
+        self
     }
 
     pub(super) fn has_pattern(&self, pattern: &str) -> bool {

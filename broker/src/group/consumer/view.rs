@@ -56,8 +56,7 @@ impl ConsumerGroup {
 
     /// Whether any member subscribes to the topic.
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
-        self.members.values().any(|member| member.metadata.topics.contains(topic))
-            || self.matches.values().any(|matches| matches.topics.contains(topic))
+        self.topics.contains_key(topic) || self.matches.values().any(|matches| matches.topics.contains(topic))
     }
 
     /// The topics and the pattern of a member.

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use parking_lot::Mutex;
 use protocol::compress::Codec;
@@ -32,6 +33,7 @@ struct MemoryLog {
     partitions: Mutex<HashMap<i32, Vec<BytesMut>>>,
     end: Mutex<HashMap<i32, i64>>,
     held: Mutex<bool>,
+    fails: Mutex<bool>,
     coordinator: OnceLock<std::sync::Weak<GroupCoordinator>>,
 }
 
@@ -41,6 +43,9 @@ impl TopicLog for MemoryLog {
     }
 
     fn append(&self, partition: i32, leader_epoch: i32, mut batch: BytesMut) -> Result<Appended, ErrorCode> {
+        if *self.fails.lock() {
+            return Err(ErrorCode::NOT_ENOUGH_REPLICAS);
+        }
         let header = protocol::batch::BatchHeader::parse(&batch).unwrap();
         protocol::batch::verify_crc(&batch).unwrap();
         assert_eq!((header.base_sequence, header.producer_id), (0, -1));
@@ -189,6 +194,35 @@ async fn what_was_loaded_is_shown_when_it_is_known_to_be_committed() {
     assert_eq!(read.await.unwrap()[0].1[0].offset, 5);
 }
 
+/// The coordinator gets metadata without topics.
+async fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
+    let delta = MetadataDelta::new(MetadataImage::empty());
+    coordinator.metadata_coming(&delta, Arc::default(), None).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_shard_drops_deleted_topics_when_it_is_free() {
+    let (coordinator, log) = coordinator();
+    coordinator.commit("g", commit(5)).await.unwrap();
+    delete_all_topics(&coordinator).await;
+    coordinator.with_id("g", |_, _| (coordinator.topics_deleted(), None)).unwrap();
+    assert_eq!(log.end.lock()[&coordinator.partition_for("g")], 2, "the offset and its tombstone");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_that_cannot_write_drops_deleted_topics_later() {
+    let (coordinator, log) = coordinator();
+    coordinator.commit("g", commit(5)).await.unwrap();
+    *log.fails.lock() = true;
+    delete_all_topics(&coordinator).await;
+    coordinator.topics_deleted();
+    for records in [1, 2] {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert_eq!(log.end.lock()[&coordinator.partition_for("g")], records);
+        *log.fails.lock() = false;
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn topics_that_go_during_a_load_leave_no_offsets() {
     let (coordinator, log) = coordinator();
@@ -197,7 +231,8 @@ async fn topics_that_go_during_a_load_leave_no_offsets() {
     coordinator.resign(partition, Some(1));
     let mut load = coordinator.begin_load(partition, 2).unwrap();
     log.partitions.lock()[&partition].iter().for_each(|batch| load.batches(batch).unwrap());
-    coordinator.topic_deleted("t");
+    delete_all_topics(&coordinator).await;
+    coordinator.topics_deleted();
     assert!(coordinator.begin_load(partition, 3).is_none(), "the same load continues in the new epoch");
     assert!(coordinator.is_wanted(&load));
     coordinator.finish_load(load, 1);

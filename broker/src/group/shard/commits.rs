@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use protocol::ErrorCode;
+use uuid::Uuid;
 
 use super::super::classic::{State, Token};
 use super::super::offsets::{CommittedOffset, GroupOffsets};
@@ -130,6 +131,63 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<Wait, ErrorCode> {
+        self.check_committer(group_id, &request, cx)?;
+        let mut committed = Vec::with_capacity(request.offsets.len());
+        let mut entries = Vec::with_capacity(request.offsets.len());
+        let (image, is_zookeeper_mode) =
+            (self.cluster.topics.metadata(), self.cluster.topics.is_zookeeper_mode());
+        for of_topic in request.offsets.chunk_by(|a, b| a.topic == b.topic) {
+            let topic_id = match image.topics.by_name(of_topic[0].topic) {
+                Some(topic) => topic.id,
+                // The topic was deleted while the request waited. So are its offsets.
+                None if image.provenance.last_offset >= 0 => continue,
+                None => Uuid::nil(),
+            };
+            let commit_ms = self.cluster.known.read().commit_time(topic_id, cx.now.wall_ms);
+            let expire_ms = request.retention_ms.map(|retention| cx.now.wall_ms.saturating_add(retention));
+            for &PartitionCommit { topic, partition, offset, leader_epoch, metadata } in of_topic {
+                let metadata = metadata.into();
+                let value = CommittedOffset {
+                    offset,
+                    leader_epoch,
+                    metadata,
+                    commit_ms,
+                    expire_ms,
+                    record_offset: 0,
+                    topic_id,
+                };
+                entries.push(records::offset(group_id, topic, partition, &value, is_zookeeper_mode)?);
+                committed.push((topic, partition, value));
+            }
+        }
+        if entries.is_empty() {
+            return Ok(Wait::No);
+        }
+        let appended = match request.transaction {
+            None => self.append(&entries, cx)?,
+            Some(writer) => self.append_transactional(TransactionalBatch::Records(writer, &entries), cx)?,
+        };
+        let id = self.existing_or_simple(group_id);
+        for ((topic, partition, mut value), record_offset) in
+            committed.into_iter().zip(appended.base_offset..)
+        {
+            value.record_offset = record_offset;
+            match request.transaction {
+                None => self.change(&id, (topic, partition), Some(value), cx.now),
+                Some(by) => self.offsets.commit_pending(by.producer_id, &id, topic, partition, value),
+            }
+        }
+        self.arm_retention(cx.now);
+        Ok(self.wait_committed(token, cx))
+    }
+
+    /// Checks whether the sender may commit. For a classic member, a commit counts as a heartbeat.
+    fn check_committer(
+        &mut self,
+        group_id: &str,
+        request: &CommitRequest<'_>,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
         let is_transactional = request.transaction.is_some();
         if let Some((id, group)) = self.groups.get_key_value(group_id) {
             let (member, instance) = (request.member_id, request.instance_id);
@@ -158,36 +216,7 @@ impl Shard {
         } else if request.generation >= 0 {
             return Err(request.unknown_group);
         }
-        if request.offsets.is_empty() {
-            return Ok(Wait::No);
-        }
-        let commit_ms = cx.now.wall_ms;
-        let expire_ms = request.retention_ms.map(|retention| commit_ms.saturating_add(retention));
-        let mut committed = Vec::with_capacity(request.offsets.len());
-        let mut entries = Vec::with_capacity(request.offsets.len());
-        for PartitionCommit { topic, partition, offset, leader_epoch, metadata } in request.offsets {
-            let metadata = metadata.into();
-            let value =
-                CommittedOffset { offset, leader_epoch, metadata, commit_ms, expire_ms, record_offset: 0 };
-            entries.push(records::offset(group_id, topic, partition, &value)?);
-            committed.push((topic, partition, value));
-        }
-        let appended = match request.transaction {
-            None => self.append(&entries, cx)?,
-            Some(writer) => self.append_transactional(TransactionalBatch::Records(writer, &entries), cx)?,
-        };
-        let id = self.existing_or_simple(group_id);
-        for ((topic, partition, mut value), record_offset) in
-            committed.into_iter().zip(appended.base_offset..)
-        {
-            value.record_offset = record_offset;
-            match request.transaction {
-                None => self.change(&id, (topic, partition), Some(value), cx.now),
-                Some(by) => self.offsets.commit_pending(by.producer_id, &id, topic, partition, value),
-            }
-        }
-        self.arm_retention(cx.now);
-        Ok(self.wait_committed(token, cx))
+        Ok(())
     }
 
     /// Stores or removes a committed offset. While the write can
@@ -242,8 +271,10 @@ impl Shard {
         (fetched, Wait::Yes)
     }
 
+    /// An offset of a deleted topic is not shown, even if its tombstone is not written or not committed yet.
     fn shown(&self, asked: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
         let FetchRequest { group_id, topics, is_stable } = asked;
+        let topics_now = self.cluster.known.read();
         let one = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
             if is_stable && self.offsets.has_pending(group_id, topic, partition) {
                 return FetchedOffset::nothing(partition, ErrorCode::UNSTABLE_OFFSET_COMMIT);
@@ -255,17 +286,18 @@ impl Shard {
         };
         let Some(topics) = topics else {
             let all = offsets.into_iter().flatten().map(|(topic, partitions)| {
-                let fetched =
-                    partitions.iter().map(|(partition, committed)| one(topic, *partition, Some(committed)));
-                (topic.clone(), fetched.collect())
+                let named = topics_now.named(topic);
+                let kept = partitions.iter().filter(|(_, committed)| !named.has_lost(committed));
+                let fetched = kept.map(|(partition, committed)| one(topic, *partition, Some(committed)));
+                (topic.clone(), fetched.collect::<Vec<_>>())
             });
-            return all.collect();
+            return all.filter(|(_, fetched)| !fetched.is_empty()).collect();
         };
         let asked = topics.iter().map(|(topic, partitions)| {
             let known = offsets.and_then(|offsets| offsets.get(*topic));
-            let fetched = partitions
-                .iter()
-                .map(|partition| one(topic, *partition, known.and_then(|known| known.get(partition))));
+            let named = topics_now.named(topic);
+            let kept = |partition| known?.get(partition).filter(|committed| !named.has_lost(committed));
+            let fetched = partitions.iter().map(|partition| one(topic, *partition, kept(partition)));
             (Arc::from(*topic), fetched.collect())
         });
         asked.collect()

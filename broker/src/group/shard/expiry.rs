@@ -1,12 +1,13 @@
 //! Automatic deletion: expired offsets, groups without offsets, and offsets of deleted topics.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use protocol::ErrorCode;
 
 use super::super::classic::{ClassicGroup, State};
 use super::super::offsets::CommittedOffset;
+use super::super::topic_identity::Named;
 use super::{Cx, Shard};
 
 impl Shard {
@@ -77,16 +78,35 @@ impl Shard {
         }
     }
 
-    /// Deletes the offsets of a topic that no longer exists.
-    pub(in crate::group) fn topic_deleted(&mut self, topic: &str, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        let mut by_group: HashMap<Arc<str>, Vec<(Arc<str>, i32)>> = HashMap::new();
-        let topic: Arc<str> = topic.into();
-        for (group, partition) in self.offsets.of_topic(&topic) {
-            by_group.entry(group).or_default().push((topic.clone(), partition));
+    /// Deletes the offsets of topics that no longer exist. The other offsets learn the ids of their topics.
+    pub(super) fn drop_lost_offsets(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        let known = self.cluster.known.read();
+        let (mut lost, mut missing) = (BTreeSet::new(), BTreeSet::new());
+        for (group, topic, offsets) in self.offsets.by_topic() {
+            let named = known.named(topic);
+            for (partition, offset) in offsets {
+                if named.has_lost(offset) {
+                    lost.insert((group.clone(), topic.clone(), *partition));
+                } else if let Some(id) = named.certain_id() {
+                    offset.topic_id = id;
+                } else if named == Named::Missing {
+                    missing.insert(topic.clone());
+                }
+            }
         }
-        for (group, partitions) in by_group {
-            self.tombstone_offsets(&group, &partitions, cx)?;
+        let mut by_group: BTreeMap<Arc<str>, Vec<(Arc<str>, i32)>> = BTreeMap::new();
+        for (group, topic, partition) in lost {
+            // A tombstone would also delete an offset that a transaction has for the next topic of this name.
+            let named = known.named(&topic);
+            if self.offsets.all_of(&group, &topic, partition).all(|offset| named.has_lost(offset)) {
+                by_group.entry(group).or_default().push((topic, partition));
+            }
         }
-        Ok(())
+        drop(known);
+        if let Some(zookeeper) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
+            // The receiver is gone only while the node stops.
+            let _ = zookeeper.send(missing.into_iter().collect());
+        }
+        by_group.iter().try_for_each(|(group, partitions)| self.tombstone_offsets(group, partitions, cx))
     }
 }

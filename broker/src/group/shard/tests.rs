@@ -1,6 +1,7 @@
 //! Tests of a shard with a log in memory: the rules for commits, deletion and expiry, and random histories.
 
 mod consumers;
+mod deleted_topics;
 mod readers;
 mod streams;
 mod transactions;
@@ -319,16 +320,6 @@ fn offsets_expire() {
     assert_eq!(world.shard.next_timer_ms(), None, "an empty shard costs nothing");
 }
 
-#[test]
-fn deleted_topics_take_their_offsets_along() {
-    let mut world = World::new();
-    world.commit("g", "t", 5).unwrap();
-    world.commit("g", "u", 6).unwrap();
-    world.run(|shard, cx| shard.topic_deleted("t", cx)).unwrap();
-    assert_eq!((world.offset("g", "t"), world.offset("g", "u")), (-1, 6));
-    assert_eq!(world.replayed().offsets, world.shard.offsets);
-}
-
 /// A random step: the action, the client, and a value for the action.
 type Step = (u8, u8, u8);
 
@@ -451,7 +442,10 @@ impl Clients {
                 self.world.run(|shard, cx| shard.commit(group, request, token, cx))
             }
             1 if what == 10 => self.world.run(|shard, cx| shard.delete_group(group, token, cx)),
-            1 => self.world.run(|shard, cx| shard.topic_deleted(topic, cx)).map(|()| Wait::No),
+            1 => {
+                let gone = [(topic.into(), 0)];
+                self.world.run(|shard, cx| shard.tombstone_offsets(group, &gone, cx)).map(|()| Wait::No)
+            }
             _ => {
                 let asked = [(topic, 0)];
                 self.world

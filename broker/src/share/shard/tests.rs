@@ -244,3 +244,18 @@ fn states_of_apache_kafka_come_back() {
     assert_eq!((kept.state.start_offset, kept.state.state_epoch), (11, 1));
     assert_eq!(kept.state.batches, []);
 }
+
+#[test]
+fn a_new_coordinator_drops_the_states_of_deleted_topics() {
+    let mut world = World::new();
+    world.ask(&key(0), &BEGIN).unwrap().unwrap();
+    world.fail_over();
+    world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
+    assert_eq!(world.shard.kept.len(), 1, "without metadata, no topic is deleted");
+    let mut image = metadata::MetadataImage::empty();
+    image.provenance.last_offset = 1;
+    world.shard.common.metadata.announce(Arc::new(image));
+    world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
+    world.fail_over();
+    assert!(world.shard.kept.is_empty());
+}

@@ -376,3 +376,18 @@ fn a_setting_of_a_group_may_have_spaces() {
     world.shard.cluster = Arc::new(ClusterView::new(Arc::new(Topics(Arc::new(delta.after().clone())))));
     assert_eq!(world.beat(&heartbeat("c", 0)).unwrap().0.heartbeat_interval_ms, 7_000);
 }
+
+#[test]
+fn sessions_that_end_together_take_one_turn_each() {
+    let mut world = world();
+    for member in ["a", "b", "c"] {
+        world.beat(&heartbeat(member, 0)).unwrap();
+    }
+    world.now += 45_000;
+    for left in [2, 1, 0] {
+        assert!(world.shard.next_timer_ms().is_some_and(|at| at <= world.now));
+        world.run(|_, _| ());
+        assert_eq!(world.shard.describe_consumer("g").unwrap().members.len(), left);
+        assert_eq!(world.shard.uses("g", "t"), left > 0);
+    }
+}

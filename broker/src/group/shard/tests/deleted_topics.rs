@@ -1,0 +1,244 @@
+//! The offsets of deleted topics: in both modes, with and without a coordinator at the time of the deletion.
+
+use arc_swap::ArcSwap;
+use metadata::delta::MetadataDelta;
+use protocol::records::{Record, RemoveTopicRecord, TopicRecord};
+use uuid::Uuid;
+
+use super::*;
+use crate::coordinator::TransactionWriter;
+use crate::group::OFFSETS_TOPIC;
+use crate::transaction_marker::TransactionMarker;
+
+/// Topics that come and go.
+struct Changing {
+    image: ArcSwap<MetadataImage>,
+    is_zookeeper_mode: bool,
+}
+
+impl TopicLookup for Changing {
+    fn partition_count(&self, _: &str) -> Option<i32> {
+        None
+    }
+
+    fn metadata(&self) -> Arc<MetadataImage> {
+        self.image.load_full()
+    }
+
+    fn is_zookeeper_mode(&self) -> bool {
+        self.is_zookeeper_mode
+    }
+}
+
+/// A shard and its cluster.
+struct Broker {
+    world: World,
+    topics: Arc<Changing>,
+    /// How far the clock that dates the topics is ahead.
+    skew_ms: i64,
+}
+
+impl Broker {
+    /// A broker with the topics `t` and `u`.
+    fn new(is_zookeeper_mode: bool, skew_ms: i64) -> Self {
+        let topics = Arc::new(Changing { image: ArcSwap::default(), is_zookeeper_mode });
+        let mut world = World::new();
+        world.shard.cluster = Arc::new(ClusterView::new(topics.clone()));
+        let mut broker = Self { world, topics, skew_ms };
+        [OFFSETS_TOPIC, "t", "u"].into_iter().for_each(|name| broker.create(name));
+        broker
+    }
+
+    fn wall_ms(&self) -> i64 {
+        1_000_000_000 + self.world.now
+    }
+
+    /// Changes the metadata, and does not tell the shard.
+    fn change(&mut self, record: &Record) {
+        self.world.now += 10;
+        let mut delta = MetadataDelta::new(MetadataImage::clone(&self.topics.metadata()));
+        delta.replay(record).unwrap();
+        delta.set_provenance(self.world.now, 0, self.wall_ms() + self.skew_ms);
+        let image = Arc::new(delta.after().clone());
+        let mut known = self.world.shard.cluster.known.write();
+        for name in known.follow(&delta, image.clone(), self.wall_ms()) {
+            known.created(&name, None, self.wall_ms() + self.skew_ms);
+        }
+        self.topics.image.store(image);
+    }
+
+    fn create(&mut self, name: &'static str) {
+        let topic_id = Uuid::from_u128(100 + self.world.now as u128);
+        self.change(&Record::Topic(TopicRecord { name: name.into(), topic_id }));
+    }
+
+    fn delete(&mut self, name: &str) {
+        let topic_id = self.topics.metadata().topics.by_name(name).unwrap().id;
+        self.change(&Record::RemoveTopic(RemoveTopicRecord { topic_id }));
+    }
+
+    fn tell(&mut self) -> Result<(), ErrorCode> {
+        self.world.run(|shard, cx| shard.drop_deleted_topics(cx))
+    }
+
+    /// A new coordinator reads the log.
+    fn load(&mut self) {
+        self.world.shard = self.world.replayed();
+        self.tell().unwrap();
+    }
+
+    /// What OffsetFetch shows of `t` and `u`, by name and among all offsets.
+    fn shown(&mut self) -> [i64; 2] {
+        let mut fetch = |topics| {
+            let asked = FetchRequest { group_id: "g", topics, is_stable: false };
+            self.world.run(|shard, cx| shard.fetch(asked, Token(0), cx.now)).0.in_time
+        };
+        let (named, all) = (fetch(Some(&[("t", &[0][..]), ("u", &[0])][..])), fetch(None));
+        assert!(all.iter().eq(named.iter().filter(|(_, partitions)| partitions[0].offset >= 0)));
+        [named[0].1[0].offset, named[1].1[0].offset]
+    }
+
+    /// What the log has for `t` and `u`.
+    fn stored(&self) -> [i64; 2] {
+        let shard = self.world.replayed();
+        ["t", "u"].map(|topic| shard.offsets.get("g", topic, 0).map_or(-1, |committed| committed.offset))
+    }
+
+    fn with_offsets(mut self) -> Self {
+        self.world.commit("g", "t", 5).unwrap();
+        self.world.commit("g", "u", 6).unwrap();
+        self
+    }
+}
+
+fn both_modes() -> [Broker; 2] {
+    [false, true].map(|is_zookeeper_mode| Broker::new(is_zookeeper_mode, 0).with_offsets())
+}
+
+#[test]
+fn records_have_the_topic_id_except_in_zookeeper_mode() {
+    for (broker, version) in both_modes().into_iter().zip([4, 3]) {
+        let Entry { key, value } = broker.world.log.records.borrow()[0].clone();
+        assert_eq!(value.as_ref().unwrap()[..2], [0, version]);
+        let record = OffsetsRecord::decode(&key, value.as_deref()).unwrap();
+        let OffsetsRecord::OffsetCommit(_, Some(value)) = record else { panic!("{record:?}") };
+        let id = broker.topics.metadata().topics.by_name("t").unwrap().id;
+        assert_eq!(value.topic_id, if version == 4 { id } else { Uuid::nil() });
+    }
+}
+
+#[test]
+fn offsets_are_hidden_at_once_and_go_when_the_log_works() {
+    for mut broker in both_modes() {
+        broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
+        broker.delete("t");
+        assert_eq!(broker.shown(), [-1, 6]);
+        assert!(broker.tell().is_err());
+        broker.create("t");
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [5, 6]));
+        broker.world.log.fail.replace(None);
+        broker.world.log.held_at.replace(Some(2));
+        broker.tell().unwrap();
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+    }
+}
+
+#[test]
+fn a_new_coordinator_finds_a_deletion_that_nobody_has_seen() {
+    for is_zookeeper_mode in [false, true] {
+        // With a retention time of its own, an offset has the oldest format in both modes.
+        for retention_ms in [None, Some(60_000)] {
+            let mut broker = Broker::new(is_zookeeper_mode, 0).with_offsets();
+            let request = CommitRequest { retention_ms, ..commit_of("t", 7) };
+            broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+            broker.load();
+            assert_eq!(broker.shown(), [7, 6]);
+            broker.delete("t");
+            broker.create("t");
+            broker.load();
+            assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+            broker.world.commit("g", "t", 1).unwrap();
+            broker.load();
+            assert_eq!(broker.shown(), [1, 6]);
+        }
+    }
+}
+
+#[test]
+fn only_zookeeper_can_confirm_that_a_missing_topic_is_deleted() {
+    let [mut kraft, mut zookeeper] = both_modes();
+    kraft.delete("t");
+    kraft.load();
+    assert_eq!(kraft.stored(), [-1, 6]);
+    let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
+    zookeeper.world.shard.cluster.missing.set(sender).unwrap();
+    zookeeper.delete("t");
+    zookeeper.load();
+    assert_eq!((zookeeper.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
+    assert!(zookeeper.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
+    zookeeper.tell().unwrap();
+    assert_eq!(zookeeper.stored(), [-1, 6]);
+}
+
+#[test]
+fn clocks_that_differ_cost_no_offset() {
+    for (is_zookeeper_mode, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
+        let mut broker = Broker::new(is_zookeeper_mode, skew_ms).with_offsets();
+        broker.load();
+        assert_eq!(broker.shown(), [5, 6]);
+        broker.delete("t");
+        broker.create("t");
+        broker.tell().unwrap();
+        assert_eq!(broker.stored(), [-1, 6], "a coordinator that has known the topic needs no clock");
+    }
+}
+
+#[test]
+fn znodes_that_were_copied_cost_no_offset() {
+    let mut broker = Broker::new(true, 0).with_offsets();
+    for (name, later_ms) in [(OFFSETS_TOPIC, 1_000), ("t", 1_001), ("u", 999)] {
+        broker.world.shard.cluster.known.write().created(name, None, broker.wall_ms() + later_ms);
+    }
+    broker.load();
+    assert_eq!(broker.shown(), [5, 6]);
+}
+
+#[test]
+fn a_commit_that_comes_after_the_deletion_is_not_kept() {
+    for mut broker in both_modes() {
+        broker.delete("t");
+        broker.tell().unwrap();
+        broker.world.commit("g", "t", 9).unwrap();
+        broker.create("t");
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+    }
+}
+
+#[test]
+fn a_transaction_keeps_only_its_offset_for_the_new_topic() {
+    for (is_for_new, shown) in [(false, -1), (true, 8)] {
+        for mut broker in both_modes() {
+            let commit = |broker: &mut Broker| {
+                let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
+                let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
+                broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+            };
+            commit(&mut broker);
+            broker.delete("t");
+            broker.create("t");
+            if is_for_new {
+                commit(&mut broker);
+            }
+            broker.tell().unwrap();
+            let marker = TransactionMarker {
+                producer_id: 1,
+                producer_epoch: 0,
+                coordinator_epoch: 0,
+                is_commit: true,
+                has_own_epoch: false,
+            };
+            broker.world.run(|shard, cx| shard.end_transaction(marker, Token(0), cx)).unwrap();
+            assert_eq!((broker.shown(), broker.stored()), ([shown, 6], [shown, 6]));
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! Committed offsets belong to one topic, not to its name. Their records have the format of their mode.
+
+use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::in_both_modes;
+use minikafka_tests::node::Target;
+use minikafka_tests::wire::{Wire, name};
+use protocol::ErrorCode;
+use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use protocol::messages::{GroupId, OffsetCommitRequest, OffsetFetchRequest};
+
+use crate::group_requests::{coordinator, until};
+
+const OFFSETS: &str = "__consumer_offsets";
+const OFFSET: i64 = 0x4711_4712_4713;
+
+fn commit(wire: &mut Wire, topic: &str) {
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(OFFSET);
+    let topic = OffsetCommitRequestTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic]);
+    until("a commit", || {
+        (wire.call(8, &request).ok()?.topics[0].partitions[0].error_code == 0).then_some(())
+    });
+}
+
+/// The topics for which the group has offsets.
+fn topics(wire: &mut Wire) -> Vec<String> {
+    let request = OffsetFetchRequest::default().with_group_id(GroupId(text("g"))).with_topics(None);
+    let fetched = until("offsets", || wire.call(7, &request).ok().filter(|fetched| fetched.error_code == 0));
+    fetched.topics.iter().map(|topic| topic.name.to_string()).collect()
+}
+
+fn offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran(mode: Mode) {
+    let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], mode, &[]);
+    cluster.create_assigned(1, OFFSETS, &[&[2]]);
+    let mut wire = coordinator(&cluster.node(2).bootstrap());
+    for topic in ["again", "gone", "stays"] {
+        cluster.create_assigned(1, topic, &[&[1]]);
+        commit(&mut wire, topic);
+    }
+    cluster.node_mut(2).stop();
+    for topic in ["again", "gone"] {
+        let is_done = |error| [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&error);
+        until("a deletion", || is_done(cluster.wire(1).delete_topic(topic).ok()?).then_some(()));
+    }
+    until("a creation", || (cluster.wire(1).create_topic("again", 1).ok()? == ErrorCode::NONE).then_some(()));
+    cluster.start_all();
+    let mut wire = coordinator(&cluster.node(2).bootstrap());
+    assert!(!topics(&mut wire).contains(&"again".to_owned()), "a consumer would skip records");
+    until("only one topic has offsets", || (topics(&mut wire) == ["stays"]).then_some(()));
+
+    commit(&mut wire, "again");
+    cluster.node_mut(2).restart();
+    assert_eq!(topics(&mut coordinator(&cluster.node(2).bootstrap())), ["again", "stays"]);
+}
+
+fn offsets_have_the_version_that_apache_kafka_writes_in_this_mode(mode: Mode) {
+    let cluster = Cluster::start(Target::from_env(), &[Role::Combined], mode, &[]);
+    cluster.create_assigned(1, OFFSETS, &[&[1]]);
+    cluster.create_assigned(1, "t", &[&[1]]);
+    commit(&mut coordinator(&cluster.node(1).bootstrap()), "t");
+    let log = cluster.log_bytes(1, OFFSETS, 0);
+    let value = log.windows(10).find(|bytes| bytes[2..] == OFFSET.to_be_bytes()).expect("the record");
+    assert_eq!(value[..2], [0, if cluster.has_zookeeper() { 3 } else { 4 }]);
+}
+
+in_both_modes!(
+    offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran,
+    offsets_have_the_version_that_apache_kafka_writes_in_this_mode,
+);
