@@ -37,6 +37,7 @@ use crate::config::{
 use crate::context::Context;
 use crate::controller_channel::ControllerChannel;
 use crate::dir_assignments;
+use crate::disk_wait::DiskWait;
 use crate::fetch_session::FetchSessions;
 use crate::follower;
 use crate::gate::Gate;
@@ -565,6 +566,7 @@ fn renew_marks(replicas: &ReplicaManager, broker_epoch: i64) {
 /// Calls `work` for every directory that works. If it fails, the directory goes offline.
 fn in_each_dir(replicas: &ReplicaManager, work: impl Fn(&LogDir) -> Result<(), DirError>) {
     for (at, dir) in replicas.dirs().iter().enumerate().filter(|(_, dir)| !dir.is_offline()) {
+        let _wait = DiskWait::at(dir.dir.path());
         if let Err(error) = work(&dir.dir) {
             replicas.dir_failed(at, &error);
         }

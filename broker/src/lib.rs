@@ -24,6 +24,7 @@ mod context;
 mod controller_channel;
 mod coordinator;
 mod dir_assignments;
+mod disk_wait;
 mod fetch_session;
 mod follower;
 #[cfg(feature = "fuzzing")]
@@ -72,6 +73,7 @@ pub use certificates::ListenerStores;
 pub use controller_channel::{
     ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, Origin,
 };
+pub use disk_wait::DiskWait;
 pub use lifecycle::RegistrationError;
 pub use metadata_source::MetadataSource;
 pub use metrics::{

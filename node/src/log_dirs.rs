@@ -9,6 +9,7 @@ pub(crate) mod zookeeper;
 
 use std::path::Path;
 
+use broker::DiskWait;
 use metadata::config::node::NodeConfig;
 use storage::dirs::{CLUSTER_METADATA_DIR, DirError, LogDir, MetaProperties};
 use uuid::Uuid;
@@ -57,7 +58,11 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
         paths.push(&config.metadata_log_dir);
     }
     // A missing directory is not formatted. This check does not create it.
-    if !paths.iter().any(|path| Path::new(path).join("meta.properties").exists()) {
+    let is_formatted = |path: &&String| {
+        let _wait = DiskWait::at(path);
+        Path::new(path).join("meta.properties").exists()
+    };
+    if !paths.iter().any(is_formatted) {
         return Err(OpenError::Mismatch("No readable meta.properties files found.".to_owned()));
     }
     for path in &paths {
@@ -97,6 +102,7 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
 /// Refuses a directory without `meta.properties` before anything is written there. If the directory cannot be read, the
 /// error comes when it is opened.
 fn check_formatted(path: &str, config: &NodeConfig) -> Result<(), OpenError> {
+    let _wait = DiskWait::at(path);
     match Path::new(path).join("meta.properties").try_exists() {
         Ok(false) if *path == config.metadata_log_dir => {
             Err(OpenError::Mismatch(format!("Metadata log directory {path} is not formatted.")))
@@ -114,6 +120,7 @@ fn not_formatted(path: &str) -> OpenError {
 }
 
 fn open_formatted(path: &str) -> Result<(LogDir, MetaProperties), OpenError> {
+    let _wait = DiskWait::at(path);
     let dir = LogDir::open(Path::new(path))?;
     let properties = dir.meta_properties()?.ok_or_else(|| not_formatted(path))?;
     Ok((dir, properties))

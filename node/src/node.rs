@@ -273,6 +273,7 @@ async fn control_with_raft(
     let (controller_listeners, endpoints) = bind_controller(config, security, control).await?;
     let incarnation_id = random_id();
     broker_config.incarnation_id = incarnation_id;
+    let wait = broker::DiskWait::at(&config.metadata_log_dir);
     let handle = controller::start(StartArgs {
         node: config,
         cluster_id: &dirs.cluster_id,
@@ -282,6 +283,7 @@ async fn control_with_raft(
         listeners: &endpoints,
         security: security.to_controllers.clone(),
     })?;
+    drop(wait);
     let tasks = serve_controller(&handle, controller_listeners, &controller_bounds, control);
     for stores in broker_config.stores.iter().filter(|stores| stores.is_of_controllers) {
         let (fixed, deltas) = (broker_config.properties.clone(), handle.subscribe());

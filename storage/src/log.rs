@@ -10,12 +10,14 @@
 //! Errors: after a failed write the file is cut back to its last good end. After a failed sync the log takes no
 //! writes until it is opened again: the page cache may have dropped data that counts as written.
 
+mod aborted;
 mod api;
 mod append;
 mod clean;
 mod epochs;
 mod error;
 mod flush;
+mod holes;
 mod inventory;
 mod missing;
 mod open;
@@ -66,8 +68,7 @@ pub struct Log {
     unsynced_parent: bool,
     /// Records are missing, and the loss is not settled.
     lacks_records: bool,
-    /// The first gap between two segments that were not synced before a crash.
-    gap_at_open: Option<i64>,
+    gaps: holes::Gaps,
     /// Number of truncations.
     generation: u64,
     /// The log is compacted below this offset.

@@ -21,6 +21,8 @@ mod reading;
 mod recovery;
 #[path = "log/trimming.rs"]
 mod trimming;
+#[path = "log/whole.rs"]
+mod whole;
 
 use std::path::Path;
 

@@ -20,6 +20,9 @@ pub enum Loss {
     Possible,
     /// The log has lost the records from this offset on.
     From(i64),
+    /// The log may lack records or have a wrong leader epoch from this offset on. Nothing proves that. So it is a reason to
+    /// fetch the records again, but never to prefer a shorter log.
+    Suspected(i64),
     /// The log has lost records that the leader has. This lasts until the replica is in sync again.
     Outstanding,
 }

@@ -8,6 +8,7 @@
 //! the broker never creates a new, empty log for the replica.
 
 pub(crate) mod checkpoints;
+mod held_back;
 pub(crate) mod load;
 pub(crate) mod moves;
 mod new_logs;
@@ -37,6 +38,7 @@ use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 use self::checkpoints::{Checkpoints, Stalled};
+use self::held_back::HeldBack;
 use self::load::{ClosedLog, Loaded};
 use self::moves::Move;
 use self::unavailable::Unavailable;
@@ -147,6 +149,7 @@ pub(crate) struct ReplicaManager {
     /// Damaged logs that no metadata has claimed yet.
     pub(super) damaged: Mutex<HashMap<TopicPartition, Vec<ClosedLog>>>,
     unavailable: Mutex<Unavailable>,
+    held_back: Mutex<HeldBack>,
     /// Directories from which replicas were deleted. The deletion is not synced yet.
     deleted_in: Mutex<BTreeSet<usize>>,
     home: Home,
@@ -211,6 +214,7 @@ impl ReplicaManager {
             moves: Mutex::default(),
             preferred_dirs: Mutex::default(),
             unavailable: Mutex::default(),
+            held_back: Mutex::default(),
             deleted_in: Mutex::default(),
             home,
             settings,
@@ -344,6 +348,7 @@ impl ReplicaManager {
         keep_files: impl FnOnce(usize),
     ) -> Vec<LeadershipChange> {
         let local = delta.local_changes(self.node_id);
+        self.touch_dirs(&local);
         self.drop_replicas(&local.deletes, turn);
         let mut settings = SettingsOfTopics { source: &self.settings, image: delta.after(), last: None };
         let is_new = |mine: &&LocalPartition| self.hosted(mine).is_none();
@@ -356,7 +361,11 @@ impl ReplicaManager {
             if turn.is_over() {
                 return Vec::new();
             }
+            self.held_back.lock().remove_replica(mine.topic_id, mine.partition);
             match self.apply_partition(mine, &mut settings) {
+                Err(ReplicaError::HeldBack) => {
+                    self.held_back.lock().add_replica(mine.topic_id, mine.partition)
+                }
                 Ok(change) => {
                     self.unavailable.lock().remove(mine.topic_id, mine.partition);
                     self.changes.lock().extend(change);
@@ -377,7 +386,7 @@ impl ReplicaManager {
     }
 
     fn drop_replicas(&self, dropped: &[DroppedReplica], turn: &Turn<'_>) {
-        if dropped.is_empty() {
+        if dropped.is_empty() && self.deleted_in.lock().is_empty() {
             return;
         }
         for dropped in dropped {
@@ -386,12 +395,13 @@ impl ReplicaManager {
             }
             let partition = TopicPartition::new(&dropped.topic, dropped.partition);
             self.unavailable.lock().remove(dropped.topic_id, dropped.partition);
+            self.held_back.lock().remove_replica(dropped.topic_id, dropped.partition);
             self.drop_replica(dropped.topic_id, &partition);
         }
         self.unavailable.lock().folders_have_gone();
         // The other directories are left alone, because one of them may hang.
         let log_dirs = self.deleted_in.lock().clone();
-        for at in log_dirs {
+        for at in log_dirs.into_iter().filter(|at| !self.is_held_back(*at)) {
             self.sync_deletions(at);
             self.deleted_in.lock().remove(&at);
         }
@@ -411,6 +421,11 @@ impl ReplicaManager {
         for kind in Checkpoint::ALL {
             self.checkpoints.write(self, log_dir, kind, Stalled::PassOver);
         }
+    }
+
+    /// Whether the applier must stay out of a directory.
+    fn is_held_back(&self, log_dir: usize) -> bool {
+        self.held_back.lock().has_dir(log_dir)
     }
 
     fn hosted(&self, mine: &LocalPartition) -> Option<Arc<Partition>> {
@@ -447,6 +462,14 @@ impl ReplicaManager {
             None => self.add_replica(mine, settings.of(&mine.topic))?,
         };
         self.report_dir(mine, &partition);
+        if self.is_held_back(partition.log_dir()) {
+            if !partition.is_offline() {
+                return Err(ReplicaError::HeldBack);
+            }
+            // The directory is given up. So the replica is out of service, whichever broker leads.
+            partition.resign();
+            return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
+        }
         let applied = match partition.apply(&mine.state) {
             Ok(applied) => applied,
             Err(error) => {
@@ -514,7 +537,7 @@ impl ReplicaManager {
         let found = match self.claim(mine, &name) {
             Some(mut found) => {
                 found.log.set_config(settings.log.clone());
-                found.note_hole(&name, &mine.state, self.node_id)?;
+                found.check(&name, &mine.state)?;
                 if found.topic_id.is_none() {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }
@@ -619,6 +642,9 @@ impl ReplicaManager {
         if !partition.is_offline() {
             let dir = &self.dirs[partition.log_dir()].dir;
             let delay_ms = partition.settings().log.file_delete_delay_ms;
+            if self.is_held_back(partition.log_dir()) {
+                return self.held_back.lock().add_folder(name, partition.log_dir(), delay_ms);
+            }
             let _work = self.pulses().work(partition.log_dir());
             self.deleted_in.lock().insert(partition.log_dir());
             match dir.mark_dir(&dir.partition_path(name), name, random_uuid(), DELETE) {
@@ -795,9 +821,11 @@ impl ReplicaManager {
 
     /// Whether new logs are missing that may be created if the metadata is applied again. The reason
     /// is a shortage of open files or memory, a folder that has gone, or other brokers that have started since.
+    /// This is also true while changes wait for a directory that does not respond.
     pub(crate) fn lacks_logs(&self) -> bool {
         let is_worth_a_retry = self.unavailable.lock().is_worth_a_retry();
-        is_worth_a_retry || self.has_replaceable()
+        let is_behind = self.held_back.lock().has_work();
+        is_worth_a_retry || is_behind || self.has_replaceable()
     }
 
     /// The number of replicas that should be on this node but could not be opened.
@@ -864,6 +892,8 @@ impl SettingsOfTopics<'_> {
 pub(crate) enum ReplicaError {
     #[error("no log directory is online")]
     NoDirectory,
+    #[error("its log directory does not respond")]
+    HeldBack,
     #[error(
         "its log directory {0} is offline or missing. This replica may be the only one with all records, so it gets no new \
          log: restore the directory. If the disk is lost and the partition has other replicas, start them all. With \

@@ -40,6 +40,7 @@ pub(crate) fn open(config: &NodeConfig) -> Result<UnclaimedDirs, OpenError> {
 }
 
 fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
+    let _wait = broker::DiskWait::at(path);
     let dir = LogDir::open(Path::new(path))?;
     let properties = dir.meta_properties()?;
     if properties.as_ref().is_some_and(|properties| properties.version != 0) {

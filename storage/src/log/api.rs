@@ -1,5 +1,6 @@
 //! Arguments and results of the operations on a log.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -86,6 +87,10 @@ pub struct RecoveryReport {
     /// The first offset whose records were removed as damaged, also at an earlier start, unless that loss is settled
     /// ([`Log::forget_missing`](super::Log::forget_missing)).
     pub missing_from: Option<i64>,
+    /// Offsets that had records, whose segment is missing or cut. They count in `missing_from`.
+    pub holes: Vec<Range<i64>>,
+    /// The first batch whose leader epoch may be wrong. Its records are good.
+    pub doubtful_from: Option<i64>,
     /// Base offsets of the segments whose indexes were rebuilt.
     pub rebuilt_indexes: Vec<i64>,
     /// Set if the log ended below its checkpointed start and was therefore emptied: the offset where it had ended.

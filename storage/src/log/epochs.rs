@@ -1,8 +1,9 @@
 //! The leader epochs of a log and their file.
 //!
 //! The file is written when an epoch is assigned, and synced together with the data. If a crash brings an older file
-//! back, recovery corrects it with the batch headers that it checks. A file that cannot be read is rebuilt from the
-//! headers of all batches.
+//! back, recovery corrects it with the batch headers that it checks. A file that cannot be read, or that contradicts the
+//! last batch of a segment, is rebuilt from the headers of all batches. No checksum covers the epoch of a batch, so one
+//! batch alone is not believed against its neighbours.
 //!
 //! An epoch without a batch is not needed to compare logs. But it shows that the log was once complete in this epoch,
 //! so it stays in the file until the log changes.
@@ -16,7 +17,9 @@ use std::path::Path;
 
 use super::Log;
 use super::api::OpenArgs;
-use crate::error::StorageError;
+use super::holes::End;
+use super::recovery::write_epoch;
+use crate::error::{ReadError, StorageError};
 use crate::leader_epochs::{EpochEntry, EpochRun, LEADER_EPOCH_FILE, LeaderEpochs};
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step};
@@ -64,22 +67,79 @@ impl Epochs {
         Ok(Some(Epochs { at_open: known.clone(), known, is_file_behind: false }))
     }
 
-    /// Collects the epochs from the headers of all batches.
-    pub(super) fn rebuild(segments: &[Segment]) -> Result<Epochs, StorageError> {
-        let mut known = LeaderEpochs::new();
+    /// Where the first epoch begins.
+    pub(super) fn start(&self) -> Option<i64> {
+        self.known.earliest().map(|entry| entry.start_offset)
+    }
+
+    /// Whether the file has another epoch for the last batch of a segment. It may begin after that batch.
+    pub(super) fn contradicts(&self, end: &End) -> bool {
+        let known = self.known.epoch_for_offset(end.next_offset - 1);
+        end.epoch != NO_EPOCH && (self.start().is_none() || known.is_some_and(|epoch| epoch != end.epoch))
+    }
+
+    /// Collects the epochs from the headers of all batches. `old` is what the file had. Also returns the first batch whose
+    /// epoch is wrong or may be.
+    pub(super) fn rebuild(
+        segments: &[Segment],
+        old: Option<&Epochs>,
+        kind: Kind,
+    ) -> Result<(Epochs, Option<i64>), StorageError> {
+        let (mut known, mut doubtful) = (LeaderEpochs::new(), None);
+        let mut take = |batch: Stamped<'_>, next: Option<i32>| {
+            let Stamped { segment, position, base_offset, mut epoch } = batch;
+            let before = known.latest().map(|latest| latest.epoch);
+            let in_file = old.and_then(|old| old.known.epoch_for_offset(base_offset));
+            if kind == Kind::Replica && ![before, next, in_file].contains(&Some(epoch)) {
+                let fitting = fitting_epoch(before.unwrap_or(0), epoch, next);
+                if fitting != epoch || in_file.is_some() {
+                    doubtful.get_or_insert(base_offset);
+                }
+                if fitting != epoch {
+                    epoch = fitting;
+                    write_epoch(&*segment.file()?, position, epoch)
+                        .map_err(segment.failed("write", FileKind::Log))?;
+                }
+            }
+            known.assign(epoch, base_offset);
+            Ok::<(), StorageError>(())
+        };
+        let mut last = None;
         for segment in segments {
             let file = segment.file()?;
             let mut scan = BatchScan::new(&file, 0, segment.size(), Depth::Header);
             let failed = || segment.failed("read", FileKind::Log);
             while let Step::Batch(header) = scan.step().map_err(failed())? {
-                if known.latest().is_none_or(|latest| latest.epoch < header.partition_leader_epoch) {
-                    known.assign(header.partition_leader_epoch, header.base_offset);
+                let (base_offset, epoch) = (header.base_offset, header.partition_leader_epoch);
+                let batch = Stamped { segment, position: scan.position(), base_offset, epoch };
+                if epoch != NO_EPOCH
+                    && let Some(previous) = last.replace(batch)
+                {
+                    take(previous, Some(epoch))?;
                 }
             }
         }
-        let is_file_behind = known.latest().is_some();
-        Ok(Epochs { at_open: known.clone(), known, is_file_behind })
+        last.map_or(Ok(()), |last| take(last, None))?;
+        let is_file_behind = known.latest().is_some() || old.is_some();
+        Ok((Epochs { at_open: known.clone(), known, is_file_behind }, doubtful))
     }
+}
+
+/// The epoch of a batch that no leader has given one.
+const NO_EPOCH: i32 = -1;
+
+/// A batch with a leader epoch.
+#[derive(Clone, Copy)]
+struct Stamped<'a> {
+    segment: &'a Segment,
+    position: u64,
+    base_offset: i64,
+    epoch: i32,
+}
+
+/// The epoch that a batch can have between its neighbours. If these contradict each other, the next one is wrong.
+fn fitting_epoch(before: i32, epoch: i32, next: Option<i32>) -> i32 {
+    epoch.clamp(before, next.filter(|next| *next >= before).unwrap_or(i32::MAX))
 }
 
 impl Log {
@@ -87,7 +147,9 @@ impl Log {
     pub(super) fn restore_epochs(&mut self, found: &[EpochRun], kind: Kind) -> Result<(), StorageError> {
         let was_emptied = kind == Kind::Replica && self.log_start_offset == self.log_end_offset;
         let end = self.log_end_offset + i64::from(was_emptied);
-        let mut must_write = self.epochs.is_file_behind;
+        // An epoch below the first segment would tell the next open that a segment is missing.
+        let is_below = self.epochs.start().is_some_and(|start| start < self.first_segment_base_offset());
+        let mut must_write = self.epochs.is_file_behind || is_below && kind == Kind::Replica;
         // The next open repeats these two truncations, as long as the log does not grow.
         self.epochs.is_file_behind |= self.epochs.known.truncate_from_end(end);
         self.epochs.known.truncate_from_start(self.log_start_offset);
@@ -95,6 +157,41 @@ impl Log {
             must_write |= self.epochs.known.agree_with(run);
         }
         if must_write { self.write_epochs() } else { Ok(()) }
+    }
+
+    /// Looks for epochs above `leader_epoch`, the current one of the partition. No leader would accept a follower that
+    /// has one. Returns the offset from which on the log should be fetched again.
+    ///
+    /// If only the last batch has such an epoch, it is damaged, and gets the epoch of the batch before. Several batches stay
+    /// as they are: the metadata may be older than the log.
+    pub fn check_epochs(&mut self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
+        let entries = self.epochs.known.entries();
+        let possible = entries.partition_point(|entry| entry.epoch <= leader_epoch);
+        let Some(&EpochEntry { epoch, start_offset }) = entries.get(possible) else { return Ok(None) };
+        let before = entries[..possible].last().map_or(0, |entry| entry.epoch);
+        let dir = self.dir.display();
+        tracing::error!(log = %dir, offset = start_offset, epoch, "the log has a leader epoch that no leader has had");
+        let has_batch = start_offset < self.log_end_offset;
+        if has_batch {
+            let at = self.segment_index(start_offset);
+            let found = match self.find_in(at, start_offset) {
+                Err(ReadError::Io(error)) => return Err(error),
+                found => found.ok().flatten(),
+            };
+            let rest: u64 = self.segments[at..].iter().map(Segment::size).sum();
+            let Some(last) = found.filter(|found| found.end == rest) else { return Ok(Some(start_offset)) };
+            self.remember_missing(start_offset)?;
+            let segment = &self.segments[at];
+            write_epoch(&*segment.file()?, last.position, before)
+                .map_err(segment.failed("write", FileKind::Log))?;
+        }
+        self.epochs.at_open.truncate_from_end(start_offset);
+        self.epochs.known.truncate_from_end(start_offset);
+        if has_batch {
+            self.epochs.known.assign(before, start_offset);
+        }
+        self.write_epochs()?;
+        Ok(has_batch.then_some(start_offset))
     }
 
     /// Notes that the leader of `epoch` begins at `start_offset`: the log end at the moment when it becomes leader.

@@ -8,6 +8,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use super::error::OpenError;
 use crate::error::StorageError;
@@ -15,6 +16,7 @@ use crate::names::{FileKind, missing_offset};
 use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::doom_file;
 use crate::segment_file::SegmentFile;
+use crate::txn_index::TXN_ENTRY_SIZE;
 
 /// The files in the folder.
 #[derive(Debug, Default)]
@@ -23,63 +25,113 @@ pub(super) struct Inventory {
     pub(super) logs: BTreeMap<i64, u64>,
     /// Offsets of the `.snapshot` files, in order.
     pub(super) snapshots: Vec<i64>,
-    /// Base offsets of the `.txnindex` files.
-    pub(super) txn_indexes: Vec<i64>,
-    /// Base offset of the first segment that has records, but no `.index` file.
-    pub(super) first_unindexed: Option<i64>,
+    pub(super) txn_indexes: TxnIndexes,
+    /// Base offsets of the segments that have an index, but no `.log` file, although their deletion has not begun.
+    pub(super) orphans: Vec<i64>,
+    /// A crash came between the deletion of the first segments and the write of the leader epochs.
+    pub(super) was_trimming: bool,
     /// The first offset that is known to be missing since an earlier start.
     pub(super) missing_from: Option<i64>,
     /// Number of files that were removed.
     pub(super) removed: usize,
 }
 
+/// The `.txnindex` files ([`super::aborted`]). Empty segments do not count.
+#[derive(Debug, Default)]
+pub(super) struct TxnIndexes {
+    /// Base offsets of the files that are not empty.
+    pub(super) filled: Vec<i64>,
+    /// The first segment without such a file.
+    pub(super) first_absent: Option<i64>,
+    /// The first segment whose file has changed after its records, or that has no offset index. As in Kafka, the latter is
+    /// a sign too: people remove all indexes, or bring back only the `.log` files.
+    pub(super) first_doubtful: Option<i64>,
+}
+
+impl TxnIndexes {
+    /// Notes the next segment, whose `.log` file was last changed at `written`.
+    fn note(&mut self, base_offset: i64, written: Option<SystemTime>, index: Option<&fs::Metadata>) {
+        let Some(index) = index else {
+            self.first_absent.get_or_insert(base_offset);
+            return;
+        };
+        if !index.len().is_multiple_of(TXN_ENTRY_SIZE as u64) || index.modified().ok() > written {
+            self.first_doubtful.get_or_insert(base_offset);
+        }
+    }
+}
+
 impl Inventory {
     /// Lists the folder, completes what was unfinished, and removes files that belong to nothing.
-    pub(super) fn take(dir: &Path) -> Result<Inventory, OpenError> {
+    ///
+    /// `first_epoch_start` is where the leader epochs of the log begin, if the log was not closed.
+    pub(super) fn take(dir: &Path, first_epoch_start: Option<i64>) -> Result<Inventory, OpenError> {
         let mut names = list(dir)?;
-        let mut removed = 0;
+        let mut inventory = Inventory::default();
+        let mut doomed = BTreeSet::new();
         if names.iter().any(is_unfinished) {
-            removed = finish(dir, &names)?;
+            doomed = logs_named(&names, ".deleted");
+            inventory.was_trimming = was_trimming(dir, &names, first_epoch_start)?;
+            inventory.removed = finish(dir, &names)?;
             names = list(dir)?;
         }
-        let missing_from = names.iter().filter_map(|name| missing_offset(name)).min();
-        let mut inventory = Inventory { missing_from, removed, ..Inventory::default() };
-        let mut indexes = Vec::new();
-        let mut indexed = BTreeSet::new();
-        for name in &names {
-            let Some((kind, offset)) = name.to_str().and_then(FileKind::parse) else { continue };
-            match kind {
-                FileKind::Log => {
-                    let path = dir.join(name);
-                    let metadata = fs::metadata(&path).map_err(StorageError::of("stat", &path))?;
-                    if !metadata.is_file() {
-                        return Err(OpenError::NotALog { path, reason: "not a file".into() });
-                    }
-                    inventory.logs.insert(offset, metadata.len());
+        inventory.missing_from = names.iter().filter_map(|name| missing_offset(name)).min();
+        let files: Vec<_> = names.iter().filter_map(|name| file_of(name.to_str()?)).collect();
+        let of = |kind| files.iter().filter(move |file| file.0 == kind).map(|file| file.1);
+        let [logs, indexed, with_txn_index] = [FileKind::Log, FileKind::Index, FileKind::TxnIndex]
+            .map(|kind| of(kind).collect::<BTreeSet<_>>());
+        let stat = |kind: FileKind, offset| {
+            let path = dir.join(kind.name(offset));
+            fs::metadata(&path).map_err(StorageError::of("stat", path))
+        };
+        for &offset in &logs {
+            let log = stat(FileKind::Log, offset)?;
+            if !log.is_file() {
+                let path = dir.join(FileKind::Log.name(offset));
+                return Err(OpenError::NotALog { path, reason: "not a file".into() });
+            }
+            inventory.logs.insert(offset, log.len());
+            let index =
+                with_txn_index.contains(&offset).then(|| stat(FileKind::TxnIndex, offset)).transpose()?;
+            let txn_indexes = &mut inventory.txn_indexes;
+            txn_indexes.filled.extend(index.as_ref().filter(|index| index.len() > 0).map(|_| offset));
+            if log.len() > 0 {
+                txn_indexes.note(offset, log.modified().ok(), index.as_ref());
+                if !indexed.contains(&offset) {
+                    txn_indexes.first_doubtful.get_or_insert(offset);
                 }
-                FileKind::Snapshot => inventory.snapshots.push(offset),
-                FileKind::TxnIndex => {
-                    inventory.txn_indexes.push(offset);
-                    indexes.push((offset, name));
-                }
-                FileKind::Index => {
-                    indexed.insert(offset);
-                    indexes.push((offset, name));
-                }
-                FileKind::TimeIndex => indexes.push((offset, name)),
             }
         }
-        let unindexed = inventory.logs.iter().find(|(offset, size)| **size > 0 && !indexed.contains(*offset));
-        inventory.first_unindexed = unindexed.map(|(offset, _)| *offset);
+        inventory.snapshots = of(FileKind::Snapshot).collect();
         inventory.snapshots.sort_unstable();
-        for (_, name) in indexes.into_iter().filter(|(offset, _)| !inventory.logs.contains_key(offset)) {
-            remove(&dir.join(name))?;
+        for &(kind, offset) in
+            files.iter().filter(|(kind, at)| *kind != FileKind::Snapshot && !logs.contains(at))
+        {
+            remove(&dir.join(kind.name(offset)))?;
             inventory.removed += 1;
+            inventory.orphans.extend(Some(offset).filter(|offset| !doomed.contains(offset)));
         }
-        let Inventory { logs, txn_indexes, .. } = &mut inventory;
-        txn_indexes.retain(|offset| logs.contains_key(offset));
         Ok(inventory)
     }
+}
+
+/// The base offsets of the `.log` files whose names have this further suffix.
+fn logs_named(names: &[OsString], suffix: &str) -> BTreeSet<i64> {
+    let files = names.iter().filter_map(|name| FileKind::parse(name.to_str()?.strip_suffix(suffix)?));
+    files.filter(|(kind, _)| *kind == FileKind::Log).map(|(_, offset)| offset).collect()
+}
+
+/// The kind and the offset of a file. An index or snapshot counts only under the name that the log would give it.
+fn file_of(name: &str) -> Option<(FileKind, i64)> {
+    FileKind::parse(name).filter(|&(kind, offset)| kind == FileKind::Log || kind.name(offset) == name)
+}
+
+/// See [`Inventory::was_trimming`]. Nothing is read if the leader epochs show the deletion already.
+fn was_trimming(dir: &Path, names: &[OsString], epoch_start: Option<i64>) -> Result<bool, StorageError> {
+    let first = logs_named(names, "").first().copied().unwrap_or(i64::MAX);
+    let Some(start) = epoch_start.filter(|start| *start < first) else { return Ok(false) };
+    let Some(&last) = logs_named(names, ".deleted").range(..first).next_back() else { return Ok(false) };
+    Ok(last >= start || next_offset_of(&dir.join(FileKind::Log.name(last) + ".deleted"), last)? > start)
 }
 
 pub(super) fn list(dir: &Path) -> Result<Vec<OsString>, StorageError> {

@@ -27,14 +27,9 @@ impl Log {
         durable::sync_dir(&self.dir)
     }
 
-    /// The first offset between two segments that was missing after a crash, unless compaction can be the reason. A segment can
-    /// lose its end although the next one has reached the disk. The log must have the settings of its topic.
-    pub fn hole(&self) -> Option<i64> {
-        self.gap_at_open.filter(|_| !self.config.cleanup_compact)
-    }
-
     /// The loss of records is settled: the log has them again, or no replica has them.
     pub fn forget_missing(&mut self) -> Result<(), StorageError> {
+        self.fill_holes()?;
         if !self.lacks_records {
             return Ok(());
         }

@@ -1,9 +1,10 @@
 //! Opens a log: finds its files, checks them, and finds out where the log starts and ends.
 //!
-//! After a clean stop, only headers near the end of the last two segments are read. Otherwise every segment is
-//! checked, beginning with the segment that contains the recovery point ([`super::recovery`]).
+//! After a clean stop, only headers near the end of each segment are read ([`super::holes`]). Otherwise every byte is
+//! checked too, beginning with the segment that contains the recovery point ([`super::recovery`]).
 
 use std::fs;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -12,11 +13,13 @@ use super::Log;
 use super::api::{OnDamage, OpenArgs, Quarantined, RecoveryReport};
 use super::epochs::{Epochs, Kind};
 use super::error::OpenError;
+use super::holes::{self, End, Gaps};
 use super::inventory::{Inventory, remove};
 use super::missing;
 use super::producers::Producers;
 use super::recovery::{self, Checked};
 use crate::config::LogConfig;
+use crate::durable;
 use crate::error::StorageError;
 use crate::leader_epochs::EpochRun;
 use crate::names::FileKind;
@@ -32,36 +35,27 @@ impl Log {
             fs::create_dir(dir).map_err(StorageError::of("create", dir))?;
         }
         let dir: Arc<Path> = Arc::from(dir);
-        let inventory = Inventory::take(&dir)?;
-        let (report, segments) = (RecoveryReport::default(), Vec::new());
-        let mut opening = Opening { dir, config, args, report, segments, scanned_from: None, gap: None };
-        opening.report.removed_files = inventory.removed;
-        opening.report.missing_from = inventory.missing_from;
-        let epochs = Epochs::load(&opening.dir)?;
+        let epochs = Epochs::load(&dir)?;
+        let epoch_start = epochs.as_ref().and_then(Epochs::start);
+        let inventory = Inventory::take(&dir, epoch_start.filter(|_| !args.clean_shutdown))?;
+        let mut opening = Opening::new(dir, config, args, &inventory);
         let mut found_epochs = Vec::new();
-        opening.segments = inventory
-            .logs
-            .iter()
-            .map(|(&base, &size)| Segment::existing(&opening.dir, base, size, &opening.config, args.now_ms))
-            .collect();
+        opening.check_start(epoch_start.filter(|_| !inventory.was_trimming))?;
         let mut log_end_offset = opening.find_end(&mut found_epochs)?;
         opening.check_end(log_end_offset)?;
         if log_end_offset < args.log_start_offset && !opening.segments.is_empty() {
             opening.wipe(log_end_offset)?;
         }
-        let Opening { dir, config, mut report, mut segments, scanned_from, gap, .. } = opening;
+        let trusted_to = opening.scanned_from.unwrap_or(log_end_offset).min(log_end_offset);
+        let epochs = opening.check_epochs(epochs, trusted_to)?;
+        let Opening { dir, config, mut report, mut segments, gaps, .. } = opening;
         if segments.is_empty() {
             segments.push(Segment::create(&dir, args.log_start_offset, &config, args.now_ms)?);
             log_end_offset = args.log_start_offset;
         }
         let log_start_offset = args.log_start_offset.max(segments[0].base_offset());
-        let trusted_to = scanned_from.unwrap_or(log_end_offset).min(log_end_offset);
-        let epochs = match epochs {
-            Some(epochs) => epochs,
-            None => Epochs::rebuild(&segments)?,
-        };
-        let Inventory { snapshots, txn_indexes, first_unindexed, .. } = inventory;
-        let producers = Producers::new(log_start_offset, &config, snapshots, txn_indexes);
+        let Inventory { snapshots, txn_indexes, .. } = inventory;
+        let producers = Producers::new(log_start_offset, &config, snapshots, txn_indexes.filled.clone());
         report.proved_loss |= args.proves_loss(log_end_offset);
         let flushed_to = if args.clean_shutdown { log_end_offset } else { args.recovery_point };
         let mut log = Log {
@@ -79,7 +73,7 @@ impl Log {
             dir_synced: 0,
             unsynced_parent: created,
             lacks_records: report.missing_from.is_some(),
-            gap_at_open: gap.map(|gap| gap.max(log_start_offset)),
+            gaps,
             generation: 0,
             clean_offset: 0,
             appended_ms: args.now_ms,
@@ -87,11 +81,12 @@ impl Log {
             opened_sealed: AtomicBool::new(false),
             idle_end: -1,
         };
+        log.forget_gaps_above(log.active().base_offset() + 1);
         log.restore_epochs(&found_epochs, Kind::of(&args))?;
         // The files about producers may know of records that are gone.
         let trusted_to =
             if report.proved_loss { trusted_to.min(log.active().base_offset()) } else { trusted_to };
-        log.open_producers(trusted_to, first_unindexed, args.now_ms)?;
+        log.open_producers(trusted_to, &txn_indexes, args.now_ms)?;
         Ok((log, report))
     }
 }
@@ -111,21 +106,102 @@ struct Opening {
     segments: Vec<Segment>,
     /// Base offset of the first segment that was checked.
     scanned_from: Option<i64>,
-    /// See [`Log::hole`].
-    gap: Option<i64>,
+    /// See [`Inventory::orphans`].
+    orphans: Vec<i64>,
+    gaps: Gaps,
+    /// The ends of the sealed segments that look whole.
+    ends: Vec<End>,
 }
 
 impl Opening {
+    fn new(dir: Arc<Path>, config: LogConfig, args: OpenArgs, inventory: &Inventory) -> Self {
+        let existing = |(&base, &size)| Segment::existing(&dir, base, size, &config, args.now_ms);
+        let segments = inventory.logs.iter().map(existing).collect();
+        let (removed_files, missing_from) = (inventory.removed, inventory.missing_from);
+        let report = RecoveryReport { removed_files, missing_from, ..RecoveryReport::default() };
+        let (orphans, gaps, ends) = (inventory.orphans.clone(), Gaps::default(), Vec::new());
+        Opening { dir, config, args, report, segments, scanned_from: None, orphans, gaps, ends }
+    }
+
+    /// Looks for segments that are missing before the first one. The log had the records from `had_from` on: whoever deletes
+    /// segments also moves the first leader epoch up, Apache Kafka too.
+    fn check_start(&mut self, had_from: Option<i64>) -> Result<(), StorageError> {
+        let (Some(had_from), Some(first)) = (had_from, self.segments.first()) else { return Ok(()) };
+        let lost = had_from.max(self.args.log_start_offset)..first.base_offset();
+        if lost.is_empty() || Kind::of(&self.args) == Kind::Metadata {
+            return Ok(());
+        }
+        self.report_hole(lost)
+    }
+
+    /// Compares the end of each sealed segment with the base of the next one. A segment below `checked_from` whose end is
+    /// damaged or cut is recovered here. Returns the log end if the log now ends with such a segment.
+    fn check_sealed(&mut self, checked_from: usize) -> Result<Option<i64>, OpenError> {
+        for at in 0..self.segments.len() - 1 {
+            let (base_offset, limit) = (self.segments[at].base_offset(), self.segments[at + 1].base_offset());
+            if limit <= self.args.log_start_offset {
+                continue;
+            }
+            let end = holes::end_of(&self.segments[at])?.filter(|end| end.next_offset <= limit);
+            self.segments[at].release()?;
+            self.ends.extend(end);
+            let mut is_cut = false;
+            if let Some(gap) = end.map(|end| end.next_offset..limit).filter(|gap| !gap.is_empty()) {
+                is_cut = holes::is_indexed(&self.segments[at], &gap)?;
+                if is_cut || self.orphans.iter().any(|orphan| gap.contains(orphan)) {
+                    self.report_hole(gap.start.max(self.args.log_start_offset)..limit)?;
+                    self.gaps.holes.push(gap);
+                } else {
+                    self.gaps.unexplained.push(gap);
+                }
+            }
+            if at < checked_from && (end.is_none() || is_cut) {
+                let next_offset = self.recover_segment(at, &mut Vec::new())?;
+                if at + 1 == self.segments.len() {
+                    self.scanned_from = Some(base_offset);
+                    return Ok(Some(next_offset));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn report_hole(&mut self, hole: Range<i64>) -> Result<(), StorageError> {
+        self.remember_missing(hole.start)?;
+        let (first_offset, next_offset) = (hole.start, hole.end);
+        tracing::error!(log = %self.dir.display(), first_offset, next_offset, "records are missing: a segment is cut or gone");
+        self.report.holes.push(hole);
+        // The open goes on to remove what proves the loss.
+        durable::sync_dir(&self.dir)
+    }
+
+    /// Returns the epochs of the file, or those of the batches if there is no file or it contradicts them below `trusted_to`.
+    fn check_epochs(&mut self, file: Option<Epochs>, trusted_to: i64) -> Result<Epochs, StorageError> {
+        let kind = Kind::of(&self.args);
+        if let Some(active) = self.segments.last().filter(|_| self.scanned_from.is_none()) {
+            self.ends.extend(holes::end_of(active)?);
+        }
+        let is_trusted =
+            |end: &&End| end.next_offset > self.args.log_start_offset && end.next_offset <= trusted_to;
+        let is_wrong = |file: &Epochs| self.ends.iter().filter(is_trusted).any(|end| file.contradicts(end));
+        let old = match file {
+            Some(file) if kind == Kind::Metadata || !is_wrong(&file) => return Ok(file),
+            old => old,
+        };
+        if old.is_some() {
+            tracing::warn!(log = %self.dir.display(), "the file of leader epochs contradicts the batches, and is rebuilt");
+        }
+        let (epochs, doubtful_from) = Epochs::rebuild(&self.segments, old.as_ref(), kind)?;
+        self.report.doubtful_from = doubtful_from;
+        self.segments.iter_mut().rev().skip(1).try_for_each(Segment::release)?;
+        Ok(epochs)
+    }
+
     /// Finds the log end. Checks the segments that may have incomplete or damaged writes.
     fn find_end(&mut self, epochs: &mut Vec<EpochRun>) -> Result<i64, OpenError> {
         let joined = self.drop_false_ends()?;
         let Some(active) = self.segments.last_mut() else { return Ok(self.args.log_start_offset) };
-        if self.args.clean_shutdown
-            && joined
-            && let Some(next_offset) = active.next_offset()?
-        {
-            return Ok(next_offset);
-        }
+        let known_end = if self.args.clean_shutdown && joined { active.next_offset()? } else { None };
         let newest = self.segments.len() - 1;
         let first = if self.args.clean_shutdown {
             newest
@@ -134,13 +210,14 @@ impl Opening {
             self.segments.partition_point(|segment| segment.base_offset() <= point).saturating_sub(1)
         };
         let first = if joined { first } else { first.min(newest - 1) };
+        let cut_at = if Kind::of(&self.args) == Kind::Replica { self.check_sealed(first)? } else { None };
+        if let Some(next_offset) = cut_at.or(known_end) {
+            return Ok(next_offset);
+        }
         let mut next_offset = self.segments[first].base_offset();
         self.scanned_from = Some(next_offset);
         let mut at = first;
-        while let Some(base_offset) = self.segments.get(at).map(Segment::base_offset) {
-            if next_offset.max(self.args.recovery_point).max(self.args.log_start_offset) < base_offset {
-                self.gap.get_or_insert(next_offset);
-            }
+        while at < self.segments.len() {
             next_offset = self.recover_segment(at, epochs)?;
             at += 1;
         }
@@ -248,6 +325,9 @@ impl Opening {
         self.segments[at] = segment;
         if at + 1 < self.segments.len() {
             self.segments[at].release()?;
+            if !checked.damage.is_empty() && checked.next_offset < limit {
+                self.gaps.holes.push(checked.next_offset..limit);
+            }
         }
         Ok(checked.next_offset)
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use protocol::batch::{HEADER_SIZE, RawBatch};
+use protocol::batch::{BatchHeader, HEADER_SIZE, RawBatch};
 
 use super::Log;
 use super::api::DoomedFiles;
@@ -17,7 +17,7 @@ use crate::config::LogConfig;
 use crate::durable;
 use crate::error::{ReadError, StorageError};
 use crate::names::FileKind;
-use crate::producer_state::{ProducerStates, ProducerUpdate};
+use crate::producer_state::{ProducerEntry, ProducerStates, ProducerUpdate};
 use crate::segment::{Segment, doom_file};
 use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
@@ -27,8 +27,12 @@ pub(super) struct Producers {
     pub(super) states: ProducerStates,
     /// Offsets of the snapshot files.
     snapshots: BTreeSet<i64>,
-    /// Base offsets of the segments that have a transaction index.
+    /// Base offsets of the segments whose transaction index has entries.
     txn_indexes: BTreeSet<i64>,
+    /// Some producer that has ended a transaction in this log. The snapshots keep it ([`super::aborted`]).
+    transactional: Option<(i64, ProducerEntry)>,
+    /// The segments below this offset keep the rules of [`super::aborted`].
+    pub(super) completed_to: i64,
 }
 
 impl Producers {
@@ -43,7 +47,24 @@ impl Producers {
             states: ProducerStates::new(log_start_offset, config.producer_id_expiration_ms),
             snapshots: snapshots.into_iter().collect(),
             txn_indexes: txn_indexes.into_iter().collect(),
+            transactional: None,
+            completed_to: 0,
         }
+    }
+
+    pub(super) fn has_had_transactions(&self) -> bool {
+        self.transactional.is_some() || !self.txn_indexes.is_empty()
+    }
+
+    /// Notes a producer whose marker was just applied.
+    fn note_marker(&mut self, producer_id: i64) {
+        if self.transactional.is_none() {
+            self.transactional = self.states.get(producer_id).map(|entry| (producer_id, *entry));
+        }
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        self.states.snapshot_keeping(self.transactional)
     }
 
     fn snapshots_from(&self, offset: i64) -> Vec<i64> {
@@ -52,41 +73,10 @@ impl Producers {
 }
 
 impl Log {
-    /// Finds the producers when the log is opened. `first_unindexed` is the first segment without an offset index.
-    ///
-    /// Only a segment with aborted transactions has a transaction index. So a lost one looks like none, and aborted
-    /// records would count as committed. As in Kafka, a missing offset index is the sign that it must be rebuilt:
-    /// people remove all indexes, or bring back only the `.log` files.
-    pub(super) fn open_producers(
-        &mut self,
-        trusted_to: i64,
-        first_unindexed: Option<i64>,
-        now_ms: i64,
-    ) -> Result<(), StorageError> {
-        if let Some(from) = first_unindexed.filter(|from| *from < trusted_to) {
-            self.restore_producers(from, now_ms)?;
-            // No later flush comes to these segments.
-            for &base_offset in self.producers.txn_indexes.range(from..) {
-                let path = self.dir.join(FileKind::TxnIndex.name(base_offset));
-                TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?.flush()?;
-            }
-            if !self.producers.txn_indexes.is_empty() {
-                durable::sync_dir(&self.dir)?;
-            }
-            // The sign goes last. If it stayed until somebody reads these segments, each start would do all this again.
-            for segment in self.segments.iter_mut().filter(|segment| segment.base_offset() >= from) {
-                segment.write_missing_indexes()?;
-            }
-        }
-        // The newest snapshot knows more than the batches: the producers whose records are deleted.
-        self.restore_producers(trusted_to, now_ms)?;
-        self.remove_stray_snapshots()
-    }
-
     /// Restores the state of the producers at the log end. Snapshots and transaction indexes are trusted up to
     /// `trusted_to`; above it the state comes from the batches. These batches count as appended at `now_ms`, because
     /// the real time of their append is not stored.
-    fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
+    pub(super) fn restore_producers(&mut self, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
         for offset in self.producers.snapshots_from(self.log_end_offset + 1) {
             self.remove_snapshot(offset)?;
         }
@@ -101,7 +91,11 @@ impl Log {
             let path = self.dir.join(FileKind::Snapshot.name(offset));
             let bytes = fs::read(&path).map_err(StorageError::of("read", &path))?;
             match self.producers.states.load_snapshot(&bytes, offset, now_ms) {
-                Ok(()) => break,
+                Ok(()) => {
+                    let known = self.producers.transactional;
+                    self.producers.transactional = known.or_else(|| ProducerStates::transactional_in(&bytes));
+                    break;
+                }
                 Err(e) => {
                     tracing::warn!(path = %path.display(), error = %e, "removing a producer snapshot");
                     self.remove_snapshot(offset)?;
@@ -119,7 +113,7 @@ impl Log {
 
     /// Removes the snapshots of earlier stops. The newest one stays. Snapshots at the base of a segment stay too,
     /// since a truncation may need them.
-    fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
+    pub(super) fn remove_stray_snapshots(&mut self) -> Result<(), StorageError> {
         let newest = self.producers.snapshots.last().copied();
         let is_stray = |offset: &i64| {
             Some(*offset) != newest
@@ -164,6 +158,9 @@ impl Log {
                         tracing::warn!(log = %path.display(), error = %e, "skipping a control batch")
                     }
                 }
+                if header.is_control() {
+                    self.producers.note_marker(header.producer_id);
+                }
             }
             for txn in aborted {
                 self.index_aborted(base_offset, &txn)?;
@@ -179,8 +176,12 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();
+        let ended = update.ended_by();
         for txn in self.producers.states.commit(update, self.log_end_offset, now_ms) {
             self.index_aborted(base_offset, &txn)?;
+        }
+        if let Some(producer_id) = ended {
+            self.producers.note_marker(producer_id);
         }
         Ok(())
     }
@@ -189,10 +190,11 @@ impl Log {
     pub(super) fn follow_producers(&mut self, records: &[u8], now_ms: i64) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();
         for batch in protocol::batch::batches(records).flatten() {
-            let replayed = match batch.header() {
-                Ok(header) if header.has_producer_id() => self.producers.states.replay(&batch, now_ms),
-                _ => continue,
-            };
+            let Some(header) = batch.header().ok().filter(BatchHeader::has_producer_id) else { continue };
+            let replayed = self.producers.states.replay(&batch, now_ms);
+            if header.is_control() {
+                self.producers.note_marker(header.producer_id);
+            }
             match replayed {
                 Ok(Some(txn)) => self.index_aborted(base_offset, &txn)?,
                 Ok(None) => {}
@@ -240,12 +242,13 @@ impl Log {
     /// Writes a snapshot for `offset`, where a new segment begins or the log ends. Does nothing if nothing was
     /// appended since the last snapshot. The snapshot is synced together with the segments below it.
     pub(super) fn snapshot_producers(&mut self, offset: i64) -> Result<(), StorageError> {
+        self.complete_txn_indexes()?;
         self.producers.states.set_map_end_offset(offset);
         if !self.producers.states.needs_snapshot() {
             return Ok(());
         }
         let path = self.dir.join(FileKind::Snapshot.name(offset));
-        fs::write(&path, self.producers.states.snapshot()).map_err(StorageError::of("write", path))?;
+        fs::write(&path, self.producers.snapshot()).map_err(StorageError::of("write", path))?;
         self.producers.states.set_snapshot_offset(offset);
         self.producers.snapshots.insert(offset);
         Ok(())
@@ -269,7 +272,7 @@ impl Log {
         let end = self.log_end_offset;
         if end > self.log_start_offset {
             let path = self.dir.join(FileKind::Snapshot.name(end));
-            fs::write(&path, from.producers.states.snapshot()).map_err(StorageError::of("write", path))?;
+            fs::write(&path, from.producers.snapshot()).map_err(StorageError::of("write", path))?;
             self.producers.snapshots.insert(end);
             self.dir_changes += 1;
         }
@@ -327,6 +330,9 @@ impl Log {
         }
         if has_txn_index {
             self.producers.txn_indexes.extend(base_offsets.first());
+        }
+        if let Some(&base_offset) = base_offsets.first() {
+            self.complete_txn_index(base_offset);
         }
     }
 

@@ -67,11 +67,17 @@ pub(super) struct WrongEpoch {
 impl WrongEpoch {
     /// Gives the batch the epoch of the next one.
     pub(super) fn correct(&self, file: &SegmentFile) -> io::Result<()> {
-        let mut header = [0; HEADER_SIZE];
-        file.read_at(&mut header, self.position)?;
-        patch_leader_epoch(&mut header, self.next_epoch);
-        file.write_at(&header, self.position)
+        write_epoch(file, self.position, self.next_epoch)
     }
+}
+
+/// Replaces the leader epoch of the batch at `position`. No checksum covers it.
+pub(super) fn write_epoch(file: &SegmentFile, position: u64, epoch: i32) -> io::Result<()> {
+    let mut header = [0; HEADER_SIZE];
+    file.read_at(&mut header, position)?;
+    patch_leader_epoch(&mut header, epoch);
+    file.write_at(&header, position)?;
+    file.sync()
 }
 
 impl Checked {

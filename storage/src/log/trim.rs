@@ -22,7 +22,10 @@ impl Log {
         }
         active.seal()?;
         self.snapshot_producers(base_offset)?;
-        self.begin_segment(base_offset, now_ms)
+        let gap = self.log_end_offset..base_offset;
+        self.begin_segment(base_offset, now_ms)?;
+        // A follower copies the gaps of its leader.
+        if gap.is_empty() { Ok(()) } else { self.fill_gap(&gap) }
     }
 
     /// Creates a new segment and makes it the active one.
@@ -46,7 +49,8 @@ impl Log {
         self.high_watermark = self.high_watermark.max(first);
         self.dir_changes += 1;
         self.opened_sealed.store(true, std::sync::atomic::Ordering::Relaxed);
-        Ok(())
+        // An epoch below the first segment would tell the next open that a segment is missing.
+        if self.segments.len() == 1 { self.truncate_epochs_to(first) } else { Ok(()) }
     }
 
     /// Removes all records from `offset` on, in a follower whose log differs from the leader's. A batch that has
@@ -79,9 +83,11 @@ impl Log {
             durable::sync_dir(&self.dir)?;
         }
         let end = self.active_mut().truncate_to(offset)?;
-        if self.active_mut().next_offset()?.is_some_and(|next_offset| next_offset < end) {
+        self.forget_gaps_above(end);
+        if let Some(next_offset) = self.active_mut().next_offset()?.filter(|next_offset| *next_offset < end) {
             // The cut is in a gap of the offsets. Only the name of a new segment can store where the log ends now.
             self.begin_segment(end, 0)?;
+            self.fill_gap(&(next_offset..end))?;
         }
         self.log_end_offset = end;
         self.log_start_offset = self.log_start_offset.min(end);
@@ -117,6 +123,7 @@ impl Log {
         self.high_watermark = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.clean_offset = 0;
+        self.forget_gaps_above(0);
         self.clear_epochs()?;
         self.clear_producers(&mut doomed)?;
         Ok(doomed)

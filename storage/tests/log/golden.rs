@@ -107,7 +107,9 @@ fn rewrite(name: &str, topic: &str, as_leader: bool) {
         log.set_high_watermark(header.next_offset());
     }
     log.close().unwrap();
-    let found = files(&dir);
+    let mut found = files(&dir);
+    // Kafka has no index for a segment without aborted transactions, and takes an empty one for the same.
+    found.retain(|file, bytes| !(file.ends_with(".txnindex") && bytes.is_empty()));
     let names = |files: &BTreeMap<String, Vec<u8>>| files.keys().cloned().collect::<BTreeSet<_>>();
     assert_eq!(names(&found), names(&expected), "{name}");
     for (file, bytes) in expected {

@@ -242,7 +242,9 @@ fn a_header_that_was_changed_on_the_disk_is_not_given_out_and_costs_no_other_bat
     let (dir, all, size) = written(temp.path());
     let first = &segments(&dir)[0];
     let good = fs::read(first).unwrap();
-    let last = good.len() / size - 1;
+    // An open finds damage after the last index entry. The batch before that entry is the last one that it does not see.
+    let index = fs::read(first.with_extension("index")).unwrap();
+    let last = u32::from_be_bytes(*index.last_chunk().unwrap()) as usize / size - 1;
     // Bytes 0 to 7 are the base offset, 8 to 11 the length, 16 is the magic byte.
     let flips = [(3, 7, 1), (3, 7, 2), (3, 6, 1), (3, 0, 0x80), (3, 0, 1), (3, 8, 1), (3, 10, 2), (3, 11, 1)];
     let others = [(3, 16, 2), (0, 7, 4), (0, 9, 1), (1, 7, 2), (last, 6, 1), (last, 11, 8), (last, 16, 1)];
@@ -251,7 +253,7 @@ fn a_header_that_was_changed_on_the_disk_is_not_given_out_and_costs_no_other_bat
         bytes[batch * size + byte] ^= bit;
         fs::write(first, &bytes).unwrap();
         let damaged = 2 * batch as i64..2 * batch as i64 + 2;
-        // Opening the log reads nothing of the sealed segment.
+        // Opening the log reads only the end of the sealed segment.
         let (log, report) = crashed(&dir, 50);
         assert_eq!((report.scanned_segments, report.quarantined.len()), (1, 0));
         assert_readable(&log, &all, size, damaged.clone());
@@ -262,6 +264,7 @@ fn a_header_that_was_changed_on_the_disk_is_not_given_out_and_costs_no_other_bat
         }
         assert_readable(&log, &all, size, damaged);
         drop(log);
+        fs::write(first.with_extension("index"), &index).unwrap();
         fs::write(first, &good).unwrap();
     }
 }

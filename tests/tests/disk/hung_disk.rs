@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::faults::{HangingDisk, Injection};
 use minikafka_tests::node::{Node, PATIENCE, Target};
 use minikafka_tests::ports::free_port;
@@ -281,4 +282,48 @@ fn a_consumer_hears_of_records_though_their_producer_hangs_elsewhere() {
     let waited = began.elapsed();
     it.disk.go_on();
     assert!(waited < PAUSE, "the consumer waited for {waited:?}");
+}
+
+#[test]
+fn a_disk_that_hangs_at_the_start_is_named() {
+    let mut it = Disks::start(&[]);
+    it.node.stop();
+    it.disk.hang();
+    let from = it.node.spawn();
+    let names_it = |line: &str| (line.contains("has waited") && line.contains("other/logs")).then_some(());
+    let warned = it.node.output().wait(from, PATIENCE, names_it);
+    it.disk.go_on();
+    warned.expect("a warning names the directory");
+    it.node.wait_ready(from);
+}
+
+/// Broker 1 follows in both of its directories, and nobody writes.
+#[test]
+fn an_idle_disk_that_hangs_does_not_delay_the_fail_over_on_the_other() {
+    let settings = [("replica.lag.time.max.ms", "600000"), ("auto.leader.rebalance.enable", "false")];
+    let mut cluster =
+        Cluster::prepared(&[Target::Ours; 2], &[Role::Combined, Role::Broker], Mode::KRAFT, &settings);
+    let data = cluster.node(1).data();
+    // Declared after the cluster, so that it is dropped first.
+    let disk = HangingDisk::mount(&data.with_file_name("other"));
+    let logs = data.with_file_name("other").join("logs");
+    cluster.node(1).set("log.dirs", Some(&format!("{},{}", data.display(), logs.display())));
+    cluster.format();
+    cluster.start_all();
+    cluster.create_assigned(1, "t", &[&[2, 1][..]; 4]);
+    cluster.create_assigned(1, "old", &[&[1][..]; 2]);
+    (0..4).for_each(|at| drop(cluster.wait_partition(1, "t", at, |view| view.isr == [1, 2])));
+    let (hanging, healthy): (Vec<i32>, Vec<i32>) =
+        (0..4).partition(|at| logs.join(format!("t-{at}")).is_dir());
+    let has_old = || (0..2).any(|at| logs.join(format!("old-{at}")).is_dir());
+    assert!(hanging.len() == 2 && has_old());
+    disk.hang();
+    cluster.node_mut(2).kill();
+    healthy.iter().for_each(|at| assert_eq!(cluster.produce("t", *at, "value"), 0));
+    assert_eq!(cluster.admin(1).delete_topic("old").expect("an answer"), ErrorCode::NONE);
+    cluster.create_assigned(1, "new", &[&[1][..]; 4]);
+    (0..4).for_each(|at| assert_eq!(cluster.produce("new", at, "value"), 0));
+    disk.go_on();
+    hanging.iter().for_each(|at| assert_eq!(cluster.produce("t", *at, "value"), 0));
+    assert!(!has_old(), "the deletion has waited for the disk");
 }

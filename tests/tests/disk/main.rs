@@ -2,5 +2,6 @@
 
 mod faults;
 mod formats;
+mod holes;
 mod hung_disk;
 mod kill;

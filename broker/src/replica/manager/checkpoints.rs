@@ -135,9 +135,7 @@ pub(super) fn offset_of(log: &Log, kind: Checkpoint) -> Option<i64> {
         Checkpoint::HighWatermark | Checkpoint::RecoveryPoint => None,
         // As in Kafka, this is written only if the name of the first segment does not show the log start.
         Checkpoint::LogStart => (start > log.first_segment_base_offset()).then_some(start),
-        Checkpoint::Cleaner => {
-            let offset = log.clean_offset();
-            (log.config().cleanup_compact && offset > 0).then_some(offset)
-        }
+        // This stays when the topic is not compacted any more: it explains the gaps below it.
+        Checkpoint::Cleaner => Some(log.clean_offset()).filter(|offset| *offset > 0),
     }
 }

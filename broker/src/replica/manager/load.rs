@@ -10,13 +10,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
 use metadata::local::LocalPartition;
-use metadata::partition::{LeaderRecoveryState, PartitionRegistration};
+use metadata::partition::PartitionRegistration;
 use storage::dirs::{read_partition_metadata, remove_dir};
 use storage::names::PartitionDir;
 use storage::{Log, LogConfig, OnDamage, OpenArgs, OpenError, RecoveryReport, StorageError, TopicPartition};
 use uuid::Uuid;
 
 use crate::clock;
+use crate::disk_wait::DiskWait;
 use crate::replica::dir_state::{DirState, LastState};
 use crate::replica::log::Loss;
 use crate::replica::manager::ReplicaManager;
@@ -92,6 +93,7 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &LogConfig) -> Loaded {
     let mut epochs = Vec::new();
     let mut has_lost = false;
     for (log_dir, dir) in dirs.iter().enumerate() {
+        let _wait = DiskWait::at(dir.dir.path());
         match dir.last_state().and_then(|last| Ok((last, dir.dir.partition_dirs()?))) {
             Ok((last, found)) => {
                 epochs.push(last.clean_shutdown);
@@ -231,6 +233,7 @@ enum LoadError {
 /// Opens a log. Also returns whether records are missing that had been on the disk.
 fn open(closed: &ClosedLog, config: &LogConfig) -> Result<(FoundLog, bool), LoadError> {
     let ClosedLog { name, path, log_dir, args, clean_offset, stopped_at } = closed;
+    let _wait = DiskWait::at(path);
     let topic_id = read_partition_metadata(path)?;
     let (mut log, report) = Log::open(path, config.clone(), *args)?;
     log.set_clean_offset(*clean_offset);
@@ -243,38 +246,58 @@ fn open(closed: &ClosedLog, config: &LogConfig) -> Result<(FoundLog, bool), Load
     }
     let missing =
         report.missing_from.or(report.proved_loss.then_some(end)).or(stopped_at.filter(|at| *at < end));
-    let loss = match missing {
-        Some(offset) => Loss::From(offset),
-        None if args.clean_shutdown => Loss::None,
-        None => Loss::Possible,
+    let loss = match (missing, report.doubtful_from) {
+        (Some(offset), doubtful) => Loss::From(doubtful.unwrap_or(offset).min(offset)),
+        (None, Some(offset)) => Loss::Suspected(offset),
+        (None, None) if args.clean_shutdown => Loss::None,
+        (None, None) => Loss::Possible,
     };
-    Ok((FoundLog { topic_id, log_dir: *log_dir, log, high_watermark, loss }, report.proved_loss))
+    let has_lost = report.proved_loss || !report.holes.is_empty();
+    Ok((FoundLog { topic_id, log_dir: *log_dir, log, high_watermark, loss }, has_lost))
 }
 
 impl FoundLog {
-    /// Counts a hole in the log as a loss, if a leader has everything. The topic may have been compacted until a moment ago. So a
-    /// hole is a reason to fetch records again, but never to prefer another log.
-    pub(super) fn note_hole(
+    /// Makes the checks that need the metadata: for leader epochs that nobody has had, and for gaps that compaction does not
+    /// explain. The log must have the settings of its topic.
+    pub(super) fn check(
         &mut self,
         name: &TopicPartition,
         state: &PartitionRegistration,
-        node_id: i32,
     ) -> Result<(), StorageError> {
-        let has_leader = state.leader >= 0 && state.leader_recovery_state == LeaderRecoveryState::Recovered;
-        if !has_leader || state.may_elect(node_id) {
-            return Ok(());
+        // After a crash, the high watermark may be too low to show that a shorter log lacks committed records.
+        let is_sure = self.loss == Loss::None && !self.log.config().cleanup_compact;
+        if let Some(hole) = self.log.find_hole()? {
+            let (first, last) = (hole.start, hole.end - 1);
+            tracing::error!(
+                "{name}: no segment has the offsets {first} to {last}, and compaction does not explain that"
+            );
+            self.suspect(first);
+            if is_sure {
+                self.loss = Loss::From(first);
+                self.log.remember_missing(first)?;
+            }
         }
-        let is_known = |hole: &i64| matches!(self.loss, Loss::From(offset) if offset <= *hole);
-        let Some(hole) = self.log.hole().filter(|hole| !is_known(hole)) else { return Ok(()) };
-        tracing::error!("{name}: a segment has lost its records from offset {hole} on");
-        self.loss = Loss::From(hole);
-        self.log.remember_missing(hole)
+        if let Some(offset) = self.log.check_epochs(state.leader_epoch)? {
+            self.suspect(offset);
+        }
+        Ok(())
+    }
+
+    fn suspect(&mut self, offset: i64) {
+        self.loss = match self.loss {
+            Loss::From(known) => Loss::From(known.min(offset)),
+            Loss::Suspected(known) => Loss::Suspected(known.min(offset)),
+            _ => Loss::Suspected(offset),
+        };
     }
 }
 
 fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     if report.proved_loss {
         tracing::error!("{name}: the log ends at offset {end}, but it was longer when the node stopped");
+    }
+    if let Some(offset) = report.doubtful_from {
+        tracing::error!("{name}: the leader epoch of the batch at offset {offset} may be damaged");
     }
     if report.torn_bytes > 0 {
         tracing::info!("{name}: removed {} bytes of an unfinished append", report.torn_bytes);

@@ -116,8 +116,10 @@ impl ReplicaManager {
             _ => {
                 let preferred = self.preferred_dirs.lock().get(&name).copied();
                 let preferred = preferred.filter(|at| online().any(|o| o == *at));
-                let least_used = || online().min_by_key(|at| (self.pulses().is_stalled(*at), used[*at]));
-                of_assigned.or(preferred).or_else(least_used).ok_or(ReplicaError::NoDirectory)
+                let rank = |at: &usize| (self.is_held_back(*at), self.pulses().is_stalled(*at), used[*at]);
+                let chosen = of_assigned.or(preferred).or_else(|| online().min_by_key(rank));
+                let at = chosen.ok_or(ReplicaError::NoDirectory)?;
+                if self.is_held_back(at) { Err(ReplicaError::HeldBack) } else { Ok(at) }
             }
         }
     }

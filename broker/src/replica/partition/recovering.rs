@@ -133,22 +133,23 @@ impl<L: ReplicaLog> Partition<L> {
         }
         let waited_ms = now_ms - recovery.began_ms;
         let lost_from = match state.loss {
-            Loss::From(offset) => Some(offset),
+            Loss::From(offset) | Loss::Suspected(offset) => Some(offset),
             _ => None,
         };
         let mut high_watermark = self.high_watermark();
-        if high_watermark == state.log.log_start_offset() {
+        if matches!(state.loss, Loss::Suspected(_)) {
+            high_watermark = state.log.log_end_offset();
+        } else if high_watermark == state.log.log_start_offset() {
             // If the first records are missing, the log start has moved up, and the high watermark with it.
             high_watermark = high_watermark.min(lost_from.unwrap_or(high_watermark));
         }
         let was_last_in_sync = !recovery.is_declared;
         let own = Own { log: &state.log, lost_from, high_watermark, was_last_in_sync };
         let peers = self.peers(recovery, &own, &state.replicas);
-        let has_lost = lost_from.is_some();
         let isr = match course(&peers, own.lack(), waited_ms) {
             Course::Wait => return Ok(RecoveryStep::Wait),
             Course::Lead => {
-                if has_lost {
+                if matches!(state.loss, Loss::From(_)) {
                     tracing::warn!(
                         "{}: leads without the missing records: no other replica has them",
                         self.name
@@ -164,9 +165,7 @@ impl<L: ReplicaLog> Partition<L> {
                 vec![(self.home.node_id, -1)]
             }
             Course::HandOver(id) => {
-                if !has_lost {
-                    state.loss = Loss::From(state.log.log_end_offset());
-                }
+                state.loss = Loss::From(lost_from.unwrap_or(state.log.log_end_offset()));
                 tracing::warn!("{}: broker {id} must lead: it has records that are missing here", self.name);
                 let epoch = recovery.told.get(&id).map_or(-1, |(_, epoch)| *epoch);
                 vec![(self.home.node_id, -1), (id, epoch)]
@@ -206,9 +205,10 @@ impl<L: ReplicaLog> Partition<L> {
         state: &mut PartitionState<L>,
         has_caught_up: bool,
     ) -> Result<(), StorageError> {
-        if let Loss::From(from) = state.loss {
+        if let Loss::From(from) | Loss::Suspected(from) = state.loss {
             let is_kept = planted::is(planted::Bug::TailAfterDamage);
             if from < state.log.log_end_offset() && !is_kept {
+                tracing::warn!("{}: the records from offset {from} on are fetched again", self.name);
                 let doomed = self.truncate(state, Truncation::To(from))?;
                 doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
             }

@@ -1,0 +1,169 @@
+//! Finds records that are missing between two segments, without reading the records.
+//!
+//! A segment ends where the next one begins. Only compaction leaves a gap there. So the open reads the headers after the
+//! last index entry of each segment. A gap is a loss for sure if an index still knows of offsets in it. Any other gap is a
+//! hole unless compaction explains it, and that depends on the topic ([`Log::find_hole`]).
+//!
+//! A gap that is no loss, or whose records no replica has, gets an empty segment. Then no later start stops at it.
+
+use std::fs;
+use std::ops::Range;
+use std::time::SystemTime;
+
+use super::Log;
+use crate::error::StorageError;
+use crate::index::{OffsetIndex, TimeIndex};
+use crate::names::FileKind;
+use crate::scan::{BatchScan, Depth, Step};
+use crate::segment::Segment;
+
+/// The end of a segment.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct End {
+    /// The offset after its last batch.
+    pub(super) next_offset: i64,
+    /// The leader epoch of that batch. Negative if there is none.
+    pub(super) epoch: i32,
+}
+
+/// The offsets between the end of a segment and the base of the next one, as the open has found them.
+#[derive(Debug, Default)]
+pub(super) struct Gaps {
+    /// Compaction may be the reason for these.
+    pub(super) unexplained: Vec<Range<i64>>,
+    /// These had records.
+    pub(super) holes: Vec<Range<i64>>,
+}
+
+/// Finds the end of a segment. `None` if its last bytes are no whole batches. Without a usable index, all headers are read.
+pub(super) fn end_of(segment: &Segment) -> Result<Option<End>, StorageError> {
+    if segment.size() == 0 {
+        return Ok(Some(End { next_offset: segment.base_offset(), epoch: -1 }));
+    }
+    let entry = OffsetIndex::last_on_disk(&segment.path(FileKind::Index));
+    let entry = entry.map_err(segment.failed("read", FileKind::Index))?.flatten();
+    if let Some(position) = entry.map(|entry| u64::from(entry.position)).filter(|at| *at < segment.size())
+        && let Some(end) = end_from(segment, position)?
+    {
+        return Ok(Some(end));
+    }
+    end_from(segment, 0)
+}
+
+fn end_from(segment: &Segment, position: u64) -> Result<Option<End>, StorageError> {
+    let file = segment.file()?;
+    let mut scan = BatchScan::new(&file, position, segment.size(), Depth::Header);
+    let mut end = End { next_offset: segment.base_offset(), epoch: -1 };
+    loop {
+        match scan.step().map_err(segment.failed("read", FileKind::Log))? {
+            Step::Batch(header) if header.base_offset >= end.next_offset => {
+                end = End { next_offset: header.next_offset(), epoch: header.partition_leader_epoch };
+            }
+            Step::End => return Ok(Some(end)),
+            _ => return Ok(None),
+        }
+    }
+}
+
+/// Whether the last entry of an index has an offset in the gap after the segment. Compaction writes new indexes, so the
+/// segment was cut.
+pub(super) fn is_indexed(segment: &Segment, gap: &Range<i64>) -> Result<bool, StorageError> {
+    let offset = OffsetIndex::last_on_disk(&segment.path(FileKind::Index));
+    let offset = offset.map_err(segment.failed("read", FileKind::Index))?.flatten();
+    let time = TimeIndex::last_on_disk(&segment.path(FileKind::TimeIndex));
+    let time = time.map_err(segment.failed("read", FileKind::TimeIndex))?.flatten();
+    // An index that Apache Kafka has not cut to its size ends with zeros.
+    let offset = offset.filter(|entry| entry.position > 0).map(|entry| entry.relative);
+    let time = time.filter(|entry| entry.timestamp > 0).map(|entry| entry.relative);
+    let mut known = offset.into_iter().chain(time);
+    Ok(known.any(|relative| gap.contains(&segment.base_offset().saturating_add(relative.into()))))
+}
+
+/// Whether compaction has removed a record from the segment, at or above `from`. Reads headers up to the first sign of that.
+fn is_thinned(segment: &Segment, from: i64) -> Result<bool, StorageError> {
+    let file = segment.file()?;
+    let mut scan = BatchScan::new(&file, 0, segment.size(), Depth::Header);
+    let mut next_offset = segment.base_offset();
+    while let Step::Batch(header) = scan.step().map_err(segment.failed("read", FileKind::Log))? {
+        let is_whole = i64::from(header.records_count) == header.next_offset() - next_offset;
+        next_offset = header.next_offset();
+        if !is_whole && next_offset > from {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+impl Log {
+    /// The first gap between two segments that compaction does not explain. Nothing proves that it had records. The log
+    /// must have the settings of its topic and its [clean offset](Log::set_clean_offset).
+    pub fn find_hole(&mut self) -> Result<Option<Range<i64>>, StorageError> {
+        let mut first = None;
+        for gap in std::mem::take(&mut self.gaps.unexplained) {
+            if !self.is_explained(&gap)? {
+                first.get_or_insert(gap.start.max(self.log_start_offset)..gap.end);
+                self.gaps.holes.push(gap);
+            }
+        }
+        Ok(first)
+    }
+
+    /// The clean offset is not enough: a cleaning may have been interrupted, a follower copies what its leader has cleaned,
+    /// and the topic may have had another `cleanup.policy`.
+    fn is_explained(&mut self, gap: &Range<i64>) -> Result<bool, StorageError> {
+        let clean_offset = if self.clean_offset <= self.log_end_offset { self.clean_offset } else { 0 };
+        let Some(next) = self.segment_after(gap).filter(|_| gap.end > clean_offset) else { return Ok(true) };
+        let before = self.opened(next - 1);
+        if before.size() == 0 {
+            let modified = fs::metadata(before.path(FileKind::Log)).and_then(|file| file.modified());
+            let is_filler = modified.map_err(before.failed("stat", FileKind::Log))? == SystemTime::UNIX_EPOCH;
+            if is_filler || self.config.cleanup_compact {
+                return Ok(true);
+            }
+        }
+        Ok(gap.start > clean_offset && is_thinned(before, clean_offset)?
+            || is_thinned(self.opened(next), clean_offset)?)
+    }
+
+    /// The index of the segment that begins at the end of the gap, unless it is the first one.
+    fn segment_after(&self, gap: &Range<i64>) -> Option<usize> {
+        self.segments.binary_search_by_key(&gap.end, Segment::base_offset).ok().filter(|at| *at > 0)
+    }
+
+    /// Accepts the holes that the log still has.
+    pub(super) fn fill_holes(&mut self) -> Result<(), StorageError> {
+        while let Some(hole) = self.gaps.holes.last().cloned() {
+            self.fill_gap(&hole)?;
+            self.gaps.holes.pop();
+        }
+        Ok(())
+    }
+
+    /// Puts an empty segment into a gap, as compaction leaves it if it removes all records of a segment.
+    pub(super) fn fill_gap(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
+        let Some(mut at) = self.segment_after(gap) else { return Ok(()) };
+        if self.segments[at - 1].base_offset() < gap.start {
+            let mut filler = Segment::create(&self.dir, gap.start, &self.config, 0)?;
+            filler.seal()?;
+            self.segments.insert(at, filler);
+            self.dir_changes += 1;
+            at += 1;
+        }
+        let filler = &mut self.segments[at - 1];
+        // Retention takes the time of the file for the age of an empty segment, and must not wait for this one. The time
+        // also tells it from a segment that has lost all its bytes. A cleaning would pass the time on to records.
+        if filler.size() == 0 && !self.config.cleanup_compact {
+            let aged = filler.file()?.file().set_modified(SystemTime::UNIX_EPOCH);
+            if let Err(error) = aged {
+                tracing::warn!("{}", filler.failed("touch", FileKind::Log)(error));
+            }
+        }
+        filler.release()
+    }
+
+    /// Forgets the gaps above the log end after a truncation. New records may come there.
+    pub(super) fn forget_gaps_above(&mut self, end: i64) {
+        self.gaps.unexplained.retain(|gap| gap.end < end);
+        self.gaps.holes.retain(|gap| gap.end < end);
+    }
+}

@@ -1,0 +1,301 @@
+//! An open finds what a log has lost at rest, and takes nothing else for a loss.
+
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use minikafka_storage::leader_epochs::LEADER_EPOCH_FILE;
+use minikafka_storage::names::FileKind;
+use minikafka_storage::txn_index::TXN_ENTRY_SIZE;
+use minikafka_storage::{AppendArgs, AppendOrigin, Log, LogConfig, OpenArgs, RecoveryReport};
+use protocol::batch::{BatchBuilder, patch_base_offset, patch_leader_epoch};
+
+use super::{LEADER, NOW, batch, open, read_all, temp_dir};
+
+const DAY: i64 = 86_400_000;
+
+fn size() -> usize {
+    batch(1, 100, NOW).len()
+}
+
+/// Ten batches fill a segment.
+fn config() -> LogConfig {
+    let segment_bytes = 10 * size() as u32;
+    LogConfig { segment_bytes, index_interval_bytes: 300, retention_ms: -1, ..LogConfig::default() }
+}
+
+fn compacted() -> LogConfig {
+    LogConfig { cleanup_compact: true, cleanup_delete: false, ..config() }
+}
+
+/// Appends the record at `offset` as a follower does.
+fn follow(log: &mut Log, offset: i64, epoch: i32) {
+    let mut bytes = batch(1, 100, NOW + offset);
+    patch_base_offset(&mut bytes, offset);
+    patch_leader_epoch(&mut bytes, epoch);
+    log.append_as_follower(&bytes, NOW).unwrap();
+}
+
+/// A closed log with the offsets 0 to 39 in four segments. Epoch 2 begins at offset 25.
+fn written(temp: &Path) -> PathBuf {
+    let dir = temp.join("t-0");
+    let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
+    (0..40).for_each(|offset| follow(&mut log, offset, if offset < 25 { 0 } else { 2 }));
+    log.close().unwrap();
+    dir
+}
+
+fn stopped(clean_shutdown: bool) -> OpenArgs {
+    OpenArgs { clean_shutdown, recovery_point: 40, high_watermark: 40, ..OpenArgs::new_log(NOW) }
+}
+
+fn path(dir: &Path, kind: FileKind, base_offset: i64) -> PathBuf {
+    dir.join(kind.name(base_offset))
+}
+
+fn cut(path: &Path, len: usize) {
+    fs::File::options().write(true).open(path).unwrap().set_len(len as u64).unwrap();
+}
+
+fn remove_segment(dir: &Path, base_offset: i64) {
+    for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
+        fs::remove_file(path(dir, kind, base_offset)).unwrap();
+    }
+}
+
+#[track_caller]
+fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Log {
+    let (mut log, report) = open(dir, config, args);
+    assert_eq!((report.missing_from, report.doubtful_from, log.find_hole().unwrap()), (None, None, None));
+    log
+}
+
+#[test]
+fn a_loss_that_the_files_prove_is_found_and_can_be_settled() {
+    type Harm = fn(&Path);
+    let harms: [(Harm, i64); 6] = [
+        (|dir| cut(&path(dir, FileKind::Log, 10), 6 * size()), 16),
+        (|dir| cut(&path(dir, FileKind::Log, 10), 6 * size() + 70), 16),
+        (|dir| cut(&path(dir, FileKind::Log, 20), 9 * size()), 29),
+        (|dir| cut(&path(dir, FileKind::Log, 0), 0), 0),
+        (|dir| fs::remove_file(path(dir, FileKind::Log, 10)).unwrap(), 10),
+        (|dir| remove_segment(dir, 0), 0),
+    ];
+    for (harm, first) in harms {
+        for (config, is_clean) in [(config(), true), (config(), false), (compacted(), true)] {
+            let temp = temp_dir();
+            let dir = written(temp.path());
+            harm(&dir);
+            for _ in 0..2 {
+                assert_eq!(open(&dir, &config, stopped(is_clean)).1.missing_from, Some(first));
+            }
+            let (mut log, _) = open(&dir, &config, stopped(is_clean));
+            let left = read_all(&log, log.log_start_offset(), 1 << 20);
+            assert_eq!(left.len() / size(), 30 + first as usize % 10, "all other records stay");
+            log.find_hole().unwrap();
+            log.forget_missing().unwrap();
+            log.close().unwrap();
+            let log = assert_whole(&dir, &config, stopped(is_clean));
+            assert!(read_all(&log, log.log_start_offset(), 1 << 20) == left);
+        }
+    }
+}
+
+#[test]
+fn a_segment_that_is_gone_without_a_trace_is_a_hole_unless_it_was_compacted() {
+    let found = |config: LogConfig, clean_offset| {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        remove_segment(&dir, 10);
+        let (mut log, report) = open(&dir, &config, stopped(true));
+        assert_eq!(report, RecoveryReport::default());
+        log.set_clean_offset(clean_offset);
+        log.find_hole().unwrap()
+    };
+    assert_eq!(found(config(), 0), Some(10..20));
+    assert_eq!(found(compacted(), 10), Some(10..20));
+    assert_eq!(found(compacted(), 20), None);
+    assert_eq!(found(config(), 30), None, "the topic was compacted earlier");
+}
+
+#[test]
+fn records_that_are_fetched_again_close_the_hole() {
+    for (gone, again) in [(0, 0..40), (10, 10..40)] {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        remove_segment(&dir, gone);
+        let (mut log, _) = open(&dir, &config(), stopped(true));
+        log.find_hole().unwrap();
+        log.truncate_to(gone).unwrap().remove().unwrap();
+        again.for_each(|offset| follow(&mut log, offset, 2));
+        log.forget_missing().unwrap();
+        log.close().unwrap();
+        let log = assert_whole(&dir, &config(), stopped(true));
+        assert_eq!((read_all(&log, 0, 1 << 20).len() / size(), log.segment_count()), (40, 4));
+    }
+}
+
+#[test]
+fn deleted_records_are_not_missing() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    let epochs = fs::read(dir.join(LEADER_EPOCH_FILE)).unwrap();
+    let mut log = assert_whole(&dir, &config(), stopped(true));
+    log.advance_log_start(23);
+    drop(log.apply_retention(NOW).unwrap());
+    drop(log);
+    // The process died before it wrote the leader epochs and the log start.
+    fs::write(dir.join(LEADER_EPOCH_FILE), epochs).unwrap();
+    for is_clean in [false, false, true] {
+        assert_eq!(assert_whole(&dir, &config(), stopped(is_clean)).log_start_offset(), 20);
+    }
+    remove_segment(&dir, 20);
+    let (_, report) = open(&dir, &config(), OpenArgs { log_start_offset: 23, ..stopped(true) });
+    assert_eq!(report.holes, [Range { start: 23, end: 30 }]);
+}
+
+#[test]
+fn gaps_of_a_leader_are_not_missing_in_its_follower() {
+    let temp = temp_dir();
+    let dir = temp.path().join("t-0");
+    let (mut log, _) = open(&dir, &compacted(), OpenArgs::new_log(NOW));
+    (0..10).chain(15..40).for_each(|offset| follow(&mut log, offset, 0));
+    log.close().unwrap();
+    let mut log = assert_whole(&dir, &compacted(), stopped(true));
+    log.truncate_to(12).unwrap().remove().unwrap();
+    (12..40).for_each(|offset| follow(&mut log, offset, 1));
+    log.close().unwrap();
+    assert_whole(&dir, &compacted(), stopped(true));
+}
+
+#[test]
+fn a_cleaning_that_no_checkpoint_shows_is_no_loss() {
+    for kept in [0..0, 3..4] {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        let bytes = fs::read(path(&dir, FileKind::Log, 0)).unwrap();
+        // The process died while it replaced the first two segments.
+        fs::write(dir.join(FileKind::Log.name(0) + ".swap"), &bytes[kept.start * size()..kept.end * size()])
+            .unwrap();
+        fs::rename(path(&dir, FileKind::Log, 10), dir.join(FileKind::Log.name(10) + ".deleted")).unwrap();
+        for is_clean in [false, true] {
+            let log = assert_whole(&dir, &compacted(), stopped(is_clean));
+            assert_eq!(read_all(&log, 0, 1 << 20).len() / size(), 20 + kept.len());
+        }
+    }
+}
+
+fn epochs(log: &Log) -> Vec<(i32, i64)> {
+    log.leader_epochs().iter().map(|entry| (entry.epoch, entry.start_offset)).collect()
+}
+
+#[test]
+fn a_wrong_file_of_leader_epochs_is_rebuilt() {
+    for wrong in ["0", "1\n0 0", "2\n0 0\n258 25", "2\n1 0\n2 25", "3\n0 0\n2 25\n7 39"] {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        fs::write(dir.join(LEADER_EPOCH_FILE), format!("0\n{wrong}\n")).unwrap();
+        assert_eq!(epochs(&assert_whole(&dir, &config(), stopped(true))), [(0, 0), (2, 25)], "{wrong:?}");
+    }
+}
+
+#[test]
+fn a_wrong_epoch_in_the_last_batch_of_a_segment_is_corrected() {
+    for (base_offset, wrong, is_clean) in [(30, 258, true), (30, 258, false), (30, 0, true), (10, 258, true)]
+    {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        let segment = path(&dir, FileKind::Log, base_offset);
+        let good = fs::read(&segment).unwrap();
+        let mut bytes = good.clone();
+        patch_leader_epoch(&mut bytes[9 * size()..], wrong);
+        fs::write(&segment, bytes).unwrap();
+        let (mut log, report) = open(&dir, &config(), stopped(is_clean));
+        assert_eq!(log.check_epochs(3).unwrap().or(report.doubtful_from), Some(base_offset + 9));
+        assert_eq!(epochs(&log), [(0, 0), (2, 25)]);
+        assert!(fs::read(&segment).unwrap() == good);
+    }
+}
+
+#[test]
+fn several_batches_with_a_later_epoch_than_the_metadata_stay_as_they_are() {
+    let temp = temp_dir();
+    let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
+    assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch).unwrap()), [None, Some(25)]);
+    assert_eq!(epochs(&log), [(0, 0), (2, 25)]);
+}
+
+/// A log with plain records, then twelve transactions of which every second one aborts, then plain records again. The
+/// producer of the transactions has expired.
+fn with_transactions(temp: &Path) -> Log {
+    let (mut log, _) = open(&temp.join("t-0"), &config(), OpenArgs::new_log(NOW));
+    (0..12).for_each(|offset| follow(&mut log, offset, 0));
+    for sequence in 0..12 {
+        let mut data = BatchBuilder::new(0).producer(9, 0, sequence).transactional(true);
+        data.push_pair(NOW, None, Some(&[0; 100]));
+        log.append_as_leader(&mut data.build(), LEADER).unwrap();
+        let mut marker = BatchBuilder::new(0).producer(9, 0, -1).transactional(true).control();
+        marker.push_pair(NOW, Some(&[0, 0, 0, sequence as u8 % 2]), Some(&[0; 6]));
+        let args = AppendArgs { origin: AppendOrigin::Coordinator, ..LEADER };
+        log.append_as_leader(&mut marker.build(), args).unwrap();
+    }
+    log.producers_mut().remove_expired(NOW + 2 * DAY);
+    (36..40).for_each(|offset| follow(&mut log, offset, 0));
+    log.close().unwrap();
+    log
+}
+
+fn txn_indexes(dir: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    files.filter(|path| path.extension() == Some("txnindex".as_ref())).collect()
+}
+
+/// Gives all files one time in the past, so that a change shows without a wait.
+fn age(dir: &Path) {
+    for entry in fs::read_dir(dir).unwrap() {
+        fs::File::open(entry.unwrap().path()).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    }
+}
+
+#[test]
+fn a_missing_or_cut_index_of_aborted_transactions_is_rebuilt() {
+    let harms: [fn(&Path); 4] = [
+        |index| fs::remove_file(index).unwrap(),
+        |index| cut(index, 0),
+        |index| cut(index, TXN_ENTRY_SIZE),
+        |index| cut(index, TXN_ENTRY_SIZE + 5),
+    ];
+    for (harm, count) in harms.into_iter().flat_map(|harm| [(harm, 1), (harm, usize::MAX)]) {
+        let temp = temp_dir();
+        let log = with_transactions(temp.path());
+        let aborted = log.aborted_transactions(0, 40).unwrap();
+        assert_eq!(aborted.len(), 6);
+        age(log.dir());
+        let mut indexes = txn_indexes(log.dir());
+        indexes.sort_by_key(|index| std::cmp::Reverse(fs::metadata(index).unwrap().len()));
+        indexes.iter().take(count).for_each(|index| harm(index));
+        let log = assert_whole(log.dir(), &config(), stopped(true));
+        assert_eq!(log.aborted_transactions(0, 40).unwrap(), aborted);
+        assert_eq!(log.producers().len(), 0, "the producer stays expired");
+    }
+}
+
+#[test]
+fn whole_indexes_of_aborted_transactions_are_not_built_again() {
+    for has_kafkas_files in [false, true] {
+        let temp = temp_dir();
+        let dir = with_transactions(temp.path()).dir().to_owned();
+        if has_kafkas_files {
+            let is_empty = |index: &PathBuf| fs::metadata(index).unwrap().len() == 0;
+            txn_indexes(&dir).into_iter().filter(is_empty).for_each(|index| fs::remove_file(index).unwrap());
+            assert_whole(&dir, &config(), stopped(true)).close().unwrap();
+        }
+        // A second name keeps the old file, if the open replaces it.
+        let indexes = txn_indexes(&dir);
+        indexes.iter().for_each(|index| fs::hard_link(index, index.with_extension("link")).unwrap());
+        assert_eq!(indexes.len(), assert_whole(&dir, &config(), stopped(true)).segment_count());
+        let names = |index: &PathBuf| std::os::unix::fs::MetadataExt::nlink(&fs::metadata(index).unwrap());
+        assert!(indexes.iter().all(|index| names(index) == 2));
+    }
+}

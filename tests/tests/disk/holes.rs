@@ -1,0 +1,160 @@
+//! A replica loses a part of its log while its node is down. It gets that part again, and nobody else loses it.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::node::{Node, PATIENCE, Target};
+use minikafka_tests::wire::Wire;
+use protocol::ErrorCode;
+use protocol::batch::{BatchBuilder, batches, patch_leader_epoch};
+
+const RECORDS: i64 = 12;
+/// With this setting, three records fill a segment.
+const ROLL: (&str, &str) = ("log.roll.ms", "2500");
+
+type Harm = fn(&Path);
+
+/// The name of a topic, and what happens to the folder of its replica.
+const HARMS: [(&str, Harm); 8] = [
+    ("cut", |folder| cut(&segment(folder, 3), 1, 0)),
+    ("torn", |folder| cut(&segment(folder, 3), 1, 20)),
+    ("emptied", |folder| cut(&segment(folder, 0), 0, 0)),
+    ("first", |folder| remove(folder, 0)),
+    ("middle", |folder| remove(folder, 3)),
+    ("last", |folder| remove(folder, 9)),
+    ("epoch", |folder| {
+        let mut bytes = fs::read(segment(folder, 9)).expect("the segment is there");
+        let last = bytes.len() / 3 * 2;
+        patch_leader_epoch(&mut bytes[last..], 256);
+        fs::write(segment(folder, 9), bytes).expect("the segment can be written");
+    }),
+    ("epochs", |folder| {
+        fs::write(folder.join("leader-epoch-checkpoint"), "0\n1\n256 0\n").expect("the file can be written");
+    }),
+];
+
+fn segment(folder: &Path, base_offset: i64) -> PathBuf {
+    folder.join(format!("{base_offset:020}.log"))
+}
+
+/// Leaves some batches of a segment, and some bytes of the next one.
+fn cut(segment: &Path, kept: usize, more: usize) {
+    let bytes = fs::read(segment).expect("the segment is there");
+    fs::write(segment, &bytes[..bytes.len() / 3 * kept + more]).expect("the segment can be written");
+}
+
+fn remove(folder: &Path, base_offset: i64) {
+    for kind in ["log", "index", "timeindex"] {
+        fs::remove_file(segment(folder, base_offset).with_extension(kind)).expect("the file is there");
+    }
+}
+
+fn write(wire: &mut Wire, topic: &str) {
+    for offset in 0..RECORDS {
+        let mut batch = BatchBuilder::new(0);
+        batch.push_pair(1_700_000_000_000 + 1_000 * offset, None, Some(b"value"));
+        let produced = wire.produce(topic, 0, batch.build().freeze()).expect("an answer to Produce");
+        assert_eq!(produced, (ErrorCode::NONE, offset));
+    }
+}
+
+/// The offsets that a consumer gets. `None` after an error.
+fn consume(wire: &mut Wire, topic: &str) -> Option<Vec<i64>> {
+    let (mut offsets, mut next) = (Vec::new(), wire.log_start(topic, 0).ok()?);
+    loop {
+        let (error, _, records) = wire.fetch(topic, 0, next, 1 << 20).expect("an answer to Fetch");
+        offsets.extend(batches(&records).flatten().flat_map(|batch| batch.header()).map(|h| h.base_offset));
+        match offsets.last() {
+            Some(last) if !records.is_empty() => next = last + 1,
+            _ => return (error == ErrorCode::NONE).then_some(offsets),
+        }
+    }
+}
+
+/// Harms the logs of broker 2. If it `leads`, it is the last one to stop and the first one to start.
+fn harm_a_replica(mode: Mode, leads: bool, end: fn(&mut Node)) {
+    let settings = [ROLL, ("auto.leader.rebalance.enable", "false"), ("min.insync.replicas", "1")];
+    let mut cluster =
+        Cluster::start(Target::Ours, &[Role::Combined, Role::Broker, Role::Broker], mode, &settings);
+    let logs = HARMS.map(|(topic, _)| {
+        cluster.create_assigned(1, topic, &[&[2, 3]]);
+        cluster.wait_partition(2, topic, 0, |view| view.leader == Some(2) && view.isr == [2, 3]);
+        write(&mut cluster.wire(2), topic);
+        cluster.wait_identical(&[2, 3], topic, 0)
+    });
+    if leads {
+        cluster.node_mut(3).stop();
+        HARMS.iter().for_each(|(topic, _)| drop(cluster.wait_partition(1, topic, 0, |view| view.isr == [2])));
+    }
+    end(cluster.node_mut(2));
+    for (topic, harm) in HARMS {
+        cluster.wait_partition(1, topic, 0, |view| view.leader != Some(2));
+        harm(&cluster.node(2).data().join(format!("{topic}-0")));
+    }
+    cluster.start_all();
+    for ((topic, _), log) in HARMS.iter().zip(logs) {
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            let view =
+                cluster.wait_partition(1, topic, 0, |view| view.isr == [2, 3] && view.leader.is_some());
+            let served = view.leader.and_then(|leader| consume(&mut cluster.wire(leader), topic));
+            assert!(served.iter().all(|offsets| offsets.len() == RECORDS as usize), "{topic}: {served:?}");
+            if served.is_some() && [2, 3].iter().all(|id| cluster.log_bytes(*id, topic, 0) == log) {
+                break;
+            }
+            assert!(Instant::now() < deadline, "{topic}: the logs are not whole");
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+    let said = cluster.node(2).output().text(0);
+    assert!(said.contains("first-0: the records from offset 0 on are fetched again"), "{said}");
+}
+
+#[test]
+fn a_follower_fetches_again_what_it_has_lost() {
+    harm_a_replica(Mode::KRAFT, false, Node::stop);
+}
+
+#[test]
+fn a_leader_gives_way_to_a_whole_log() {
+    harm_a_replica(Mode::KRAFT, true, Node::stop);
+}
+
+#[test]
+fn a_killed_leader_gives_way_to_a_whole_log() {
+    harm_a_replica(Mode::KRAFT, true, Node::kill);
+}
+
+#[test]
+fn a_leader_gives_way_to_a_whole_log_in_zookeeper_mode() {
+    harm_a_replica(Mode::ZOOKEEPER, true, Node::stop);
+}
+
+#[test]
+fn the_only_copy_serves_the_rest_and_tells_of_its_loss_once() {
+    let mut node = Node::fresh(Target::Ours, &[ROLL, ("log.retention.ms", "-1")]);
+    let connect = |node: &Node| Wire::connect(&node.bootstrap()).expect("the node listens");
+    for (topic, _) in HARMS {
+        assert_eq!(connect(&node).create_topic(topic, 1).expect("an answer"), ErrorCode::NONE);
+        write(&mut connect(&node), topic);
+    }
+    node.stop();
+    HARMS.iter().for_each(|(topic, harm)| harm(&node.data().join(format!("{topic}-0"))));
+    for is_first in [true, false] {
+        let from = node.spawn();
+        node.wait_ready(from);
+        let left = HARMS.map(|(topic, _)| consume(&mut connect(&node), topic).map(|offsets| offsets.len()));
+        assert_eq!(left, [10, 10, 9, 9, 9, 9, 12, 12].map(Some));
+        let said = node.output().text(from);
+        for (topic, _) in HARMS {
+            let is_about =
+                |line: &&str| [" ", "/"].iter().any(|before| line.contains(&format!("{before}{topic}-0")));
+            let is_told =
+                said.lines().filter(is_about).any(|line| line.contains("ERROR") || line.contains("WARN"));
+            assert_eq!(is_told, is_first, "{topic}:\n{said}");
+        }
+        node.stop();
+    }
+}
