@@ -1,6 +1,8 @@
 //! Nodes whose disks fail, hang or were written by another program, and nodes that are killed.
 
+mod compaction;
 mod faults;
 mod formats;
 mod hung_disk;
 mod kill;
+mod old_formats;

@@ -1,0 +1,1 @@
+//! Compaction beside retention, transactions and absent replicas.
