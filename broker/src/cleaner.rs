@@ -4,8 +4,14 @@
 //! the metadata. Otherwise each worker checks the logs every `log.cleaner.backoff.ms`, and
 //! continues at once while there is something to clean. The work runs on the threads for
 //! blocking calls. It holds a partition's lock only for short moments ([`storage::compaction`]).
+//!
+//! Retention leaves a log alone while it is cleaned, or a long cleaning would never find its segments again. The
+//! worker applies retention itself afterwards.
 
-use std::collections::HashSet;
+mod replicated;
+mod turns;
+
+use std::collections::HashMap;
 use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,17 +19,19 @@ use std::time::{Duration, Instant};
 use net::tasks::Tasks;
 use parking_lot::Mutex;
 use storage::DoomedFiles;
-use storage::compaction::{CleanArgs, CleanError, Cleanable, dirtiest};
+use storage::compaction::{CleanArgs, CleanError, Cleanable};
 use storage::dirs::Checkpoint;
 use storage::log::clean;
 use tokio_util::sync::CancellationToken;
-use uuid::Uuid;
 
+use self::replicated::{Replicated, View};
+use self::turns::{LogId, Turns};
 use crate::blocking::blocking;
 use crate::clock;
 use crate::clock::millis;
 use crate::context::Context;
-use crate::replica::manager::ReplicaManager;
+use crate::maintenance;
+use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
 
 /// The longest pause for `log.cleaner.io.max.bytes.per.second`. After it, the worker reads the setting again.
@@ -66,10 +74,16 @@ struct Cleaner {
 #[derive(Default)]
 struct State {
     workers: usize,
-    /// Partitions that are being cleaned.
-    busy: HashSet<(Uuid, i32)>,
-    /// Partitions with damaged files. As in Kafka, the cleaner does not try them again before a restart.
-    uncleanable: HashSet<(Uuid, i32)>,
+    turns: Turns,
+    /// Has the logs with `cleanup.policy` compact.
+    replicated: HashMap<LogId, Replicated>,
+}
+
+/// A log that a worker has taken.
+struct Claim {
+    partition: Arc<Partition>,
+    /// See [`CleanArgs::replicated_offset`].
+    replicated_offset: i64,
 }
 
 impl Cleaner {
@@ -115,27 +129,35 @@ impl Cleaner {
         }
     }
 
-    /// Cleans one log. Returns false if no log needs it, or if the cleaning failed.
+    /// Tries to clean one log. Returns false if no log needs it now.
     fn clean_dirtiest(&self) -> bool {
-        let Some((partition, cleanable)) = self.claim_dirtiest() else { return false };
-        let cleaned = self.clean(&partition, &cleanable);
-        self.state.lock().busy.remove(&id_of(&partition));
-        cleaned
+        let Some((claim, cleanable)) = self.claim_dirtiest() else { return false };
+        let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
+        // A record must be on the disk before the one that it replaces is removed there.
+        let up_to = cleanable.first_uncleanable_offset;
+        maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
+        self.clean(&claim, &cleanable);
+        maintenance::apply_retention_to(replicas, partition);
+        self.state.lock().turns.release(id_of(partition));
+        true
     }
 
-    fn claim_dirtiest(&self) -> Option<(Arc<Partition>, Cleanable)> {
-        let replicas = &self.ctx.replicas;
+    fn claim_dirtiest(&self) -> Option<(Claim, Cleanable)> {
         let mut state = self.state.lock();
-        let is_free = |id: &(Uuid, i32)| !state.busy.contains(id) && !state.uncleanable.contains(id);
-        let hosted = replicas.all().into_iter().filter(|p| !p.is_offline() && is_free(&id_of(p)));
-        let logs = hosted.filter_map(|p| Some((p.clone(), cleanable(replicas, &p)?)));
-        let dirtiest = dirtiest(logs)?;
-        state.busy.insert(id_of(&dirtiest.0));
-        Some(dirtiest)
+        let mut before = std::mem::take(&mut state.replicated);
+        let mut logs = Vec::new();
+        for partition in self.ctx.replicas.all().into_iter().filter(|p| !p.is_offline()) {
+            let Some((cleanable, view)) = cleanable(&self.ctx, &partition) else { continue };
+            let id = id_of(&partition);
+            let mut replicated = before.remove(&id).unwrap_or_default();
+            logs.push((id, Claim { partition, replicated_offset: replicated.update(view) }, cleanable));
+            state.replicated.insert(id, replicated);
+        }
+        state.turns.take(logs, Instant::now())
     }
 
-    fn clean(&self, partition: &Arc<Partition>, cleanable: &Cleanable) -> bool {
-        let replicas = &self.ctx.replicas;
+    fn clean(&self, claim: &Claim, cleanable: &Cleanable) {
+        let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         let settings = self.ctx.settings();
         let memory_bytes = u64::try_from(settings.log_cleaner_dedupe_buffer_size).unwrap_or(0);
         let _files = partition.files.lock();
@@ -147,6 +169,7 @@ impl Cleaner {
         };
         let args = CleanArgs {
             now_ms: clock::now_ms(),
+            replicated_offset: claim.replicated_offset,
             memory_bytes: memory_bytes / self.threads() as u64,
             load_factor: settings.log_cleaner_io_buffer_load_factor,
             hashers: [RandomState::new(), RandomState::new()],
@@ -162,37 +185,37 @@ impl Cleaner {
             Ok(cleaned) => {
                 tracing::info!(
                     partition = %partition.name, from = cleanable.first_dirty_offset, to = cleaned.end_offset,
-                    bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after, "compacted a log"
+                    bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after,
+                    replicated_to = claim.replicated_offset, "compacted a log"
                 );
                 self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
                 replicas.write_checkpoint(Checkpoint::Cleaner);
-                true
+                self.state.lock().turns.succeeded(id_of(partition));
             }
-            Err(error) => {
-                self.failed(partition, &error);
-                false
-            }
+            Err(error) => self.failed(partition, &error),
         }
     }
 
     fn failed(&self, partition: &Partition, error: &CleanError) {
+        let backoff = millis(self.ctx.settings().log_cleaner_backoff_ms);
+        let pause = self.state.lock().turns.failed(id_of(partition), backoff, Instant::now());
         match error {
-            CleanError::Stale | CleanError::Stopped => {
-                tracing::debug!(partition = %partition.name, "compaction ended early: {error}");
-            }
-            CleanError::Io(error) if error.is_disk_full() => {
-                tracing::warn!(partition = %partition.name, "compaction waits for space: {error}");
-            }
-            CleanError::Io(error) => {
-                self.ctx.replicas.storage_failed(partition, error);
-            }
             CleanError::Corrupt { .. } => {
                 tracing::error!(
                     partition = %partition.name, "the partition is not compacted any more until a restart: {error}"
                 );
-                self.state.lock().uncleanable.insert(id_of(partition));
+                self.state.lock().turns.give_up(id_of(partition));
                 self.ctx.metrics.cleaning.gave_up();
+                return;
             }
+            CleanError::Io(error) if !error.is_disk_full() => {
+                self.ctx.replicas.storage_failed(partition, error);
+            }
+            CleanError::Io(_) | CleanError::Stale => {}
+            CleanError::Stopped => return,
+        }
+        if !partition.is_deleted() && !partition.is_offline() {
+            tracing::warn!(partition = %partition.name, "compaction failed, and is tried again in {pause:?}: {error}");
         }
     }
 
@@ -233,7 +256,7 @@ impl Pace {
     }
 }
 
-fn id_of(partition: &Partition) -> (Uuid, i32) {
+fn id_of(partition: &Partition) -> LogId {
     (partition.topic_id, partition.name.partition)
 }
 
@@ -242,14 +265,25 @@ fn is_moving(replicas: &ReplicaManager, partition: &Partition) -> bool {
     replicas.move_of(partition).is_some()
 }
 
-/// The part of a log that can be cleaned. `None` if the log needs no compaction.
-fn cleanable(replicas: &ReplicaManager, partition: &Partition) -> Option<Cleanable> {
+/// The part of a log that can be cleaned, and what the replica knows of the others. `None` if the log is not compacted.
+fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> {
+    let replicas = &ctx.replicas;
     if is_moving(replicas, partition) {
         return None;
     }
-    let found = partition.try_enter()?.log.cleanable(clock::now_ms());
+    let mut state = partition.try_enter()?;
+    let found = state.log.cleanable(clock::now_ms()).transpose()?;
+    let view = View {
+        is_leader: state.is_leader(),
+        is_all_in_sync: !state.replicas.is_empty() && state.replicas.iter().all(|id| state.isr.contains(id)),
+        partition_epoch: state.partition_epoch,
+        high_watermark: partition.high_watermark(),
+        heartbeats: ctx.lifecycle.accepted_heartbeats(),
+        at: Instant::now(),
+    };
+    drop(state);
     match found {
-        Ok(cleanable) => cleanable,
+        Ok(cleanable) => Some((cleanable, view)),
         Err(error) => {
             replicas.storage_failed(partition, &error);
             None

@@ -37,10 +37,13 @@ pub(crate) async fn run(
             }
             let mut pause = RETRY_MIN;
             while let Err(error) = report(&ctx, &batch).await {
-                tracing::debug!(
-                    "cannot report the directories of {} replicas, trying again: {error}",
-                    batch.len()
-                );
+                // A change of the controller is over before the pause has grown to its limit.
+                if pause == RETRY_MAX {
+                    let count = batch.len();
+                    tracing::warn!(
+                        "cannot report the directories of {count} replicas, trying again: {error}"
+                    );
+                }
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(RETRY_MAX);
             }

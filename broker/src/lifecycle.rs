@@ -10,7 +10,7 @@
 //! Source: `BrokerLifecycleManager`, KIP-631, KIP-841.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use metadata::image::MetadataImage;
@@ -81,6 +81,7 @@ pub(crate) struct Lifecycle {
     replicas: Arc<ReplicaManager>,
     node_id: i32,
     epoch: AtomicI64,
+    accepted_heartbeats: AtomicU64,
     registered_at: i64,
     /// The request for a new registration. It has no previous epoch, because nothing proves a clean shutdown then.
     registration: BrokerRegistrationRequest,
@@ -123,6 +124,7 @@ impl Lifecycle {
                         replicas,
                         node_id: config.node_id,
                         epoch: AtomicI64::new(response.broker_epoch),
+                        accepted_heartbeats: AtomicU64::new(0),
                         // The epoch is also the metadata offset of the registration.
                         // A controller on another node reports no other offset.
                         registered_at: committed_offset.max(response.broker_epoch),
@@ -162,6 +164,11 @@ impl Lifecycle {
     /// The epoch of the registration.
     pub(crate) fn epoch(&self) -> i64 {
         self.epoch.load(Ordering::Acquire)
+    }
+
+    /// The number of heartbeats that the controller has accepted. While it grows, the controller is within reach.
+    pub(crate) fn accepted_heartbeats(&self) -> u64 {
+        self.accepted_heartbeats.load(Ordering::Relaxed)
     }
 
     /// Sends heartbeats until the broker is unfenced.
@@ -259,6 +266,8 @@ impl Lifecycle {
         let version = BROKER_HEARTBEAT_VERSION;
         let answer = send(&*self.channel, Origin::Broker, version, &client_id, &request).await;
         if let Ok((response, _)) = &answer {
+            let is_accepted = response.error_code == 0 && !response.is_fenced;
+            self.accepted_heartbeats.fetch_add(is_accepted.into(), Ordering::Relaxed);
             let is_stale = response.error_code == ErrorCode::STALE_BROKER_EPOCH.code();
             if is_stale
                 && wanted == WantedState::Unfenced

@@ -3,10 +3,13 @@
 //! The order of the steps is Kafka's (`ReplicaAlterLogDirsThread`, KIP-858). First the broker copies the
 //! log. When the copy is complete, the controller stores the new directory. Then the broker replaces the
 //! old log by the copy. So the directory that the controller knows always has a complete log.
+//!
+//! A move that cannot go on now lets the others go first.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use storage::is_shortage;
 use tokio::sync::mpsc;
@@ -20,6 +23,8 @@ use crate::replica::manager::moves::{Move, MoveError, Progress};
 
 /// The pause while the throttle is exceeded, the controller cannot be reached, or the log is busy.
 const PAUSE: Duration = Duration::from_millis(100);
+/// The time between two lines of the log about a move that cannot go on.
+const REPORT_PAUSE: Duration = Duration::from_secs(60);
 
 /// Runs until cancelled.
 pub(crate) async fn run(
@@ -27,19 +32,33 @@ pub(crate) async fn run(
     mut moves: mpsc::UnboundedReceiver<Arc<Move>>,
     cancel: CancellationToken,
 ) {
-    loop {
-        let next = tokio::select! {
-            () = cancel.cancelled() => return,
-            Some(next) = moves.recv() => next,
-        };
-        tokio::select! {
-            () = cancel.cancelled() => return,
-            () = carry_out(&ctx, &next) => {}
+    // Each with the time of its last line in the log.
+    let mut waiting: VecDeque<(Arc<Move>, Option<Instant>)> = VecDeque::new();
+    let work = async {
+        loop {
+            if waiting.is_empty() {
+                let Some(next) = moves.recv().await else { return };
+                waiting.push_back((next, None));
+            }
+            let Some((next, mut reported_at)) = waiting.pop_front() else { continue };
+            let Err(reason) = carry_out(&ctx, &next).await else { continue };
+            if reported_at.is_none_or(|at| at.elapsed() >= REPORT_PAUSE) {
+                tracing::warn!(
+                    "{}: the move to another directory has to wait: {reason}",
+                    next.partition.name
+                );
+                reported_at = Some(Instant::now());
+            }
+            tokio::time::sleep(PAUSE).await;
+            waiting.extend(std::iter::from_fn(|| moves.try_recv().ok()).map(|new| (new, None)));
+            waiting.push_back((next, reported_at));
         }
-    }
+    };
+    cancel.run_until_cancelled(work).await;
 }
 
-async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) {
+/// Ends a move in one way or another. An error says why it must be continued later.
+async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String> {
     while !is_in_vain(ctx, moving) {
         let rate = ctx.settings().replica_alter_log_dirs_io_max_bytes_per_second;
         if ctx.throttles.log_dirs.is_exceeded(rate, net::steady_ms()) {
@@ -52,10 +71,9 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) {
             () = hangs_in_vain(ctx, moving) => break,
         };
         match copied {
-            Err(error) if is_shortage(&error) => wait_for_files(ctx, moving, &error).await,
             Ok(Progress::Copied(bytes)) => ctx.throttles.log_dirs.record(bytes, net::steady_ms()),
             Ok(Progress::CaughtUp) if !moving.is_assigned.load(Ordering::Acquire) => {
-                assign(ctx, moving).await
+                assign(ctx, moving).await?;
             }
             Ok(Progress::CaughtUp) => {
                 let (ctx, step) = (ctx.clone(), moving.clone());
@@ -68,18 +86,18 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) {
                     () = hangs_in_vain(&ctx, moving) => break,
                 };
                 match finished {
-                    Ok(Progress::Over) => return,
+                    Ok(Progress::Over) => return Ok(()),
                     Ok(_) => tokio::time::sleep(PAUSE).await,
-                    Err(error) if is_shortage(&error) => wait_for_files(&ctx, moving, &error).await,
                     Err(error) => return failed(&ctx, moving, &error),
                 }
             }
-            Ok(Progress::Over) => return,
+            Ok(Progress::Over) => return Ok(()),
             Err(error) => return failed(ctx, moving, &error),
         }
     }
     let (ctx, moving) = (ctx.clone(), moving.clone());
     blocking(move || ctx.replicas.give_up(&moving)).await;
+    Ok(())
 }
 
 /// Whether the move has become useless: the replica is deleted, or one of the directories has failed.
@@ -99,30 +117,22 @@ async fn hangs_in_vain(ctx: &Context, moving: &Move) {
 }
 
 /// Reports the new directory to the controller.
-async fn assign(ctx: &Context, moving: &Move) {
+async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let (topic_id, partition) = (moving.partition.topic_id, moving.partition.name.partition);
     let dir = ctx.replicas.dirs()[moving.to].id;
     moving.was_told.store(true, Ordering::Release);
     let told = dir_assignments::report(ctx, &[DirAssignment { topic_id, partition, dir }]).await;
-    match told {
-        Ok(()) => moving.is_assigned.store(true, Ordering::Release),
-        Err(error) => {
-            tracing::debug!(
-                "{}: cannot report the new directory, trying again: {error}",
-                moving.partition.name
-            );
-            tokio::time::sleep(PAUSE).await;
-        }
+    told.map_err(|error| format!("the controller cannot be told of it: {error}"))?;
+    moving.is_assigned.store(true, Ordering::Release);
+    Ok(())
+}
+
+/// Gives the move up. If only open files or memory are lacking, it returns that as an error, and the move stays.
+fn failed(ctx: &Context, moving: &Move, error: &MoveError) -> Result<(), String> {
+    if is_shortage(error) {
+        ctx.replicas.io_failed(moving.to, error);
+        return Err(error.to_string());
     }
-}
-
-/// There are too many open files, or there is not enough memory. The move continues later.
-async fn wait_for_files(ctx: &Context, moving: &Move, error: &MoveError) {
-    ctx.replicas.io_failed(moving.to, error);
-    tokio::time::sleep(PAUSE).await;
-}
-
-fn failed(ctx: &Context, moving: &Move, error: &MoveError) {
     match error {
         MoveError::Read(error) => {
             ctx.replicas.read_failed(&moving.partition, error);
@@ -136,4 +146,5 @@ fn failed(ctx: &Context, moving: &Move, error: &MoveError) {
         _ => ctx.replicas.dir_failed(moving.to, error),
     }
     ctx.replicas.give_up(moving);
+    Ok(())
 }

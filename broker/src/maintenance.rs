@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use storage::DoomedFiles;
 use storage::dirs::{Checkpoint, remove_dir};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
@@ -186,19 +187,28 @@ fn forget_producers(replicas: &ReplicaManager) {
     }
 }
 
-/// Removes old segments of every log. Also frees memory that idle readers have left.
+/// Removes old segments of every log.
 fn apply_retention(replicas: &ReplicaManager) {
-    for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
-        let Some(mut state) = partition.try_enter() else { continue };
-        let delay_ms = state.settings.log.file_delete_delay_ms;
-        let now_ms = clock::now_ms();
-        let removed = state.log.release_idle().and_then(|()| state.log.apply_retention(now_ms));
-        drop(state);
-        match removed {
-            Ok(files) => files.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms)),
-            Err(error) => {
-                replicas.storage_failed(partition, &error);
-            }
+    replicas.all().iter().for_each(|partition| apply_retention_to(replicas, partition));
+}
+
+/// Removes the old segments of a log, unless it is being compacted. Also frees memory that idle readers have left.
+pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) {
+    if partition.is_offline() || partition.is_deleted() {
+        return;
+    }
+    let files = partition.files.try_lock();
+    let Some(mut state) = partition.try_enter() else { return };
+    let delay_ms = state.settings.log.file_delete_delay_ms;
+    let removed = state.log.release_idle().and_then(|()| match files {
+        Some(_) => state.log.apply_retention(clock::now_ms()),
+        None => Ok(DoomedFiles::default()),
+    });
+    drop((state, files));
+    match removed {
+        Ok(doomed) => doomed.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms)),
+        Err(error) => {
+            replicas.storage_failed(partition, &error);
         }
     }
 }

@@ -7,6 +7,7 @@
 //! ```text
 //!   lock    snapshot of the segments                          Log::prepare_cleaning
 //!           map; then per group: 0.log.cleaned, synced        Cleaning
+//!   lock    remove snapshots that need a removed marker       Log::remove_snapshot
 //!   lock    .cleaned -> .swap                                 Log::begin_swap
 //!           sync of the folder
 //!   lock    old files -> .deleted, .swap -> final names       Log::complete_swap
@@ -14,7 +15,8 @@
 //!
 //! Invariants: after a crash each group is complete, either as it was or cleaned. A segment is replaced only if it
 //! still has the bytes that were read. A batch is rewritten only if its checksum is right. A reader that has an old
-//! file open can go on reading; the file is deleted after `file.delete.delay.ms`.
+//! file open can go on reading; the file is deleted after `file.delete.delay.ms`. No producer snapshot has an
+//! open transaction whose marker is gone.
 //! Source: Kafka's `LogCleaner`, `Cleaner`; KIP-534.
 
 mod filter;
@@ -39,6 +41,9 @@ use crate::error::StorageError;
 pub struct CleanArgs<'a> {
     /// Now, milliseconds since 1970.
     pub now_ms: i64,
+    /// Every assigned replica has the records below this offset. Tombstones and transaction markers from here on stay,
+    /// however old they are.
+    pub replicated_offset: i64,
     /// `log.cleaner.dedupe.buffer.size`: bytes that the map may take.
     pub memory_bytes: u64,
     /// `log.cleaner.io.buffer.load.factor`: how much of the map may be in use.

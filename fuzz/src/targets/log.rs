@@ -230,6 +230,7 @@ fn compact(mut log: Log) -> Log {
     let args = CleanArgs {
         now_ms: NOW_MS,
         memory_bytes: 64 * 1024,
+        replicated_offset: i64::MAX,
         load_factor: 0.9,
         hashers: keys,
         stop: &|_| false,

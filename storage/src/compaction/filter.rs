@@ -2,7 +2,8 @@
 //!
 //! A record stays if no later record has its key. A tombstone stays until the delete horizon of its batch, which the
 //! first cleaning of the batch sets (KIP-534). A transaction marker gets such a horizon too, when the last data of
-//! its transaction is gone. Aborted data and records without a key are removed at once.
+//! its transaction is gone. Both also stay until every replica has them. Aborted data and records without a key are
+//! removed at once.
 //!
 //! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses
 //! all records is kept as a header without records in two cases: it is the last batch of an active producer, whose
@@ -35,6 +36,8 @@ pub(crate) struct Rules<'a> {
     pub(crate) producers: &'a HashMap<i64, LastOfProducer>,
     /// Batches from this offset on are not cleaned.
     pub(crate) upper_bound: i64,
+    /// See [`super::CleanArgs::replicated_offset`].
+    pub(crate) replicated_offset: i64,
     pub(crate) now_ms: i64,
     /// `delete.retention.ms`.
     pub(crate) delete_retention_ms: i64,
@@ -124,7 +127,7 @@ impl Rules<'_> {
                 txn = Some(aborted);
             }
             idle_marker = marker == Marker::Idle;
-            discard = idle_marker && header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms);
+            discard = idle_marker && self.is_expired(header);
         } else if transactions.on_data(header) {
             discard = true;
         }
@@ -147,8 +150,13 @@ impl Rules<'_> {
         }
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
-        let expired = || header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms);
-        is_latest && (record.value.is_some() || !expired())
+        is_latest && (record.value.is_some() || !self.is_expired(header))
+    }
+
+    /// Whether neither a consumer nor a replica still needs the tombstones or the marker of a batch.
+    fn is_expired(&self, header: &BatchHeader) -> bool {
+        header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms)
+            && header.last_offset() < self.replicated_offset
     }
 }
 

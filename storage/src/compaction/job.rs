@@ -66,6 +66,8 @@ pub(crate) struct CleanedGroup {
     pub(crate) sources: Vec<Source>,
     pub(crate) size: u64,
     pub(crate) has_txn_index: bool,
+    /// The offset of the last transaction marker that the cleaned segment lacks.
+    pub(crate) last_removed_marker: Option<i64>,
 }
 
 impl CleaningJob {
@@ -205,31 +207,33 @@ impl Cleaning<'_> {
             map,
             producers: &job.producers,
             upper_bound: job.upper_bound,
+            replicated_offset: args.replicated_offset,
             now_ms: args.now_ms,
             delete_retention_ms: job.config.delete_retention_ms.max(0),
         };
         let mut out =
             CleanedSegment::create(&job.dir, sources[0].base_offset, job.config.index_interval_bytes)?;
         let mut changed = sources.len() > 1;
-        let mut modified = None;
+        let (mut modified, mut last_removed_marker) = (None, None);
         for source in &sources {
             let (mut failed, written) = (None, Cell::new(0));
             let stop = |read: usize| (args.stop)(read + written.take());
             source.walk(&job.dir, &stop, |header, batch| {
                 let (outcome, txn) = rules.batch(header, batch, transactions, scratch)?;
                 changed |= outcome != CleanedBatch::Keep;
-                let written = match outcome {
-                    CleanedBatch::Keep => {
-                        written.set(batch.bytes.len());
-                        out.append(header, batch.bytes)
-                    }
+                let left = match &outcome {
+                    CleanedBatch::Keep => Some((*header, batch.bytes)),
                     CleanedBatch::Rewrite(bytes) => {
-                        let header = BatchHeader::parse(&bytes).map_err(|e| e.to_string())?;
-                        written.set(bytes.len());
-                        out.append(&header, &bytes)
+                        Some((BatchHeader::parse(bytes).map_err(|e| e.to_string())?, &bytes[..]))
                     }
-                    CleanedBatch::Drop => Ok(()),
+                    CleanedBatch::Drop => None,
                 };
+                let records_left = left.map_or(0, |(header, _)| header.records_count);
+                if header.is_control() && records_left < header.records_count {
+                    last_removed_marker = Some(header.last_offset());
+                }
+                written.set(left.map_or(0, |(_, bytes)| bytes.len()));
+                let written = left.map_or(Ok(()), |(header, bytes)| out.append(&header, bytes));
                 failed = written.and_then(|()| txn.map_or(Ok(()), |txn| out.index_aborted(&txn))).err();
                 Ok(failed.is_none())
             })?;
@@ -244,7 +248,7 @@ impl Cleaning<'_> {
         let size = out.size();
         let has_txn_index = out.finish(modified)?;
         let (dir, generation) = (job.dir.clone(), job.generation);
-        Ok(Some(CleanedGroup { dir, generation, sources, size, has_txn_index }))
+        Ok(Some(CleanedGroup { dir, generation, sources, size, has_txn_index, last_removed_marker }))
     }
 }
 

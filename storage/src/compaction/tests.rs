@@ -16,6 +16,7 @@ use crate::config::LogConfig;
 use crate::log::OpenArgs;
 use crate::log::clean;
 use crate::log::rename_all;
+use crate::names::FileKind;
 use crate::{DoomedFiles, Log};
 
 const NOW: i64 = 1_700_000_000_000;
@@ -34,7 +35,14 @@ fn config() -> LogConfig {
 
 fn args(now_ms: i64) -> CleanArgs<'static> {
     let hashers = [RandomState::new(), RandomState::new()];
-    CleanArgs { now_ms, memory_bytes: 1 << 20, load_factor: 0.9, hashers, stop: &|_| false }
+    CleanArgs {
+        now_ms,
+        replicated_offset: i64::MAX,
+        memory_bytes: 1 << 20,
+        load_factor: 0.9,
+        hashers,
+        stop: &|_| false,
+    }
 }
 
 fn temp_dir() -> tempfile::TempDir {
@@ -161,13 +169,35 @@ impl Bench {
         after.check_cleaned(&before, cleaned.end_offset);
         doomed.remove().unwrap();
         self.check_names();
+        self.check_recoveries();
+    }
+
+    /// Checks that a recovery finds the same open transactions, whichever segment has the recovery point.
+    fn check_recoveries(&self) {
+        let log = self.log.borrow();
+        let names = fs::read_dir(&self.dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap());
+        let files = names.filter_map(|name| FileKind::parse(&name));
+        for (_, recovery_point) in files.filter(|(kind, _)| *kind == FileKind::Log) {
+            let temp = temp_dir();
+            let dir = temp.path().join("t-0");
+            copy(&self.dir, &dir);
+            let args = OpenArgs {
+                high_watermark: log.high_watermark(),
+                recovery_point,
+                clean_shutdown: false,
+                ..OpenArgs::new_log(NOW)
+            };
+            let (recovered, _) = Log::open(&dir, config(), args).unwrap();
+            assert_eq!(recovered.last_stable_offset(), log.last_stable_offset(), "from {recovery_point}");
+            assert_eq!(Seen::of(&recovered).view, Seen::of(&log).view, "from {recovery_point}");
+        }
     }
 
     /// Checks that the folder has the files of the segments and no others.
     fn check_names(&self) {
         let names = fs::read_dir(&self.dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap());
         for name in names {
-            let known = crate::names::FileKind::parse(&name).is_some() || name == "leader-epoch-checkpoint";
+            let known = FileKind::parse(&name).is_some() || name == "leader-epoch-checkpoint";
             assert!(known, "{name}");
         }
     }
@@ -415,6 +445,56 @@ fn a_tombstone_outlives_its_horizon_and_not_more() {
     bench.log.borrow_mut().set_clean_offset(0);
     bench.clean();
     assert_eq!(offsets(&bench), [1, 3]);
+}
+
+/// Cleans the whole log again, after every horizon. Returns the offsets of all records, including markers.
+fn clean_again(bench: &mut Bench, replicated_offset: i64) -> Vec<i64> {
+    bench.now += 1000;
+    bench.log.borrow_mut().set_clean_offset(0);
+    let cleanable = bench.log.borrow_mut().cleanable(bench.now).unwrap().unwrap();
+    let (args, mut doomed) = (CleanArgs { replicated_offset, ..args(bench.now) }, DoomedFiles::default());
+    clean(|| bench.log.borrow_mut(), &cleanable, args, &mut doomed).unwrap();
+    doomed.remove().unwrap();
+    bench.check_recoveries();
+    let bytes = read_all(&bench.log.borrow());
+    let headers = batches(&bytes).map(|batch| batch.unwrap().header().unwrap());
+    headers.filter(|header| header.records_count > 0).map(|header| header.base_offset).collect()
+}
+
+#[test]
+fn markers_and_tombstones_stay_until_every_replica_has_them() {
+    let mut bench = Bench::new();
+    for (key, abort) in [(1, true), (2, false)] {
+        bench.append(TRANSACTIONAL, &[Some(key)], 0, false);
+        bench.end(TRANSACTIONAL, abort);
+    }
+    bench.append(-1, &[Some(12)], 0, false);
+    bench.append(TRANSACTIONAL, &[Some(3)], 0, false);
+    bench.end(TRANSACTIONAL, false);
+    bench.log.borrow_mut().roll(NOW).unwrap();
+    for _ in 0..4 {
+        assert_eq!(clean_again(&mut bench, 1), [1, 3, 4, 5, 6]);
+    }
+    assert_eq!(clean_again(&mut bench, 3), [3, 4, 5, 6]);
+    assert_eq!(clean_again(&mut bench, 4), [4, 5, 6]);
+    assert_eq!(clean_again(&mut bench, 5), [5, 6]);
+}
+
+#[test]
+fn a_snapshot_from_within_a_transaction_does_not_outlive_its_marker() {
+    for abort in [false, true] {
+        let mut bench = Bench::new();
+        bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
+        bench.log.borrow_mut().roll(NOW).unwrap();
+        bench.end(TRANSACTIONAL, abort);
+        bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
+        bench.end(TRANSACTIONAL, false);
+        bench.log.borrow_mut().roll(NOW).unwrap();
+        // The segments are not joined, so the snapshot between them is still at the base of one.
+        bench.log.borrow_mut().set_config(LogConfig { segment_bytes: 1, ..config() });
+        let left = [(); 3].map(|()| clean_again(&mut bench, i64::MAX));
+        assert_eq!(left, [vec![1, 2, 3], vec![1, 2, 3], vec![2, 3]]);
+    }
 }
 
 #[test]

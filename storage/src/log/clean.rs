@@ -16,6 +16,8 @@ use crate::compaction::{
 };
 use crate::durable;
 use crate::error::{ReadError, StorageError};
+use crate::names::FileKind;
+use crate::producer_state::ProducerStates;
 use crate::segment::Segment;
 
 /// Cleans the log that `lock` gives access to. The lock is held for short moments only. Replaced files are added to
@@ -31,7 +33,7 @@ pub fn clean<G: DerefMut<Target = Log>>(
     let end_offset = cleaning.end_offset();
     let mut cleaned = Cleaned { end_offset, bytes_before: 0, bytes_after: 0 };
     while let Some(group) = cleaning.next_group()? {
-        let begun = lock().begin_swap(&group);
+        let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| lock().begin_swap(&group));
         if let Err(e) = begun {
             // Only the first error matters. The next open removes the files that are left here.
             let _ = group.discard();
@@ -48,6 +50,39 @@ pub fn clean<G: DerefMut<Target = Log>>(
     }
     lock().complete_cleaning(cleaning.job(), end_offset);
     Ok(cleaned)
+}
+
+/// Removes the producer snapshots with an open transaction whose marker the cleaned segment may lack. A recovery from
+/// such a snapshot would never find the end of the transaction. Without it, the recovery begins earlier, and finds
+/// neither the records of the transaction nor its marker.
+fn remove_outdated_snapshots<G: DerefMut<Target = Log>>(
+    lock: impl Fn() -> G,
+    group: &CleanedGroup,
+) -> Result<(), CleanError> {
+    let Some(marker) = group.last_removed_marker else { return Ok(()) };
+    let offsets = lock().snapshots_up_to(marker);
+    let mut outdated = Vec::new();
+    for offset in offsets {
+        let path = group.dir().join(FileKind::Snapshot.name(offset));
+        let bytes = match fs::read(&path) {
+            Err(e) if e.kind() == io::ErrorKind::NotFound => continue,
+            read => read.map_err(StorageError::of("read", path))?,
+        };
+        let mut producers = ProducerStates::new(offset, i64::MAX);
+        if producers.load_snapshot(&bytes, offset, 0).is_err() || producers.first_undecided_offset().is_some()
+        {
+            outdated.push(offset);
+        }
+    }
+    if outdated.is_empty() {
+        return Ok(());
+    }
+    let mut log = lock();
+    log.place_of(group)?;
+    outdated.into_iter().try_for_each(|offset| log.remove_snapshot(offset))?;
+    drop(log);
+    // Without this sync, a power loss could bring them back beside the cleaned segment.
+    Ok(durable::sync_dir(group.dir())?)
 }
 
 impl Log {

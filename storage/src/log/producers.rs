@@ -330,7 +330,12 @@ impl Log {
         }
     }
 
-    fn remove_snapshot(&mut self, offset: i64) -> Result<(), StorageError> {
+    /// The offsets of the snapshots, up to and including `offset`.
+    pub(super) fn snapshots_up_to(&self, offset: i64) -> Vec<i64> {
+        self.producers.snapshots.range(..=offset).copied().collect()
+    }
+
+    pub(super) fn remove_snapshot(&mut self, offset: i64) -> Result<(), StorageError> {
         remove(&self.dir.join(FileKind::Snapshot.name(offset)))?;
         self.producers.snapshots.remove(&offset);
         Ok(())

@@ -280,6 +280,7 @@ fn compaction_writes_kafkas_bytes() {
     let args = CleanArgs {
         now_ms,
         memory_bytes: 1 << 20,
+        replicated_offset: i64::MAX,
         load_factor: 0.9,
         hashers: [RandomState::new(), RandomState::new()],
         stop: &|_| false,

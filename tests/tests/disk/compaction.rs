@@ -1,1 +1,191 @@
-//! Compaction beside retention, transactions and absent replicas.
+//! Tests compaction beside retention, absent replicas and crashes. It must go on, and never change what a consumer gets.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::in_both_modes;
+use minikafka_tests::node::{PATIENCE, Target};
+use minikafka_tests::wire::{name, produce_request};
+use protocol::ErrorCode;
+use protocol::batch::{BatchBuilder, batches};
+use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use protocol::messages::{ListOffsetsRequest, TransactionalId, WriteTxnMarkersRequest};
+use protocol::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+
+/// Nearly each batch has a segment of its own and is cleaned at once. The tests play the transaction coordinator.
+const EAGER: [(&str, &str); 9] = [
+    ("log.cleanup.policy", "compact"),
+    ("log.roll.ms", "1"),
+    ("log.segment.bytes", "1048576"),
+    ("log.segment.delete.delay.ms", "0"),
+    ("log.cleaner.backoff.ms", "20"),
+    ("log.cleaner.min.cleanable.ratio", "0"),
+    ("log.cleaner.delete.retention.ms", "0"),
+    ("transaction.partition.verification.enable", "false"),
+    ("broker.heartbeat.interval.ms", "300"),
+];
+const PRODUCER: i64 = 7;
+const LOOK_AGAIN: Duration = Duration::from_millis(50);
+
+fn now_ms() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as i64
+}
+
+/// Sends a batch to broker 1, which leads every topic. Returns its offset.
+fn send(cluster: &Cluster, topic: &str, batch: BatchBuilder, transactional_id: Option<&str>) -> i64 {
+    let request = produce_request(topic, 0, batch.build().freeze())
+        .with_transactional_id(transactional_id.map(|id| TransactionalId(text(id))));
+    let response = cluster.wire(1).call(9, &request).expect("an answer to Produce");
+    let partition = &response.responses[0].partition_responses[0];
+    assert_eq!(ErrorCode(partition.error_code), ErrorCode::NONE);
+    partition.base_offset
+}
+
+fn put(cluster: &Cluster, topic: &str, key: &str, value: Option<&str>) -> i64 {
+    let mut batch = BatchBuilder::new(0);
+    batch.push_pair(now_ms(), Some(key.as_bytes()), value.map(str::as_bytes));
+    send(cluster, topic, batch, None)
+}
+
+fn put_in_transaction(cluster: &Cluster, sequence: i32, key: &str) -> i64 {
+    let mut batch = BatchBuilder::new(0).producer(PRODUCER, 0, sequence).transactional(true);
+    batch.push_pair(now_ms(), Some(key.as_bytes()), Some(b"value"));
+    send(cluster, "t", batch, Some("id"))
+}
+
+fn end_transaction(cluster: &Cluster, commit: bool) {
+    let topics = vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }];
+    let marker =
+        WritableTxnMarker { producer_id: PRODUCER, transaction_result: commit, topics, ..Default::default() };
+    let response = cluster.wire(1).call(1, &WriteTxnMarkersRequest { markers: vec![marker] });
+    assert_eq!(
+        response.expect("an answer to WriteTxnMarkers").markers[0].topics[0].partitions[0].error_code,
+        0
+    );
+}
+
+/// The offsets of the batches with records in the files of a broker.
+fn stored(cluster: &Cluster, id: usize, topic: &str) -> Vec<i64> {
+    let bytes = cluster.log_bytes(id, topic, 0);
+    let headers = batches(&bytes).map_while(|batch| batch.ok()?.header().ok());
+    headers.filter(|header| header.records_count > 0).map(|header| header.base_offset).collect()
+}
+
+/// Keeps the cleaner busy until each of these brokers has exactly the `wanted` offsets below `end`.
+fn write_until(cluster: &Cluster, brokers: &[usize], end: i64, wanted: &[i64]) {
+    let deadline = Instant::now() + PATIENCE;
+    for id in brokers {
+        loop {
+            put(cluster, "t", "filler", Some("value"));
+            let mut found = stored(cluster, *id, "t");
+            let reaches_end = found.last().is_some_and(|last| *last >= end);
+            found.retain(|offset| *offset < end);
+            if reaches_end && found == wanted {
+                break;
+            }
+            assert!(Instant::now() < deadline, "broker {id} has {found:?}, and not {wanted:?}");
+            std::thread::sleep(LOOK_AGAIN);
+        }
+    }
+}
+
+/// Waits for some more cleanings on a broker.
+fn clean_several_times(cluster: &Cluster, id: usize) {
+    for _ in 0..4 {
+        let output = cluster.node(id).output();
+        let (from, deadline) = (output.len(), Instant::now() + PATIENCE);
+        while output.wait(from, LOOK_AGAIN, |line| line.contains("compacted a log").then_some(())).is_err() {
+            assert!(Instant::now() < deadline, "broker {id} does not compact:\n{}", output.tail());
+            put(cluster, "t", "filler", Some("value"));
+        }
+    }
+}
+
+fn markers_and_tombstones_wait_for_an_absent_replica(mode: Mode) {
+    let mut cluster =
+        Cluster::start(Target::Ours, &[Role::Combined, Role::Broker, Role::Broker], mode, &EAGER);
+    cluster.create_assigned(1, "t", &[&[1, 2, 3]]);
+    assert_eq!(
+        [put(&cluster, "t", "deleted", Some("value")), put_in_transaction(&cluster, 0, "aborted")],
+        [0, 1]
+    );
+    cluster.node_mut(3).stop();
+    end_transaction(&cluster, false);
+    assert_eq!([put(&cluster, "t", "deleted", None), put_in_transaction(&cluster, 1, "committed")], [3, 4]);
+    end_transaction(&cluster, true);
+    // The follower keeps them too: it may be the leader when broker 3 comes back.
+    for id in [1, 2] {
+        clean_several_times(&cluster, id);
+    }
+    write_until(&cluster, &[1, 2], 6, &[2, 3, 4, 5]);
+    cluster.node_mut(3).start();
+    write_until(&cluster, &[1, 2, 3], 6, &[4, 5]);
+}
+
+in_both_modes!(markers_and_tombstones_wait_for_an_absent_replica);
+
+#[test]
+fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &EAGER);
+    cluster.create_assigned(1, "t", &[&[1]]);
+    // These two never share a segment. The transaction is open where the second one begins.
+    let large = "v".repeat(600_000);
+    put(&cluster, "t", "first", Some(&large));
+    put_in_transaction(&cluster, 0, "aborted");
+    let second = put(&cluster, "t", "second", Some(&large));
+    end_transaction(&cluster, false);
+    put_in_transaction(&cluster, 1, "committed");
+    end_transaction(&cluster, true);
+    write_until(&cluster, &[1], 6, &[0, 2, 4, 5]);
+    cluster.node_mut(1).kill();
+    // The checkpoint is written once a minute, so it may be this old.
+    let checkpoint = cluster.node(1).data().join("recovery-point-offset-checkpoint");
+    std::fs::write(checkpoint, format!("0\n1\nt 0 {second}\n")).expect("the checkpoint is written");
+    cluster.node_mut(1).start();
+    cluster.wait_partition(1, "t", 0, |partition| partition.leader == Some(1));
+    let last = put(&cluster, "t", "last", Some("value"));
+    let latest = ListOffsetsPartition::default().with_timestamp(-1);
+    let topic = ListOffsetsTopic::default().with_name(name("t")).with_partitions(vec![latest]);
+    let request = ListOffsetsRequest::default()
+        .with_replica_id((-1).into())
+        .with_isolation_level(1)
+        .with_topics(vec![topic]);
+    let response = cluster.wire(1).call(7, &request).expect("an answer to ListOffsets");
+    assert_eq!(response.topics[0].partitions[0].offset, last + 1, "the last stable offset");
+}
+
+/// A cleaning of `windows` takes a second, and retention would remove one of its segments several times in a second.
+#[test]
+fn retention_does_not_keep_logs_from_being_compacted() {
+    let slow = [
+        ("log.cleanup.policy", "compact,delete"),
+        ("log.retention.bytes", "50000"),
+        ("log.retention.check.interval.ms", "50"),
+        ("log.initial.task.delay.ms", "0"),
+        ("log.cleaner.io.max.bytes.per.second", "100000"),
+    ];
+    let cluster =
+        Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &[&EAGER[1..], &slow].concat());
+    cluster.create_assigned(1, "windows", &[&[1]]);
+    cluster.create_assigned(1, "other", &[&[1]]);
+    let (output, value) = (cluster.node(1).output(), "v".repeat(10_000));
+    let deadline = Instant::now() + PATIENCE;
+    let (mut from, mut cleanings) = (None, [0; 2]);
+    for key in 0.. {
+        // No key comes twice, so only retention makes this log shorter.
+        put(&cluster, "windows", &key.to_string(), Some(&value));
+        put(&cluster, "other", "key", Some("value"));
+        if from.is_none() && cluster.wire(1).log_start("windows", 0).expect("an answer to ListOffsets") > 0 {
+            from = Some(output.len());
+        }
+        let lines = from.map_or_else(String::new, |from| output.text(from));
+        let compacted =
+            |log| lines.lines().filter(|line| line.contains("compacted a log") && line.contains(log)).count();
+        cleanings = ["windows-0", "other-0"].map(compacted);
+        if cleanings.iter().all(|count| *count >= 2) || Instant::now() > deadline {
+            break;
+        }
+        std::thread::sleep(4 * LOOK_AGAIN);
+    }
+    assert!(cleanings.iter().all(|count| *count >= 2), "{cleanings:?}:\n{}", output.tail());
+}

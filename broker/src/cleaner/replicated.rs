@@ -1,0 +1,101 @@
+//! Finds the offset below which every assigned replica has all records. The code is pure: the time is an argument.
+//!
+//! Compaction removes tombstones and transaction markers only below it. A replica that missed a tombstone would keep
+//! the deleted value, and one that missed a marker would end the transaction with the producer's next marker.
+//!
+//! While all replicas are in sync, the offset is the high watermark. Otherwise nothing counts, not even what the absent
+//! replica had when it left: it may have lost the end of its log since.
+//!
+//! A follower needs the offset too, since it may lead later. But it hears of the high watermark from the leader, and of
+//! the ISR from the controller, perhaps later. So it trusts a high watermark only if the partition is still unchanged
+//! after some time, in which the controller was within reach.
+
+use std::time::{Duration, Instant};
+
+/// The time in which a change of the ISR reaches a follower that is in touch with the controller.
+const METADATA_DELAY: Duration = Duration::from_secs(2);
+/// No record is known to be in every replica.
+const NOTHING: i64 = 0;
+
+/// What a replica knows at one time.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct View {
+    pub(super) is_leader: bool,
+    /// Whether the ISR has every assigned replica.
+    pub(super) is_all_in_sync: bool,
+    pub(super) partition_epoch: i32,
+    pub(super) high_watermark: i64,
+    /// The number of this broker's heartbeats that the controller has accepted.
+    pub(super) heartbeats: u64,
+    pub(super) at: Instant,
+}
+
+/// The offset of one replica.
+#[derive(Debug, Default)]
+pub(super) struct Replicated {
+    offset: i64,
+    /// The view whose high watermark is trusted next.
+    unconfirmed: Option<View>,
+}
+
+impl Replicated {
+    /// Takes the current view, and returns the offset.
+    pub(super) fn update(&mut self, now: View) -> i64 {
+        let before = self.unconfirmed.filter(|before| before.partition_epoch == now.partition_epoch);
+        (self.offset, self.unconfirmed) = match before {
+            _ if !now.is_all_in_sync => (NOTHING, None),
+            _ if now.is_leader => (now.high_watermark, Some(now)),
+            None => (NOTHING, Some(now)),
+            // The first of the two heartbeats may have been answered before.
+            Some(before)
+                if now.at >= before.at + METADATA_DELAY && now.heartbeats >= before.heartbeats + 2 =>
+            {
+                (before.high_watermark, Some(now))
+            }
+            Some(before) => (self.offset, Some(before)),
+        };
+        self.offset
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A follower with one heartbeat and ten records each second.
+    fn follower(start: Instant, second: u8) -> View {
+        View {
+            is_leader: false,
+            is_all_in_sync: true,
+            partition_epoch: 1,
+            high_watermark: 100 + 10 * i64::from(second),
+            heartbeats: second.into(),
+            at: start + Duration::from_secs(second.into()),
+        }
+    }
+
+    #[test]
+    fn a_leader_knows_at_once() {
+        let mut replicated = Replicated::default();
+        let leader = View { is_leader: true, ..follower(Instant::now(), 0) };
+        assert_eq!(replicated.update(leader), 100);
+        assert_eq!(replicated.update(View { is_all_in_sync: false, ..leader }), NOTHING);
+    }
+
+    #[test]
+    fn a_follower_trusts_a_high_watermark_if_the_isr_stays_as_it_is() {
+        let (mut replicated, start) = (Replicated::default(), Instant::now());
+        let offsets = [0, 1, 2, 3, 4].map(|second| replicated.update(follower(start, second)));
+        assert_eq!(offsets, [NOTHING, NOTHING, 100, 100, 120]);
+        let changed = |second| View { partition_epoch: 3, ..follower(start, second) };
+        assert_eq!([6, 8].map(|second| replicated.update(changed(second))), [NOTHING, 160]);
+        assert_eq!(replicated.update(View { is_all_in_sync: false, ..changed(10) }), NOTHING);
+    }
+
+    #[test]
+    fn a_follower_that_does_not_reach_the_controller_trusts_nothing_new() {
+        let (mut replicated, start) = (Replicated::default(), Instant::now());
+        assert_eq!([0, 2].map(|second| replicated.update(follower(start, second))), [NOTHING, 100]);
+        assert_eq!(replicated.update(View { heartbeats: 3, ..follower(start, 200) }), 100);
+    }
+}

@@ -1,0 +1,130 @@
+//! Decides which log the cleaner takes next. The code is pure: the time is an argument.
+//!
+//! Invariant: no log keeps the cleaner from the others. Every log that is due is cleaned once before any is cleaned
+//! again, and a log whose cleaning has failed pauses.
+
+use std::collections::{HashMap, HashSet};
+use std::time::{Duration, Instant};
+
+use storage::compaction::{Cleanable, dirtiest};
+use uuid::Uuid;
+
+/// The topic id and the partition number.
+pub(super) type LogId = (Uuid, i32);
+
+/// The pause after a failure doubles up to this. A failed cleaning may have read the whole log, or filled the disk.
+const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+
+/// The cleanings that have begun or ended.
+#[derive(Default)]
+pub(super) struct Turns {
+    /// Logs that are being cleaned.
+    busy: HashSet<LogId>,
+    /// Logs that were taken in this round.
+    taken: HashSet<LogId>,
+    failing: HashMap<LogId, Failures>,
+    /// Logs with damaged files. As in Kafka, the cleaner does not try them again before a restart.
+    uncleanable: HashSet<LogId>,
+}
+
+/// The cleanings of a log that have failed in a row.
+struct Failures {
+    count: u32,
+    retry_at: Instant,
+}
+
+impl Turns {
+    /// Takes the dirtiest of the logs that are due, and were not taken in this round. The caller calls
+    /// [`Turns::release`] afterwards.
+    pub(super) fn take<T>(
+        &mut self,
+        mut logs: Vec<(LogId, T, Cleanable)>,
+        now: Instant,
+    ) -> Option<(T, Cleanable)> {
+        logs.retain(|(_, _, cleanable)| cleanable.is_due());
+        self.failing.retain(|failing, _| logs.iter().any(|(id, ..)| id == failing));
+        logs.retain(|(id, ..)| {
+            let pauses = self.failing.get(id).is_some_and(|failures| now < failures.retry_at);
+            !pauses && !self.busy.contains(id) && !self.uncleanable.contains(id)
+        });
+        if logs.iter().all(|(id, ..)| self.taken.contains(id)) {
+            self.taken.clear();
+        }
+        let waiting = logs.into_iter().filter(|(id, ..)| !self.taken.contains(id));
+        let ((id, log), cleanable) = dirtiest(waiting.map(|(id, log, cleanable)| ((id, log), cleanable)))?;
+        self.busy.insert(id);
+        self.taken.insert(id);
+        Some((log, cleanable))
+    }
+
+    /// The work on a log has ended.
+    pub(super) fn release(&mut self, id: LogId) {
+        self.busy.remove(&id);
+    }
+
+    /// A log was cleaned.
+    pub(super) fn succeeded(&mut self, id: LogId) {
+        self.failing.remove(&id);
+    }
+
+    /// The cleaning of a log has failed. Returns its pause, which is `backoff` after the first failure.
+    pub(super) fn failed(&mut self, id: LogId, backoff: Duration, now: Instant) -> Duration {
+        let before = self.failing.get(&id).map_or(0, |failures| failures.count);
+        let pause = backoff.saturating_mul(2_u32.saturating_pow(before)).min(LONGEST_PAUSE);
+        self.failing.insert(id, Failures { count: before.saturating_add(1), retry_at: now + pause });
+        pause
+    }
+
+    /// A log cannot be cleaned any more.
+    pub(super) fn give_up(&mut self, id: LogId) {
+        self.uncleanable.insert(id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn id(partition: i32) -> LogId {
+        (Uuid::nil(), partition)
+    }
+
+    /// Takes one of the partitions 1 to `count`, which are always due. The first one is the dirtiest.
+    fn next(turns: &mut Turns, count: i32, now: Instant) -> Option<i32> {
+        let cleanable = |partition: i32| Cleanable {
+            first_dirty_offset: 0,
+            first_uncleanable_offset: 10,
+            clean_bytes: partition.unsigned_abs().into(),
+            cleanable_bytes: 100,
+            overdue_ms: 0,
+            min_dirty_permille: 500,
+        };
+        let (taken, _) = turns.take((1..=count).map(|n| (id(n), n, cleanable(n))).collect(), now)?;
+        turns.release(id(taken));
+        Some(taken)
+    }
+
+    #[test]
+    fn a_log_that_is_always_the_dirtiest_lets_the_others_have_their_turn() {
+        let (mut turns, now) = (Turns::default(), Instant::now());
+        let taken: Vec<_> = (0..7).filter_map(|_| next(&mut turns, 3, now)).collect();
+        assert_eq!(taken, [1, 2, 3, 1, 2, 3, 1]);
+    }
+
+    #[test]
+    fn a_log_that_fails_pauses_longer_each_time() {
+        let (mut turns, now) = (Turns::default(), Instant::now());
+        assert_eq!(turns.failed(id(1), SECOND, now), SECOND);
+        assert_eq!([(); 2].map(|()| next(&mut turns, 2, now)), [Some(2); 2]);
+        assert_eq!(next(&mut turns, 1, now), None);
+        assert_eq!(next(&mut turns, 1, now + SECOND), Some(1));
+        assert_eq!(turns.failed(id(1), SECOND, now), 2 * SECOND);
+        assert_eq!((0..40).map(|_| turns.failed(id(1), SECOND, now)).max(), Some(LONGEST_PAUSE));
+        turns.succeeded(id(1));
+        assert_eq!(next(&mut turns, 1, now), Some(1));
+        turns.give_up(id(1));
+        assert_eq!(next(&mut turns, 1, now + LONGEST_PAUSE), None);
+    }
+}
