@@ -95,6 +95,9 @@ pub enum StartError {
     /// All log directories have failed.
     #[error("Shutdown broker because all log dirs have failed")]
     NoLogDir,
+    /// A log has an intact batch that this version cannot read.
+    #[error("{0}")]
+    UnknownFormat(String),
     /// A partition has logs in two directories, and nobody has assigned one to it. Only in ZooKeeper mode.
     #[error(
         "Duplicate log directories for {name} are found in both {} and {}. One of the directories was probably missing at an \
@@ -327,6 +330,9 @@ fn open(
     let dirs: Vec<_> = dirs.into_iter().map(|d| DirState::new(d.dir, d.id)).collect();
     let settings_source = Arc::new(SettingsSource::new(config));
     let loaded = load_logs(&dirs, &settings_source.default_topic().log);
+    if let Some(error) = loaded.unknown_format {
+        return Err(StartError::UnknownFormat(error));
+    }
     if dirs.iter().all(DirState::is_offline) {
         return Err(StartError::NoLogDir);
     }

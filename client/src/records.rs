@@ -10,10 +10,10 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use protocol::batch::{
-    self, BatchHeader, HEADER_SIZE, HeaderRef, Headers, OpenRecordsError, RecordFormatError, TimestampType,
-    batch_size, take_record,
+    self, BatchHeader, HEADER_SIZE, HeaderRef, Headers, MAGIC, OpenRecordsError, RawBatch, RecordFormatError,
+    TimestampType, batch_size, take_record,
 };
-use protocol::compress::{Codec, DecompressError, LOG_RATIO, decompress, max_decompressed};
+use protocol::compress::{Codec, DecompressError, LOG_RATIO, max_decompressed};
 
 use crate::partition::TopicPartition;
 
@@ -86,7 +86,7 @@ impl fmt::Debug for Received {
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// A batch is damaged, or its format is older than Kafka 0.11.
+    /// A batch is damaged, or its format is unknown.
     #[error(transparent)]
     Batch(#[from] OpenRecordsError),
     /// A record is damaged.
@@ -233,18 +233,19 @@ impl Chunk {
         if self.reading.check_crcs {
             batch::verify_crc(&bytes)?;
         }
-        let codec = header.codec().ok_or(DecompressError::Unsupported(header.attributes))?;
-        let body = bytes.slice(HEADER_SIZE..);
-        let records = match codec {
-            Codec::None => body,
-            codec => decompress(codec, &body, max_decompressed(body.len(), LOG_RATIO))?.into(),
+        let (left, records) = if header.magic == MAGIC && header.codec() == Some(Codec::None) {
+            (header.records_count, bytes.slice(HEADER_SIZE..))
+        } else {
+            let (batch, mut opened) = (RawBatch { position: 0, bytes: &bytes }, Vec::new());
+            let left = batch.open_records(max_decompressed(size, LOG_RATIO), &mut opened)?.left();
+            (left, opened.into())
         };
         self.epoch = Some(header.partition_leader_epoch);
         if self.is_hidden(&header, &records) {
             self.next = header.next_offset();
             return Ok(true);
         }
-        self.open = Some(OpenBatch { header, left: header.records_count, records });
+        self.open = Some(OpenBatch { header, left, records });
         Ok(true)
     }
 
@@ -306,6 +307,15 @@ mod tests {
             assert_eq!(offsets(&mut chunk), [3]);
             assert_eq!(chunk.position(), 4);
         }
+    }
+
+    #[test]
+    fn the_formats_before_kafka_0_11_are_read() {
+        let mut chunk = chunk(Vec::new(), 7, &[]);
+        chunk.batches = Bytes::from_static(include_bytes!("../../protocol/testdata/old-formats.log"));
+        let first = chunk.next().unwrap().unwrap();
+        assert_eq!((first.offset, first.timestamp, first.value), (7, -1, Some("v7".into())));
+        assert_eq!(offsets(&mut chunk), (8..40).chain([40, 42, 44, 45]).collect::<Vec<_>>());
     }
 
     #[test]

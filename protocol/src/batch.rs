@@ -9,12 +9,13 @@
 //!
 //! Base offset and leader epoch are not covered by the CRC. So a leader sets both without a new CRC.
 //!
-//! Invariants: nothing here copies or allocates, except [`BatchBuilder`] and [`RawBatch::open_records`] on a
-//! compressed batch. No length or count is trusted before the bytes are there. Batches of the formats 0 and 1 are
-//! recognized ([`BatchError::Legacy`]) and passed on, but never read further (KIP-724).
+//! Invariants: nothing here copies or allocates, except [`BatchBuilder`] and the methods of [`RawBatch`] that
+//! open compressed or old records. No length or count is trusted before the bytes are there. Messages of the formats 0
+//! and 1 are read like batches, but never written (KIP-724).
 //! Source: Kafka's `DefaultRecordBatch`, `ByteBufferLogInputStream`.
 
 mod builder;
+mod legacy;
 mod record;
 mod stream;
 mod varint;
@@ -27,7 +28,7 @@ pub use record::{
 pub use stream::{RecordStream, RecordStreamError};
 pub use varint::{put_varint, put_varlong, varint_size, varlong_size};
 
-use crate::compress::{self, Codec, DecompressError};
+use crate::compress::{self, Codec, DecompressError, LOG_RATIO, max_decompressed};
 
 /// Bytes before the records.
 pub const HEADER_SIZE: usize = 61;
@@ -35,6 +36,8 @@ pub const HEADER_SIZE: usize = 61;
 pub const LENGTH_OVERHEAD: usize = 12;
 /// Bytes from which the size and the magic of a batch of any format can be read.
 pub const PREFIX_SIZE: usize = 17;
+/// Bytes of the smallest batch of any format.
+pub const MIN_SIZE: usize = LENGTH_OVERHEAD + MIN_LENGTH as usize;
 /// Smallest valid value of the length field, in any format.
 const MIN_LENGTH: i32 = 14;
 /// The format that this crate writes.
@@ -79,7 +82,7 @@ pub enum BatchError {
     /// The format does not exist.
     #[error("record batch is corrupt: its magic is {0}")]
     Magic(i8),
-    /// A batch of format 0 or 1. It is passed on but not read.
+    /// A batch of format 0 or 1, in a place where only format 2 is allowed.
     #[error("record batch has the old format {0}")]
     Legacy(i8),
     /// The bytes are not the ones that were sent.
@@ -102,7 +105,8 @@ pub enum TimestampType {
     LogAppendTime,
 }
 
-/// The header of a batch of format 2.
+/// The header of a batch. A message of format 0 or 1 has the header of a batch with one record, and without a leader
+/// epoch or a producer. See [`BatchHeader::is_wrapper`] for one that is compressed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchHeader {
     /// Offset of the first record.
@@ -111,7 +115,9 @@ pub struct BatchHeader {
     pub batch_length: i32,
     /// Epoch of the leader that appended the batch, -1 if unknown.
     pub partition_leader_epoch: i32,
-    /// CRC-32C of the bytes from the attributes on.
+    /// The format: 0, 1 or 2.
+    pub magic: i8,
+    /// CRC-32C of the bytes from the attributes on. The old formats have a CRC-32.
     pub crc: u32,
     /// The codec and the flags.
     pub attributes: i16,
@@ -132,8 +138,18 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
-    /// Reads the header at the front of `bytes`. The records need not be there.
+    /// Reads the header at the front of `bytes`, in any format. The records need not be there: [`HEADER_SIZE`] bytes
+    /// are enough, or the whole batch if it is shorter.
+    #[inline]
     pub fn parse(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
+        match Self::parse_current(bytes) {
+            Err(BatchError::Legacy(magic)) => legacy::header(bytes, magic),
+            parsed => parsed,
+        }
+    }
+
+    /// Like [`BatchHeader::parse`], but the old formats are an error.
+    pub fn parse_current(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         if bytes.len() < HEADER_SIZE {
             if bytes.len() >= PREFIX_SIZE {
                 let (_, magic) = prefix(bytes)?;
@@ -155,6 +171,7 @@ impl BatchHeader {
             base_offset: i64_at(bytes, 0),
             batch_length,
             partition_leader_epoch: i32_at(bytes, AT_LEADER_EPOCH),
+            magic,
             crc: i32_at(bytes, AT_CRC).cast_unsigned(),
             attributes: i16_at(bytes, AT_ATTRIBUTES),
             last_offset_delta: i32_at(bytes, 23),
@@ -184,7 +201,18 @@ impl BatchHeader {
 
     /// How the records are compressed; `None` if the codec's number is unknown.
     pub fn codec(&self) -> Option<Codec> {
-        Codec::from_id((self.attributes & CODEC_MASK) as u8)
+        Codec::from_id(self.codec_id() as u8)
+    }
+
+    /// The number of the codec.
+    pub fn codec_id(&self) -> i16 {
+        self.attributes & CODEC_MASK
+    }
+
+    /// Whether this is a compressed message of format 0 or 1. Its header has only its last offset, which stands in for
+    /// the base offset. [`RawBatch::exact_header`] finds the real one, and the number of records.
+    pub fn is_wrapper(&self) -> bool {
+        self.magic < MAGIC && self.codec_id() != 0
     }
 
     /// The type of the records' timestamps.
@@ -272,20 +300,38 @@ impl<'a> RawBatch<'a> {
         self.bytes[AT_MAGIC].cast_signed()
     }
 
-    /// Reads the header; [`BatchError::Legacy`] for the old formats.
+    /// Reads the header.
     pub fn header(&self) -> Result<BatchHeader, BatchError> {
         BatchHeader::parse(self.bytes)
     }
 
+    /// Like [`RawBatch::header`], but a wrapper is decompressed to find its base offset and the number of its records.
+    /// If that fails, its header stays as it is: a broker can still store and serve it.
+    pub fn exact_header(&self) -> Result<BatchHeader, BatchError> {
+        let header = self.header()?;
+        if !header.is_wrapper() {
+            return Ok(header);
+        }
+        let (mut first, mut records_count) = (0, 0);
+        let limit = max_decompressed(self.bytes.len(), LOG_RATIO);
+        let opened = legacy::each_record(&header, self.bytes, limit, |offset_delta, _, _| {
+            first = offset_delta.min(first);
+            records_count += 1;
+        });
+        let base_offset = header.base_offset.wrapping_add(first.into());
+        let exact = BatchHeader { base_offset, last_offset_delta: -first, records_count, ..header };
+        Ok(if opened.is_ok() { exact } else { header })
+    }
+
     /// The records of an uncompressed batch; `None` if it is compressed or of an old format.
     pub fn records(&self) -> Option<Records<'a>> {
-        let header = self.header().ok()?;
+        let header = BatchHeader::parse_current(self.bytes).ok()?;
         (header.codec() == Some(Codec::None))
             .then(|| Records::new(header.records_count, &self.bytes[HEADER_SIZE..]))
     }
 
-    /// The records of any batch of format 2. Compressed records are decompressed into
-    /// `scratch`, at most `limit` bytes.
+    /// The records of any batch. Their deltas count from [`RawBatch::header`]. Compressed records are decompressed into
+    /// `scratch`, at most `limit` bytes. Records of the old formats are converted into `scratch`.
     pub fn open_records<'s>(
         &self,
         limit: usize,
@@ -295,8 +341,13 @@ impl<'a> RawBatch<'a> {
         'a: 's,
     {
         let header = self.header()?;
+        if header.magic < MAGIC {
+            scratch.clear();
+            let count = legacy::convert(&header, self.bytes, limit, scratch)?;
+            return Ok(Records::new(count, scratch));
+        }
         let body = &self.bytes[HEADER_SIZE..];
-        let codec = header.codec().ok_or(DecompressError::Unsupported(header.attributes & CODEC_MASK))?;
+        let codec = header.codec().ok_or(DecompressError::Unsupported(header.codec_id()))?;
         if codec == Codec::None {
             return Ok(Records::new(header.records_count, body));
         }
@@ -393,13 +444,13 @@ fn prefix(bytes: &[u8]) -> Result<(usize, i8), BatchError> {
     Ok((LENGTH_OVERHEAD + length.cast_unsigned() as usize, magic))
 }
 
-/// Checks the CRC of a batch. `batch` must be exactly one whole batch of format 2.
+/// Checks the CRC of a batch. `batch` must be exactly one whole batch.
 pub fn verify_crc(batch: &[u8]) -> Result<(), BatchError> {
     let header = BatchHeader::parse(batch)?;
     if header.size() != batch.len() {
         return Err(BatchError::Size(header.batch_length));
     }
-    let computed = compute_crc(batch);
+    let computed = if header.magic == MAGIC { compute_crc(batch) } else { legacy::compute_crc(batch) };
     if computed == header.crc { Ok(()) } else { Err(BatchError::Crc { stored: header.crc, computed }) }
 }
 

@@ -117,6 +117,6 @@ pub fn batches(input: &[u8]) -> impl Iterator<Item = Result<Batch<'_>, BatchErro
     batch::batches(input).map(|raw| {
         let raw = raw?;
         batch::verify_crc(raw.bytes)?;
-        Ok(Batch { raw, header: raw.header()? })
+        Ok(Batch { raw, header: BatchHeader::parse_current(raw.bytes)? })
     })
 }

@@ -36,4 +36,5 @@ pub use log::{
 };
 pub use names::TopicPartition;
 pub use producer_state::{AppendOrigin, ProducerArgs, VerificationGuard};
+pub use scan::is_unknown_format;
 pub use segment_file::SegmentFile;

@@ -391,11 +391,7 @@ impl ProducerStates {
     /// Applies a batch that is already in the log, in a follower or in recovery. It counts as appended at `now_ms`.
     /// Only an unreadable transaction marker is an error. Batches of the old formats have no producers.
     pub fn replay(&mut self, batch: &RawBatch<'_>, now_ms: i64) -> Result<Option<AbortedTxn>, ProducerError> {
-        let header = match batch.header() {
-            Ok(header) => header,
-            Err(BatchError::Legacy(_)) => return Ok(None),
-            Err(error) => return Err(error.into()),
-        };
+        let header = batch.header()?;
         let mut update = ProducerUpdate::default();
         if header.has_producer_id() {
             self.collect(&mut update, &header, batch, None)?;

@@ -3,13 +3,18 @@
 //! The walk reads with `pread` through one buffer. It never allocates more than the size of the file.
 
 mod search;
+#[cfg(test)]
+mod tests;
+mod unknown;
 mod walk;
 
 use std::io;
 
-use protocol::batch::{self, BatchError, BatchHeader};
+use protocol::batch::{self, BatchHeader, RawBatch};
 
 pub(crate) use self::search::{Bounds, Search};
+pub(crate) use self::unknown::Unknown;
+pub use self::unknown::is_unknown_format;
 pub(crate) use self::walk::{Plausible, Walk, WalkEnds};
 use crate::names::MAX_END_OFFSET;
 use crate::segment_file::SegmentFile;
@@ -19,15 +24,16 @@ const HEADER_CHUNK: usize = 4096;
 /// Buffer for a walk over whole batches.
 const BATCH_CHUNK: usize = 256 * 1024;
 
-/// The reason for a batch in format 0 or 1. These formats are not served.
-pub(crate) const OLD_FORMAT: &str = "message format 0 or 1";
+/// The reason for a bad message of format 0 or 1 that has all its bytes. It may be a batch whose magic is damaged.
+pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
 
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
-    /// The header only.
+    /// The header only. It lacks the base offset of a wrapper ([`BatchHeader::is_wrapper`]).
     Header,
-    /// All bytes. The checksum is checked.
+    /// All bytes. The checksum is checked, and the header is exact. An intact batch that this version cannot read is an
+    /// error ([`is_unknown_format`]).
     Checked,
 }
 
@@ -96,17 +102,13 @@ impl<'a> BatchScan<'a> {
         if left == 0 {
             return Ok(Step::End);
         }
-        if left < batch::HEADER_SIZE as u64 {
+        // A message of an old format may be shorter than the header of a batch.
+        if !self.fill(left.min(batch::HEADER_SIZE as u64) as usize)? {
             return Ok(Step::Bad("cut off within a header"));
         }
-        if !self.fill(batch::HEADER_SIZE)? {
-            return Ok(Step::Bad("cut off within a header"));
-        }
-        let start = (self.position - self.buffer_at) as usize;
-        let header = match BatchHeader::parse(&self.buffer[start..self.filled]) {
+        let mut header = match BatchHeader::parse(self.buffered()) {
             Ok(header) if has_offsets(&header) => header,
-            Err(BatchError::Legacy(_)) => return Ok(Step::Bad(OLD_FORMAT)),
-            _ => return Ok(Step::Bad("no batch header")),
+            _ => return self.refuse(left, "no batch header"),
         };
         let size = header.size();
         if size as u64 > left {
@@ -116,14 +118,43 @@ impl<'a> BatchScan<'a> {
             if !self.fill(size)? {
                 return Ok(Step::Bad("cut off within a batch"));
             }
-            let start = (self.position - self.buffer_at) as usize;
-            if batch::verify_crc(&self.buffer[start..start + size]).is_err() {
-                return Ok(Step::Bad("checksum does not match"));
+            let batch = RawBatch { position: 0, bytes: &self.buffered()[..size] };
+            header = match batch::verify_crc(batch.bytes).and_then(|()| batch.exact_header()) {
+                Ok(header) if has_offsets(&header) => header,
+                _ => return self.refuse(left, "checksum does not match"),
+            };
+            if let Some(unknown) = Unknown::within(&header, &batch) {
+                return Err(unknown.at(self.position));
             }
         }
         self.last_size = size;
         self.next = self.position + size as u64;
         Ok(Step::Batch(header))
+    }
+
+    /// The result for bytes that are no valid batch of a known format. The file has `left` bytes from there on.
+    fn refuse(&self, left: u64, reason: &'static str) -> io::Result<Step> {
+        let bytes = self.buffered();
+        if self.depth == Depth::Checked
+            && let Some(unknown) = Unknown::magic(bytes, self.file.base_offset(), left)
+        {
+            return Err(unknown.at(self.position));
+        }
+        let is_whole = matches!(batch::batch_size(bytes), Ok(Some(size)) if size as u64 <= left);
+        let is_old = is_whole && RawBatch { position: 0, bytes }.magic() < batch::MAGIC;
+        Ok(Step::Bad(if is_old { OLD_FORMAT } else { reason }))
+    }
+
+    /// Reads the batch of the last step again, as with [`Depth::Checked`].
+    pub(crate) fn check_last(&self) -> io::Result<Step> {
+        // After a bad step, nobody knows where the batch ends.
+        let end = if self.next > self.position { self.next } else { self.end };
+        BatchScan::new(self.file, self.position, end, Depth::Checked).step()
+    }
+
+    /// The bytes in the buffer from the current position on.
+    fn buffered(&self) -> &[u8] {
+        &self.buffer[(self.position - self.buffer_at) as usize..self.filled]
     }
 
     /// Reads until the buffer has `len` bytes from the current position on. The file must have them.
@@ -145,6 +176,24 @@ impl<'a> BatchScan<'a> {
         self.buffer_at = self.position;
         self.filled = self.file.read_at(&mut self.buffer[..wanted], self.position)?;
         Ok(self.filled >= len)
+    }
+}
+
+impl SegmentFile {
+    /// The exact header of the batch at `position`; `None` if there is no whole batch before `end`. Of all batches, only
+    /// a wrapper ([`BatchHeader::is_wrapper`]) must be read completely for that.
+    pub fn header_at(&self, position: u64, end: u64) -> io::Result<Option<BatchHeader>> {
+        let mut bytes = [0; batch::HEADER_SIZE];
+        let filled = self.read_at(&mut bytes, position)?;
+        let fits = |header: &BatchHeader| position + header.size() as u64 <= end;
+        match BatchHeader::parse(&bytes[..filled]).ok().filter(fits) {
+            Some(header) if header.is_wrapper() => {
+                let mut bytes = vec![0; header.size()];
+                self.read_at(&mut bytes, position)?;
+                Ok(RawBatch { position: 0, bytes: &bytes }.exact_header().ok())
+            }
+            header => Ok(header),
+        }
     }
 }
 

@@ -183,7 +183,7 @@ pub fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, 
     let mut batches = batch::batches(records);
     let mut count = 0;
     while let Some(batch) = batches.next().transpose()? {
-        let header = match batch.header() {
+        let header = match BatchHeader::parse_current(batch.bytes) {
             Err(BatchError::Legacy(magic)) => {
                 return Err(invalid(format!("Batch magic {magic} is not supported in topic partition {tp}")));
             }

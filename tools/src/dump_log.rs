@@ -190,13 +190,15 @@ impl Dump {
                     batch::increment_sequence(header.base_sequence, record.offset_delta)
                 };
                 text.push_str(&format!(
-                    " offset: {offset} {}: {} keySize: {} valueSize: {} sequence: {sequence} headerKeys: [{}]",
+                    " offset: {offset} {}: {} keySize: {} valueSize: {}",
                     time_name(header),
                     header.timestamp_of(&record),
                     size(record.key),
                     size(record.value),
-                    keys.join(",")
                 ));
+                if header.magic == batch::MAGIC {
+                    text.push_str(&format!(" sequence: {sequence} headerKeys: [{}]", keys.join(",")));
+                }
             }
             if header.is_control() && !self.with_metadata {
                 // Apache Kafka's tool counts what they say as metadata.
@@ -230,6 +232,7 @@ fn corrupt(error: impl ToString) -> Exception {
 
 fn time_name(header: &BatchHeader) -> &'static str {
     match header.timestamp_type() {
+        _ if header.magic == 0 => "NoTimestampType",
         TimestampType::CreateTime => "CreateTime",
         TimestampType::LogAppendTime => "LogAppendTime",
     }
@@ -267,20 +270,26 @@ fn batch_line(batch: &RawBatch<'_>, header: &BatchHeader) -> String {
     let horizon =
         horizon.map_or_else(|| "OptionalLong.empty".to_owned(), |time| format!("OptionalLong[{time}]"));
     let codec = header.codec().map_or_else(|| "unknown".to_owned(), |codec| codec.name().to_owned());
+    let front = if header.magic < batch::MAGIC {
+        format!("offset: {}", header.last_offset())
+    } else {
+        format!(
+            "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} producerEpoch: {} \
+             partitionLeaderEpoch: {} isTransactional: {} isControl: {} deleteHorizonMs: {horizon}",
+            header.base_offset,
+            header.last_offset(),
+            header.records_count,
+            header.base_sequence,
+            header.last_sequence(),
+            header.producer_id,
+            header.producer_epoch,
+            header.partition_leader_epoch,
+            header.is_transactional(),
+            header.is_control(),
+        )
+    };
     format!(
-        "baseOffset: {} lastOffset: {} count: {} baseSequence: {} lastSequence: {} producerId: {} producerEpoch: {} \
-         partitionLeaderEpoch: {} isTransactional: {} isControl: {} deleteHorizonMs: {horizon} position: {} {}: {} size: {} \
-         magic: {} compresscodec: {codec} crc: {} isvalid: {}\n",
-        header.base_offset,
-        header.last_offset(),
-        header.records_count,
-        header.base_sequence,
-        header.last_sequence(),
-        header.producer_id,
-        header.producer_epoch,
-        header.partition_leader_epoch,
-        header.is_transactional(),
-        header.is_control(),
+        "{front} position: {} {}: {} size: {} magic: {} compresscodec: {codec} crc: {} isvalid: {}\n",
         batch.position,
         time_name(header),
         header.max_timestamp,

@@ -74,12 +74,7 @@ impl<S: Shard> Load<S> {
     }
 
     fn batch(&mut self, batch: &RawBatch<'_>) -> Result<(), LoadError> {
-        let header = match batch.header() {
-            // The old message formats know no transactions. Kafka 4
-            // cannot have written them, and it no longer reads them.
-            Err(BatchError::Legacy(_)) => return Ok(()),
-            header => header?,
-        };
+        let header = batch.header()?;
         let mut scratch = std::mem::take(&mut self.scratch);
         let result = self.records_of(&header, batch, &mut scratch);
         self.scratch = scratch;

@@ -97,6 +97,10 @@ fn read(batch: &RawBatch<'_>) {
     if let Some(records) = batch.records() {
         assert!(records.filter(Result::is_ok).count() >= listed.as_ref().map_or(0, Vec::len));
     }
+    if header.magic < batch::MAGIC {
+        assert_eq!(batch.exact_header().map(|exact| exact.last_offset()), Ok(header.last_offset()));
+        return;
+    }
     assert!(scratch.len() <= LIMIT, "more than allowed was decompressed");
     let streamed = stream(&header, codec, &batch.bytes[HEADER_SIZE..]);
     if codec == Codec::None {

@@ -134,6 +134,11 @@ impl<'a> Records<'a> {
         Records { left: count, bytes }
     }
 
+    /// The number of records that are announced, and not read yet.
+    pub fn left(&self) -> i32 {
+        self.left
+    }
+
     /// The facts about the records, which cost less than the records.
     pub fn skims(mut self) -> impl Iterator<Item = Result<RecordSkim, RecordFormatError>> {
         std::iter::from_fn(move || self.step(take_skim))

@@ -100,7 +100,8 @@ fn whole_batches_and_what_is_cut_off() {
     assert_eq!(batches(&strange).next(), Some(Err(BatchError::Magic(3))));
     strange[16] = 1;
     let legacy = batches(&strange).next().unwrap().unwrap();
-    assert_eq!(legacy.header(), Err(BatchError::Legacy(1)));
+    assert_eq!(BatchHeader::parse_current(legacy.bytes), Err(BatchError::Legacy(1)));
+    assert!(legacy.header().is_err(), "it is no message of format 1 either");
     let mut short = one.clone();
     short[8..12].copy_from_slice(&48i32.to_be_bytes());
     assert_eq!(BatchHeader::parse(&short), Err(BatchError::Size(48)));

@@ -86,8 +86,7 @@ fn take_header(input: &mut &[u8]) -> Result<Frame, DecompressError> {
     if sizes & 0x8F != 0 || id < 4 {
         return Err(corrupt("unsupported block size"));
     }
-    let len = if flags & CONTENT_SIZE == 0 { 2 } else { 10 };
-    let (descriptor, rest) = input.split_at_checked(len).ok_or(TRUNCATED)?;
+    let (descriptor, rest) = input.split_at_checked(descriptor_size(flags)).ok_or(TRUNCATED)?;
     let (&checksum, rest) = rest.split_first().ok_or(TRUNCATED)?;
     if checksum != descriptor_checksum(descriptor) {
         return Err(corrupt("descriptor checksum mismatch"));
@@ -121,6 +120,22 @@ fn take_block(
 
 fn descriptor_checksum(descriptor: &[u8]) -> u8 {
     (xxh32(descriptor) >> 8) as u8
+}
+
+fn descriptor_size(flags: u8) -> usize {
+    if flags & CONTENT_SIZE == 0 { 2 } else { 10 }
+}
+
+/// A copy of a frame whose descriptor has the right checksum. In message format 0, Kafka wrote a wrong one, and reads any.
+pub(crate) fn with_right_lz4_checksum(frame: &[u8]) -> Vec<u8> {
+    let mut frame = frame.to_vec();
+    if let Some(rest) = frame.get_mut(size_of_val(&MAGIC)..)
+        && let Some(&flags) = rest.first()
+        && let Some((descriptor, [checksum, ..])) = rest.split_at_mut_checked(descriptor_size(flags))
+    {
+        *checksum = descriptor_checksum(descriptor);
+    }
+    frame
 }
 
 /// Appends a frame.

@@ -8,6 +8,8 @@
 //! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses
 //! all records is kept as a header without records in two cases: it is the last batch of an active producer, whose
 //! sequence and epoch are needed; or it is the last batch below the bound, whose offset is needed.
+//!
+//! A message of format 0 or 1 stays as it is until it has to change. Then it becomes a batch of format 2, as in Kafka 4.
 //! Source: Kafka's `Cleaner`, `MemoryRecords.filterTo`.
 
 use std::collections::HashMap;
@@ -160,8 +162,8 @@ impl Rules<'_> {
     }
 }
 
-fn builder(header: &BatchHeader) -> BatchBuilder {
-    let builder = BatchBuilder::new(header.base_offset)
+fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
+    let builder = BatchBuilder::new(base_offset)
         .last_offset(header.last_offset())
         .leader_epoch(header.partition_leader_epoch)
         .producer(header.producer_id, header.producer_epoch, header.base_sequence)
@@ -174,7 +176,9 @@ fn builder(header: &BatchHeader) -> BatchBuilder {
 }
 
 fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'_>]) -> BytesMut {
-    let mut builder = builder(header);
+    // The records of a wrapper lie below the offset in its header.
+    let below = records.first().filter(|_| header.is_wrapper()).map_or(0, |first| first.offset_delta);
+    let mut builder = builder(header, header.base_offset + i64::from(below));
     if let Some(codec) = header.codec() {
         builder = builder.codec(codec, None);
     }
@@ -190,6 +194,6 @@ fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'
 
 /// Keeps only the header of the batch.
 fn empty(header: &BatchHeader, batch: &RawBatch<'_>) -> CleanedBatch {
-    let bytes = builder(header).max_timestamp(header.max_timestamp).build();
+    let bytes = builder(header, header.base_offset).max_timestamp(header.max_timestamp).build();
     if bytes == batch.bytes { CleanedBatch::Keep } else { CleanedBatch::Rewrite(bytes) }
 }

@@ -18,7 +18,7 @@ use super::{CleanArgs, CleanError};
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::names::FileKind;
-use crate::scan::{BatchScan, Depth, Step};
+use crate::scan::{BatchScan, Depth, Step, is_unknown_format};
 use crate::segment::CleanedSegment;
 use crate::segment_file::SegmentFile;
 use crate::txn_index::AbortedTxn;
@@ -289,7 +289,10 @@ impl Source {
                 position,
                 reason,
             };
-            let step = scan.step().map_err(StorageError::of("read", &path))?;
+            let step = match scan.step() {
+                Err(e) if is_unknown_format(&e) => return Err(corrupt(scan.position(), e.to_string())),
+                step => step.map_err(StorageError::of("read", &path))?,
+            };
             let position = scan.position();
             let header = match step {
                 Step::End => return Ok(true),
@@ -302,7 +305,8 @@ impl Source {
             next_offset = header.next_offset();
             let batch = RawBatch { position: 0, bytes: scan.batch_bytes() };
             read = batch.bytes.len();
-            match visit(&header, &batch) {
+            // The deltas of a wrapper's records count from the header that it has, not from the exact one.
+            match batch.header().map_err(|e| e.to_string()).and_then(|header| visit(&header, &batch)) {
                 Ok(true) => {}
                 Ok(false) => return Ok(false),
                 Err(reason) => return Err(corrupt(position, reason)),

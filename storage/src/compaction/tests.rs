@@ -498,6 +498,20 @@ fn a_snapshot_from_within_a_transaction_does_not_outlive_its_marker() {
 }
 
 #[test]
+fn messages_of_the_old_formats_are_compacted() {
+    let mut bench = Bench::new();
+    let mut log = bench.log.borrow_mut();
+    log.append_as_follower(include_bytes!("../../../protocol/testdata/old-formats.log"), NOW).unwrap();
+    log.set_high_watermark(46);
+    log.roll(NOW).unwrap();
+    drop(log);
+    bench.clean();
+    assert_eq!(offsets(&bench), [34, 36, 39, 40, 42, 44, 45]);
+    clean_again(&mut bench, i64::MAX);
+    assert_eq!(offsets(&bench), [34, 36, 39, 40, 44, 45], "the tombstone has gone");
+}
+
+#[test]
 fn a_map_that_is_too_small_cleans_a_part() {
     let bench = Bench::new();
     for round in 0..3000_i32 {

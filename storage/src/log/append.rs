@@ -7,7 +7,7 @@ use super::api::{AppendArgs, AppendInfo};
 use super::error::AppendError;
 use crate::error::StorageError;
 use crate::producer_state::{BatchMetadata, Prepared, ProducerArgs};
-use crate::scan::has_offsets;
+use crate::scan::{Unknown, has_offsets};
 
 /// A summary of the batches of one append.
 #[derive(Debug, Clone, Copy)]
@@ -53,7 +53,8 @@ impl Log {
         let mut at = 0;
         while at < records.len() {
             let batch = &mut records[at..];
-            let mut header = BatchHeader::parse(batch).map_err(|e| AppendError::Malformed(e.to_string()))?;
+            let mut header =
+                BatchHeader::parse_current(batch).map_err(|e| AppendError::Malformed(e.to_string()))?;
             header.base_offset = next_offset;
             if header.size() > batch.len() || !has_offsets(&header) {
                 return Err(AppendError::Malformed("cut off or without an offset".into()));
@@ -109,7 +110,13 @@ impl Log {
         for batch in batch::batches(records) {
             let batch = batch.map_err(|e| AppendError::Malformed(e.to_string()))?;
             batch::verify_crc(batch.bytes).map_err(|e| AppendError::Malformed(e.to_string()))?;
-            let header = batch.header().map_err(|e| AppendError::Malformed(e.to_string()))?;
+            let header = batch.exact_header().map_err(|e| AppendError::Malformed(e.to_string()))?;
+            if let Some(unknown) = Unknown::within(&header, &batch) {
+                // The next start would refuse a log with this batch.
+                return Err(AppendError::Malformed(format!(
+                    "it has {unknown}, which this version does not know"
+                )));
+            }
             if header.base_offset < expected || !has_offsets(&header) {
                 return Err(AppendError::OffsetOrder { expected, found: header.base_offset });
             }
@@ -123,7 +130,7 @@ impl Log {
         let mut rolled_at = None;
         let mut last = None;
         for batch in batch::batches(&records[..whole.bytes]).flatten() {
-            let Ok(header) = batch.header() else { continue };
+            let Ok(header) = batch.exact_header() else { continue };
             let grown = Summary::add(part, &header);
             if let Some(full) = part
                 && self.must_split(&full, &grown)

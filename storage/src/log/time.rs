@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use protocol::batch::{BatchHeader, HEADER_SIZE, RecordStream};
+use protocol::batch::{BatchHeader, HEADER_SIZE, MAGIC, RawBatch, RecordStream};
 use protocol::compress::{LOG_RATIO, max_decompressed, with_decompressor};
 
 use super::Log;
@@ -223,20 +223,28 @@ fn first_record(
     bytes: &[u8],
     wanted: impl Fn(i64, i64) -> bool,
 ) -> Option<Option<TimestampOffset>> {
+    let if_wanted = |offset_delta: i32, timestamp_delta: i64| {
+        let offset = header.base_offset.saturating_add(i64::from(offset_delta));
+        let timestamp = header.timestamp_of_delta(timestamp_delta);
+        let leader_epoch = header.partition_leader_epoch;
+        wanted(offset, timestamp).then_some(TimestampOffset { timestamp, offset, leader_epoch })
+    };
+    if header.magic < MAGIC {
+        let mut scratch = Vec::new();
+        let limit = max_decompressed(bytes.len(), LOG_RATIO);
+        let records = RawBatch { position: 0, bytes }.open_records(limit, &mut scratch).ok()?;
+        return Some(
+            records.flatten().find_map(|record| if_wanted(record.offset_delta, record.timestamp_delta)),
+        );
+    }
     let (codec, body) = (header.codec()?, bytes.get(HEADER_SIZE..)?);
     with_decompressor(|decompressor| {
         let mut pieces = decompressor.pieces(codec, body, max_decompressed(body.len(), LOG_RATIO));
         let mut records = RecordStream::new(&mut pieces);
         for _ in 0..header.records_count {
             let record = records.next_record().ok()?;
-            let offset = header.base_offset.saturating_add(i64::from(record.offset_delta));
-            let timestamp = header.timestamp_of_delta(record.timestamp_delta);
-            if wanted(offset, timestamp) {
-                return Some(Some(TimestampOffset {
-                    timestamp,
-                    offset,
-                    leader_epoch: header.partition_leader_epoch,
-                }));
+            if let Some(found) = if_wanted(record.offset_delta, record.timestamp_delta) {
+                return Some(Some(found));
             }
         }
         Some(None)

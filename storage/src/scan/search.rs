@@ -2,9 +2,9 @@
 
 use std::io;
 
-use protocol::batch::{self, BatchHeader};
+use protocol::batch::{self, BatchHeader, RawBatch};
 
-use super::{BatchScan, Depth, Step, has_offsets};
+use super::{BatchScan, Depth, Step, has_offsets, is_unknown_format};
 use crate::segment_file::SegmentFile;
 
 /// Bytes that are searched in one step.
@@ -58,15 +58,17 @@ impl<'a> Search<'a> {
     pub(crate) fn next_good(&mut self, from: u64, next_offset: i64) -> io::Result<Option<(u64, i64)>> {
         let mut chunk = vec![0; SEARCH_CHUNK.min(self.end.saturating_sub(from) as usize)];
         let mut at = from;
-        while self.end.saturating_sub(at) >= batch::HEADER_SIZE as u64 {
+        while self.end.saturating_sub(at) >= batch::MIN_SIZE as u64 {
             let wanted = (chunk.len() as u64).min(self.end - at) as usize;
             let filled = self.file.read_at(&mut chunk[..wanted], at)?;
-            if filled < batch::HEADER_SIZE {
+            // A header that the chunk cuts off is in the next chunk. At the end, an old message may be shorter.
+            let needed = if filled < SEARCH_CHUNK { batch::MIN_SIZE } else { batch::HEADER_SIZE };
+            if filled < needed {
                 return Ok(None);
             }
-            for start in 0..=filled - batch::HEADER_SIZE {
-                // The magic byte. It excludes most positions at once.
-                if chunk[start + 16] != 2 {
+            for start in 0..=filled - needed {
+                // The magic byte and the length exclude most positions at once, in a range of zeros too.
+                if chunk[start + 16] > 2 || chunk[start + 8..start + 12] == [0; 4] {
                     continue;
                 }
                 let Ok(header) = BatchHeader::parse(&chunk[start..filled]) else { continue };
@@ -80,27 +82,35 @@ impl<'a> Search<'a> {
                     return Ok(None);
                 };
                 self.left = left;
-                if self.is_good(position, size)? {
-                    return Ok(Some((position, header.base_offset)));
+                if let Some(base_offset) = self.base_offset_if_good(position, size)?
+                    && base_offset >= next_offset
+                {
+                    return Ok(Some((position, base_offset)));
                 }
             }
-            at += (filled - batch::HEADER_SIZE + 1) as u64;
+            at += (filled - needed + 1) as u64;
         }
         Ok(None)
     }
 
-    fn is_good(&mut self, position: u64, size: usize) -> io::Result<bool> {
+    fn base_offset_if_good(&mut self, position: u64, size: usize) -> io::Result<Option<i64>> {
         if self.buffer.len() < size {
             self.buffer.resize(size, 0);
         }
         let bytes = &mut self.buffer[..size];
-        Ok(self.file.read_at(bytes, position)? == size && batch::verify_crc(bytes).is_ok())
+        if self.file.read_at(bytes, position)? < size || batch::verify_crc(bytes).is_err() {
+            return Ok(None);
+        }
+        Ok(RawBatch { position: 0, bytes }.exact_header().ok().map(|header| header.base_offset))
     }
 }
 
 /// Whether a batch with a right checksum begins at `position`.
 pub(super) fn good_at(file: &SegmentFile, position: u64, end: u64) -> io::Result<bool> {
-    Ok(matches!(BatchScan::new(file, position, end, Depth::Checked).step()?, Step::Batch(_)))
+    match BatchScan::new(file, position, end, Depth::Checked).step() {
+        Err(error) if is_unknown_format(&error) => Ok(true),
+        step => Ok(matches!(step?, Step::Batch(_))),
+    }
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub(crate) struct Found {
     pub(crate) position: u64,
     /// Position after its last byte.
     pub(crate) end: u64,
-    /// Its first offset.
+    /// Its first offset. For a wrapper of an old format it is the last one, except after [`Segment::locate`].
     pub(crate) base_offset: i64,
 }
 
@@ -299,7 +299,8 @@ impl Segment {
     }
 
     /// Finds the offset after the last batch: reads headers from the last index entry to the end. `None` if the end
-    /// of the file or the index is not as a clean stop leaves it. The segment must be recovered then.
+    /// of the file or the index is not as a clean stop leaves it. The segment must be recovered then. A batch there that
+    /// this version cannot read is an error.
     pub(crate) fn next_offset(&mut self) -> Result<Option<i64>, StorageError> {
         let index_path = self.path(FileKind::Index);
         let entry = OffsetIndex::last_on_disk(&index_path).map_err(StorageError::of("read", &index_path))?;
@@ -312,7 +313,16 @@ impl Segment {
         let mut next_offset = self.base_offset;
         let mut scan = BatchScan::new(&file, start, self.size, Depth::Header);
         loop {
-            match scan.step().map_err(self.failed("read", FileKind::Log))? {
+            let step = scan.step().map_err(self.failed("read", FileKind::Log))?;
+            let may_be_unknown = match &step {
+                Step::Batch(header) => header.is_control() || header.codec().is_none(),
+                Step::Bad(_) => true,
+                Step::End => false,
+            };
+            if may_be_unknown {
+                scan.check_last().map_err(self.failed("read", FileKind::Log))?;
+            }
+            match step {
                 Step::Batch(header) => {
                     let misled =
                         scan.position() == start && entry.is_some_and(|e| !self.entry_fits(e, &header));
@@ -362,9 +372,14 @@ impl Segment {
         }))
     }
 
-    /// Calls [`Segment::find`], for operations that report damage as an IO error.
+    /// Calls [`Segment::find`], for operations that report damage as an IO error, and need the exact base offset.
     pub(crate) fn locate(&self, offset: i64) -> Result<Option<Found>, StorageError> {
-        self.find(offset, i64::MAX).map_err(|e| self.as_storage_error(e))
+        let Some(found) = self.find(offset, i64::MAX).map_err(|e| self.as_storage_error(e))? else {
+            return Ok(None);
+        };
+        let exact = self.file()?.header_at(found.position, found.end);
+        let exact = exact.map_err(self.failed("read", FileKind::Log))?;
+        Ok(Some(exact.map_or(found, |header| Found { base_offset: header.base_offset, ..found })))
     }
 
     /// Like [`StorageError::of`] for a file of this segment. Its path is made only after an error: that costs more than a

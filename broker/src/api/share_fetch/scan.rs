@@ -2,7 +2,6 @@
 
 use std::io;
 
-use protocol::batch::{BatchHeader, HEADER_SIZE};
 use storage::LogSlice;
 use storage::txn_index::AbortedTxn;
 
@@ -27,17 +26,10 @@ pub(super) fn batches(
     let mut found: Vec<FoundBatch> = Vec::new();
     let end = slice.position + slice.len as u64;
     let mut position = slice.position;
-    let mut bytes = [0; HEADER_SIZE];
-    while position + HEADER_SIZE as u64 <= end {
-        if slice.segment.read_at(&mut bytes, position)? < HEADER_SIZE {
-            break;
-        }
-        let header =
-            BatchHeader::parse(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-        // The last batch may be incomplete.
-        if position + header.size() as u64 > end {
-            break;
-        }
+    // The last batch may be incomplete. The log has checked the headers of the others.
+    while position < end
+        && let Some(header) = slice.segment.header_at(position, end)?
+    {
         let is_aborted = |transaction: &AbortedTxn| {
             transaction.producer_id == header.producer_id
                 && (transaction.first_offset..=transaction.last_offset).contains(&header.base_offset)

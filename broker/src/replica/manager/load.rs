@@ -40,6 +40,8 @@ pub(crate) struct Loaded {
     /// The broker epoch at the last stop, if it was clean in every
     /// directory and no records are missing since. Otherwise -1 (KIP-966).
     pub(crate) previous_broker_epoch: i64,
+    /// Names a log with an intact batch that this version cannot read. The broker must not start then.
+    pub(crate) unknown_format: Option<String>,
 }
 
 impl Loaded {
@@ -105,7 +107,9 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &LogConfig) -> Loaded {
         }
     }
     let opened = open_all(&folders.replicas, config);
-    opened.failed.iter().for_each(|(log_dir, error)| take_offline(&dirs[*log_dir], error));
+    let (unknown, failed): (Vec<_>, Vec<_>) =
+        opened.failed.iter().partition(|(_, error)| storage::is_unknown_format(&**error));
+    failed.iter().for_each(|(log_dir, error)| take_offline(&dirs[*log_dir], error));
     has_lost |= opened.has_lost;
     let mut damaged: HashMap<_, Vec<_>> = HashMap::new();
     for log in opened.damaged {
@@ -120,6 +124,7 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &LogConfig) -> Loaded {
         damaged,
         copies: folders.copies,
         previous_broker_epoch: previous_epoch(clean, has_lost),
+        unknown_format: unknown.first().map(|(_, error)| error.to_string()),
     }
 }
 

@@ -64,8 +64,8 @@ impl<L: ReplicaLog> Partition<L> {
         state.agreed_in = state.leader_epoch;
         let mut appended = None;
         let log_end = state.log.log_end_offset();
-        let first = records.first_chunk().map(|offset| i64::from_be_bytes(*offset));
-        if first.is_some_and(|first| first < log_end) && leader.log_start >= log_end {
+        let first = || protocol::batch::batches(records).next()?.ok()?.exact_header().ok();
+        if leader.log_start >= log_end && first().is_some_and(|first| first.base_offset < log_end) {
             // The leader has deleted all that this log has, up to the middle of a batch. Nothing is left to keep beside that batch.
             let doomed = self.truncate(state, Truncation::FullyAndStartAt(log_end))?;
             doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;

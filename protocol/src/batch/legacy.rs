@@ -1,0 +1,211 @@
+//! Reads the message formats 0 and 1, which Kafka wrote before 0.11, as if they were batches.
+//!
+//! ```text
+//!   0 offset      8 length      12 CRC-32 of everything from 16 on      16 magic      17 attributes
+//!  18 timestamp (only in format 1), then the key and the value, each after its length (-1 is null)
+//! ```
+//!
+//! A message is a batch of one record, unless its attributes name a codec. Then it is a wrapper: its value is the
+//! compressed messages, and its offset is that of the last of them. The messages inside have their own offsets in
+//! format 0. In format 1 only the distances between their offsets count.
+//! Source: Kafka's `LegacyRecord`, `AbstractLegacyRecordBatch`; KIP-31, KIP-32, KIP-57.
+
+use super::record::{RecordData, put_record};
+use super::{
+    AT_LEADER_EPOCH, AT_LENGTH, AT_MAGIC, BatchError, BatchHeader, CODEC_MASK, LOG_APPEND_TIME,
+    NO_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, NO_SEQUENCE, NO_TIMESTAMP, OpenRecordsError, batches,
+    i32_at, i64_at,
+};
+use crate::compress::{self, Codec, DecompressError};
+
+/// Format 2 has the leader epoch in this place.
+const AT_CRC: usize = AT_LEADER_EPOCH;
+const AT_ATTRIBUTES: usize = 17;
+const AT_TIMESTAMP: usize = 18;
+/// Bytes of the length of a key or a value.
+const FIELD_LENGTH: usize = 4;
+
+fn at_key(magic: i8) -> usize {
+    if magic == 0 { AT_TIMESTAMP } else { AT_TIMESTAMP + 8 }
+}
+
+/// Reads the header of the message at the front of `bytes`, which has its length and `magic`.
+pub(super) fn header(bytes: &[u8], magic: i8) -> Result<BatchHeader, BatchError> {
+    if bytes.len() < at_key(magic) + FIELD_LENGTH {
+        return Err(BatchError::TooShort(bytes.len()));
+    }
+    let known = if magic == 0 { CODEC_MASK } else { CODEC_MASK | LOG_APPEND_TIME };
+    let timestamp = if magic == 0 { NO_TIMESTAMP } else { i64_at(bytes, AT_TIMESTAMP) };
+    let header = BatchHeader {
+        base_offset: i64_at(bytes, 0),
+        batch_length: i32_at(bytes, AT_LENGTH),
+        partition_leader_epoch: NO_LEADER_EPOCH,
+        magic,
+        crc: i32_at(bytes, AT_CRC).cast_unsigned(),
+        attributes: i16::from(bytes[AT_ATTRIBUTES]) & known,
+        last_offset_delta: 0,
+        base_timestamp: timestamp,
+        max_timestamp: timestamp,
+        producer_id: NO_PRODUCER_ID,
+        producer_epoch: NO_PRODUCER_EPOCH,
+        base_sequence: NO_SEQUENCE,
+        records_count: 1,
+    };
+    // No checksum of format 2 covers the magic. The lengths tell a message from a batch whose magic is damaged.
+    let at_value = field_end(bytes, at_key(magic)).filter(|at| at + FIELD_LENGTH <= header.size());
+    let adds_up = |at: usize| at + FIELD_LENGTH > bytes.len() || field_end(bytes, at) == Some(header.size());
+    if at_value.is_some_and(adds_up) { Ok(header) } else { Err(BatchError::Size(header.batch_length)) }
+}
+
+/// The end of the key or value whose length is at `at`; `None` if that is not a length.
+fn field_end(bytes: &[u8], at: usize) -> Option<usize> {
+    match i32_at(bytes, at) {
+        -1 => Some(at + FIELD_LENGTH),
+        len => (at + FIELD_LENGTH).checked_add(usize::try_from(len).ok()?),
+    }
+}
+
+/// The CRC-32 that a whole message should have.
+pub(super) fn compute_crc(message: &[u8]) -> u32 {
+    let mut crc = flate2::Crc::new();
+    crc.update(&message[AT_MAGIC..]);
+    crc.sum()
+}
+
+/// The key and the value of a message.
+fn content<'a>(header: &BatchHeader, message: &'a [u8]) -> Result<RecordData<'a>, BatchError> {
+    let mut rest = message.get(at_key(header.magic)..).unwrap_or_default();
+    let mut field = || {
+        let (len, after) = rest.split_first_chunk::<FIELD_LENGTH>()?;
+        let len = usize::try_from(i32::from_be_bytes(*len)).ok();
+        let (field, after) = after.split_at_checked(len.unwrap_or(0))?;
+        rest = after;
+        Some(len.map(|_| field))
+    };
+    let (key, value) = field().zip(field()).ok_or(BatchError::Size(header.batch_length))?;
+    Ok(RecordData { key, value, headers: &[] })
+}
+
+/// Calls `visit` with the offset delta, the timestamp delta and the content of each record of a message. The deltas
+/// count from `header`. So the offset deltas in a wrapper are negative, except for the last one.
+pub(super) fn each_record(
+    header: &BatchHeader,
+    message: &[u8],
+    limit: usize,
+    mut visit: impl FnMut(i32, i64, &RecordData<'_>),
+) -> Result<(), OpenRecordsError> {
+    let outer = content(header, message)?;
+    let packed = outer.value.unwrap_or_default();
+    let codec = header.codec().ok_or(DecompressError::Unsupported(header.codec_id()))?;
+    let inner = match codec {
+        Codec::None => {
+            visit(0, 0, &outer);
+            return Ok(());
+        }
+        Codec::Lz4 if header.magic == 0 => {
+            compress::decompress(Codec::Lz4, &compress::with_right_lz4_checksum(packed), limit)?
+        }
+        codec => compress::decompress(codec, packed, limit)?,
+    };
+    let corrupt = |reason| DecompressError::Corrupt { codec, reason };
+    let mut messages = batches(&inner);
+    let last = messages.by_ref().last().ok_or(corrupt("it has no message"))??.header()?.base_offset;
+    if messages.trailing() > 0 {
+        return Err(corrupt("its last message is cut off").into());
+    }
+    let last = if header.magic == 0 { header.base_offset } else { last };
+    let mut previous = i32::MIN;
+    for message in batches(&inner) {
+        let message = message?;
+        let own = message.header()?;
+        let is_plain = own.magic == header.magic && own.codec() == Some(Codec::None);
+        let delta = own.base_offset.checked_sub(last).and_then(|delta| i32::try_from(delta).ok());
+        let delta = delta.filter(|delta| is_plain && previous < *delta && *delta <= 0);
+        previous = delta.ok_or(corrupt("a message has the wrong format, codec or offset"))?;
+        let timestamp_delta = own.max_timestamp.wrapping_sub(header.base_timestamp);
+        visit(previous, timestamp_delta, &content(&own, message.bytes)?);
+    }
+    Ok(())
+}
+
+/// Appends the records of a message to `out`, in format 2. Returns their number.
+pub(super) fn convert(
+    header: &BatchHeader,
+    message: &[u8],
+    limit: usize,
+    out: &mut Vec<u8>,
+) -> Result<i32, OpenRecordsError> {
+    let mut count = 0;
+    each_record(header, message, limit, |offset_delta, timestamp_delta, record| {
+        put_record(offset_delta, timestamp_delta, record, out);
+        count += 1;
+    })?;
+    Ok(count)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{RawBatch, verify_crc};
+    use super::*;
+
+    /// Written by Apache Kafka 3.9.2: five records each in format 0 and 1, plain and with gzip, snappy and lz4. Then
+    /// a wrapper with the time of its append, gaps and a tombstone, and one more plain message.
+    const LOG: &[u8] = include_bytes!("../../testdata/old-formats.log");
+    const START: i64 = 1_500_000_000_000;
+
+    fn all() -> impl Iterator<Item = RawBatch<'static>> {
+        batches(LOG).map(Result::unwrap)
+    }
+
+    #[test]
+    fn the_records_are_those_that_apache_kafka_reads() {
+        let (mut offsets, mut scratch) = (Vec::new(), Vec::new());
+        for batch in all() {
+            verify_crc(batch.bytes).unwrap();
+            let (header, before) = (batch.header().unwrap(), offsets.len());
+            for record in batch.open_records(1 << 20, &mut scratch).unwrap().map(Result::unwrap) {
+                let offset = header.base_offset + i64::from(record.offset_delta);
+                let timestamp = match offset {
+                    20..40 => START + offset * 1000,
+                    40..45 => START + 50_000,
+                    _ => NO_TIMESTAMP,
+                };
+                let (key, value) = (format!("k{}", offset % 7), format!("v{offset}"));
+                assert_eq!(header.timestamp_of(&record), timestamp);
+                assert_eq!(record.key, Some(key.as_bytes()));
+                assert_eq!(record.value, (offset != 42).then_some(value.as_bytes()));
+                offsets.push(offset);
+            }
+            let exact = batch.exact_header().unwrap();
+            assert_eq!(exact.base_offset, offsets[before]);
+            assert_eq!(exact.records_count as usize, offsets.len() - before);
+            assert_eq!([exact.last_offset(), header.last_offset()], [offsets[offsets.len() - 1]; 2]);
+        }
+        assert_eq!(offsets, (0..40).chain([40, 42, 44, 45]).collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn every_changed_byte_after_the_offset_is_noticed() {
+        for batch in all() {
+            for at in 0..batch.bytes.len() {
+                for bits in [1, 2, 0x80, 0xff] {
+                    let mut bytes = batch.bytes.to_vec();
+                    bytes[at] ^= bits;
+                    assert_eq!(verify_crc(&bytes).is_ok(), at < AT_LENGTH);
+                    // A reader that does not check the CRC gets an error or records, but no panic.
+                    let changed = RawBatch { position: 0, bytes: &bytes };
+                    let _ = changed.open_records(1 << 20, &mut Vec::new()).map(Iterator::count);
+                    let _ = changed.exact_header();
+                }
+                assert!(verify_crc(&batch.bytes[..at]).is_err());
+            }
+        }
+    }
+
+    #[test]
+    fn a_wrapper_unpacks_only_up_to_the_limit() {
+        let wrapper = all().find(|batch| batch.header().unwrap().is_wrapper()).unwrap();
+        let error = wrapper.open_records(50, &mut Vec::new()).unwrap_err();
+        assert_eq!(error, DecompressError::TooLarge(50).into());
+    }
+}

@@ -1,0 +1,79 @@
+//! Tells a batch that this version cannot read from one that is damaged.
+//!
+//! Damage is cut out of a log. A batch that a later version may have written is not: the log is not opened then.
+
+use std::error::Error;
+use std::io;
+use std::ops::RangeInclusive;
+
+use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, PREFIX_SIZE, RawBatch};
+use protocol::control::ControlRecord;
+
+/// Formats that Kafka may have one day. Any other magic is damage.
+const LATER_MAGICS: RangeInclusive<u8> = 3..=15;
+
+/// What is unknown about an intact batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unknown {
+    #[error("message format {0} (magic {0})")]
+    Magic(u8),
+    #[error("compression codec {0}")]
+    Codec(i16),
+    #[error("a control record of type {0}")]
+    Control(i16),
+}
+
+/// An intact batch in a segment that this version cannot read.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the batch at byte {position} has {what}, which this version of minikafka does not know. The segment was not \
+     changed. Run the version of minikafka or Apache Kafka that wrote it. If other replicas have the partition, you can \
+     also move its folder out of the log directory"
+)]
+struct UnknownFormat {
+    position: u64,
+    what: Unknown,
+}
+
+impl Unknown {
+    /// The format of the batch at the front of `bytes`, if it is a later one. Its checksum is unknown too. So it counts
+    /// as intact if its offset is possible in the segment, and its length fits into the `left` bytes of the segment.
+    pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<Unknown> {
+        let (offset, rest) = bytes.split_first_chunk()?;
+        let (length, _) = rest.split_first_chunk()?;
+        let magic = *bytes.get(PREFIX_SIZE - 1)?;
+        let relative = i64::from_be_bytes(*offset).checked_sub(segment_base_offset)?;
+        let size = LENGTH_OVERHEAD as u64 + u64::from(u32::from_be_bytes(*length));
+        let is_whole =
+            (0..=i64::from(i32::MAX)).contains(&relative) && (PREFIX_SIZE as u64..=left).contains(&size);
+        (is_whole && LATER_MAGICS.contains(&magic)).then_some(Unknown::Magic(magic))
+    }
+
+    /// What is unknown in a batch whose checksum is right.
+    pub(crate) fn within(header: &BatchHeader, batch: &RawBatch<'_>) -> Option<Unknown> {
+        if header.codec().is_none() {
+            return Some(Unknown::Codec(header.codec_id()));
+        }
+        if !header.is_control() {
+            return None;
+        }
+        batch.records()?.flatten().find_map(|record| {
+            match ControlRecord::decode(record.key?, record.value.unwrap_or_default()) {
+                Ok(ControlRecord::Unknown(kind)) => Some(Unknown::Control(kind)),
+                _ => None,
+            }
+        })
+    }
+
+    /// The error for a batch at this position of a segment.
+    pub(super) fn at(self, position: u64) -> io::Error {
+        io::Error::new(io::ErrorKind::Unsupported, UnknownFormat { position, what: self })
+    }
+}
+
+/// Whether an operation failed at an intact batch that this version cannot read. The disk has not failed.
+pub fn is_unknown_format(error: &(dyn Error + 'static)) -> bool {
+    let causes = std::iter::successors(Some(error), |error| (*error).source());
+    let mut inner = causes.filter_map(|error| error.downcast_ref::<io::Error>()?.get_ref());
+    inner.any(|error| error.is::<UnknownFormat>())
+}
