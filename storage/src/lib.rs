@@ -38,4 +38,5 @@ pub use log::{
 pub use names::TopicPartition;
 pub use open_files::limit_open_files;
 pub use producer_state::{AppendOrigin, ProducerArgs, VerificationGuard};
+pub use scan::is_unknown_format;
 pub use segment_file::SegmentFile;

@@ -2,11 +2,14 @@
 //!
 //! A record stays if no later record has its key. A tombstone stays until the delete horizon of its batch, which the
 //! first cleaning of the batch sets (KIP-534). A transaction marker gets such a horizon too, when the last data of
-//! its transaction is gone. Aborted data and records without a key are removed at once.
+//! its transaction is gone. Both also stay until every replica has them. Aborted data and records without a key are
+//! removed at once.
 //!
 //! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses
 //! all records is kept as a header without records in two cases: it is the last batch of an active producer, whose
 //! sequence and epoch are needed; or it is the last batch below the bound, whose offset is needed.
+//!
+//! A message of format 0 or 1 stays as it is until it has to change. Then it becomes a batch of format 2, as in Kafka 4.
 //! Source: Kafka's `Cleaner`, `MemoryRecords.filterTo`.
 
 use std::collections::HashMap;
@@ -35,6 +38,8 @@ pub(crate) struct Rules<'a> {
     pub(crate) producers: &'a HashMap<i64, LastOfProducer>,
     /// Batches from this offset on are not cleaned.
     pub(crate) upper_bound: i64,
+    /// See [`super::CleanArgs::replicated_offset`].
+    pub(crate) replicated_offset: i64,
     pub(crate) now_ms: i64,
     /// `delete.retention.ms`.
     pub(crate) delete_retention_ms: i64,
@@ -124,7 +129,7 @@ impl Rules<'_> {
                 txn = Some(aborted);
             }
             idle_marker = marker == Marker::Idle;
-            discard = idle_marker && header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms);
+            discard = idle_marker && self.is_expired(header);
         } else if transactions.on_data(header) {
             discard = true;
         }
@@ -147,13 +152,18 @@ impl Rules<'_> {
         }
         let Some(key) = record.key else { return false };
         let is_latest = self.map.get(key).is_none_or(|latest| offset >= latest);
-        let expired = || header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms);
-        is_latest && (record.value.is_some() || !expired())
+        is_latest && (record.value.is_some() || !self.is_expired(header))
+    }
+
+    /// Whether neither a consumer nor a replica still needs the tombstones or the marker of a batch.
+    fn is_expired(&self, header: &BatchHeader) -> bool {
+        header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms)
+            && header.last_offset() < self.replicated_offset
     }
 }
 
-fn builder(header: &BatchHeader) -> BatchBuilder {
-    let builder = BatchBuilder::new(header.base_offset)
+fn builder(header: &BatchHeader, base_offset: i64) -> BatchBuilder {
+    let builder = BatchBuilder::new(base_offset)
         .last_offset(header.last_offset())
         .leader_epoch(header.partition_leader_epoch)
         .producer(header.producer_id, header.producer_epoch, header.base_sequence)
@@ -166,7 +176,9 @@ fn builder(header: &BatchHeader) -> BatchBuilder {
 }
 
 fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'_>]) -> BytesMut {
-    let mut builder = builder(header);
+    // The records of a wrapper lie below the offset in its header.
+    let below = records.first().filter(|_| header.is_wrapper()).map_or(0, |first| first.offset_delta);
+    let mut builder = builder(header, header.base_offset + i64::from(below));
     if let Some(codec) = header.codec() {
         builder = builder.codec(codec, None);
     }
@@ -182,6 +194,6 @@ fn rebuild(header: &BatchHeader, horizon_ms: Option<i64>, records: &[RecordRef<'
 
 /// Keeps only the header of the batch.
 fn empty(header: &BatchHeader, batch: &RawBatch<'_>) -> CleanedBatch {
-    let bytes = builder(header).max_timestamp(header.max_timestamp).build();
+    let bytes = builder(header, header.base_offset).max_timestamp(header.max_timestamp).build();
     if bytes == batch.bytes { CleanedBatch::Keep } else { CleanedBatch::Rewrite(bytes) }
 }
