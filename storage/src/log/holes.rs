@@ -153,7 +153,7 @@ impl Log {
         // Retention takes the time of the file for the age of an empty segment, and must not wait for this one. The time
         // also tells it from a segment that has lost all its bytes. A cleaning would pass the time on to records.
         if filler.size() == 0 && !self.config.cleanup_compact {
-            let aged = filler.file()?.file().set_modified(SystemTime::UNIX_EPOCH);
+            let aged = filler.file()?.with_file(|file| file.set_modified(SystemTime::UNIX_EPOCH));
             if let Err(error) = aged {
                 tracing::warn!("{}", filler.failed("touch", FileKind::Log)(error));
             }

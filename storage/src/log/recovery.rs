@@ -77,7 +77,7 @@ pub(super) fn write_epoch(file: &SegmentFile, position: u64, epoch: i32) -> io::
     file.read_at(&mut header, position)?;
     patch_leader_epoch(&mut header, epoch);
     file.write_at(&header, position)?;
-    file.sync()
+    file.with_file(File::sync_data)
 }
 
 impl Checked {
