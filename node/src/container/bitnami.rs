@@ -88,6 +88,8 @@ pub(super) struct Users {
     clients: Vec<User>,
     broker: Option<User>,
     controller: Option<User>,
+    /// Whether a variable has a JAAS text.
+    has_jaas: bool,
 }
 
 impl Users {
@@ -128,7 +130,7 @@ impl Users {
             Some(User { name: name.to_owned(), password: password.to_owned() })
         };
         let (broker, controller) = (one("INTER_BROKER", "user"), one("CONTROLLER", "controller_user"));
-        Ok(Some(Self { clients, broker, controller }))
+        Ok(Some(Self { clients, broker, controller, has_jaas }))
     }
 }
 
@@ -253,13 +255,14 @@ fn login_module(mechanism: &str, own: Option<&User>, accepted: &[User]) -> Strin
 }
 
 /// The users for `storage format --add-scram`. `properties` are those of the node. Every listener accepts these users. So brokers
-/// and controllers get one only for the mechanism with which they log in, and the default password only if they log in with it.
+/// and controllers get one only for the mechanism with which they log in, and no default password if a JAAS text gives them
+/// another login.
 pub(super) fn scram_users(users: &Users, properties: &Pairs) -> Vec<String> {
-    let Users { clients, broker, controller } = users;
+    let Users { clients, broker, controller, has_jaas } = users;
     let value = |key: &str| properties.get(key).map_or("", |value| value.trim()).to_owned();
     let is_used = |user: &&User| {
         let login = login_module("SCRAM", Some(user), &[]);
-        user.password != DEFAULT_PASSWORD || properties.values().any(|text| *text == login)
+        !has_jaas || user.password != DEFAULT_PASSWORD || properties.values().any(|text| *text == login)
     };
     let enabled = value("sasl.enabled.mechanisms");
     let mut all: Vec<(String, &User)> = Vec::new();
@@ -322,6 +325,7 @@ mod tests {
         assert_eq!(scram_users(&two, &properties)[2], "SCRAM-SHA-512=[name=user,password=bitnami]");
         properties
             .insert("listener.name.internal.scram-sha-512.sasl.jaas.config".to_owned(), "own".to_owned());
+        let two = Users { has_jaas: true, ..two };
         assert_eq!(scram_users(&two, &properties).len(), 2, "the brokers have a login of their own");
     }
 
