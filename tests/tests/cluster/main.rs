@@ -10,5 +10,7 @@ mod quorum;
 mod ready;
 mod reassignment;
 mod replication;
+mod two_quorums;
+mod unreachable;
 mod voters;
 mod waits;

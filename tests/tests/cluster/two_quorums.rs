@@ -1,0 +1,100 @@
+//! A static quorum grows from one voter to three. If the new voters start first, they begin a second quorum.
+
+use std::fs;
+
+use minikafka_tests::cluster::{Cluster, Mode, Role, create_topic};
+use minikafka_tests::node::{PATIENCE, Target};
+use protocol::ErrorCode;
+
+const VOTERS: &str = "controller.quorum.voters";
+
+/// Node 1 has been the only voter, has the topic `t`, and is stopped. All three nodes are configured as voters.
+fn grown(restarts: usize) -> Cluster {
+    let quick = [("controller.quorum.election.timeout.ms", "300")];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &quick);
+    let voter = |id: usize| format!("{id}@127.0.0.1:{}", cluster.node(id).controller_port());
+    let voters = [1, 2, 3].map(voter);
+    cluster.node(1).set(VOTERS, Some(&voters[0]));
+    cluster.format();
+    cluster.node_mut(1).start();
+    assert_eq!(create_topic(&mut cluster.wire(1), "t", 1, 1).expect("an answer"), ErrorCode::NONE);
+    (0..restarts).for_each(|_| cluster.node_mut(1).restart());
+    cluster.node_mut(1).stop();
+    cluster.node(1).set(VOTERS, Some(&voters.join(",")));
+    cluster
+}
+
+fn start(cluster: &mut Cluster, ids: &[usize]) {
+    let from: Vec<usize> = ids.iter().map(|id| cluster.node_mut(*id).spawn()).collect();
+    ids.iter().zip(from).for_each(|(id, from)| cluster.node(*id).wait_ready(from));
+}
+
+/// Waits until the node has ended because of the other quorum.
+fn ends(cluster: &mut Cluster, id: usize, from: usize) {
+    let says_why = |line: &str| (line.contains("lacks") && line.contains("Two quorums")).then_some(());
+    cluster.node(id).output().wait(from, PATIENCE, says_why).expect("it says why");
+    assert_eq!(cluster.node_mut(id).wait_end(), Some(1));
+}
+
+/// The new quorum is in the same epoch as the old voter, or in a later one.
+#[test]
+fn the_old_voter_ends_and_keeps_its_log() {
+    for new_restarts in 0..2 {
+        let mut cluster = grown(0);
+        let before = cluster.log_bytes(1, "__cluster_metadata", 0);
+        start(&mut cluster, &[2, 3]);
+        for _ in 0..new_restarts {
+            [2, 3].into_iter().for_each(|id| cluster.node_mut(id).kill());
+            start(&mut cluster, &[2, 3]);
+        }
+        // Starting it again does not help.
+        for _ in 0..2 {
+            let from = cluster.node_mut(1).spawn();
+            ends(&mut cluster, 1, from);
+            assert!(cluster.log_bytes(1, "__cluster_metadata", 0) == before);
+        }
+        // The remedy that the message gives.
+        for id in [2, 3] {
+            cluster.node_mut(id).kill();
+            fs::remove_dir_all(cluster.node(id).data()).expect("the directory can be removed");
+            cluster.format_node(id);
+        }
+        let from = cluster.node_mut(1).spawn();
+        let listens = |line: &str| line.contains("new leader or epoch").then_some(());
+        cluster.node(1).output().wait(from, PATIENCE, listens).expect("it runs");
+        start(&mut cluster, &[2, 3]);
+        cluster.wait_partition(3, "t", 0, |view| view.leader == Some(1));
+    }
+}
+
+/// The old voter has the higher epoch, and forces an election. Whoever loses it ends.
+#[test]
+fn no_node_follows_the_other_quorum() {
+    let mut cluster = grown(4);
+    let before = cluster.log_bytes(1, "__cluster_metadata", 0);
+    start(&mut cluster, &[2, 3]);
+    cluster.node_mut(1).spawn();
+    let began = std::time::Instant::now();
+    let has_ended = |cluster: &Cluster, id: usize| {
+        let says_why = |line: &str| line.contains("leads the quorum").then_some(());
+        cluster.node(id).output().wait(0, PATIENCE / 1000, says_why).is_ok()
+    };
+    while !(has_ended(&cluster, 1) || has_ended(&cluster, 2) || has_ended(&cluster, 3)) {
+        assert!(began.elapsed() < PATIENCE, "all nodes go on");
+    }
+    assert!(cluster.log_bytes(1, "__cluster_metadata", 0).starts_with(&before));
+}
+
+/// A broker has only a copy of the metadata, but with the new one it would give up its replicas.
+#[test]
+fn a_broker_ends_if_its_controller_has_lost_the_log() {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
+    assert_eq!(create_topic(&mut cluster.wire(2), "t", 1, 1).expect("an answer"), ErrorCode::NONE);
+    [2, 1].into_iter().for_each(|id| cluster.node_mut(id).stop());
+    fs::remove_dir_all(cluster.node(1).data()).expect("the directory can be removed");
+    cluster.format_node(1);
+    cluster.node_mut(1).start();
+    let from = cluster.node_mut(2).spawn();
+    ends(&mut cluster, 2, from);
+    assert!(cluster.node(2).data().join("t-0").exists());
+}

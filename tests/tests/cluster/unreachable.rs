@@ -1,0 +1,42 @@
+//! A node names the peers that it cannot reach, with their addresses.
+
+use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::node::{Node, PATIENCE, Target};
+use minikafka_tests::ports::free_port;
+
+fn is_named(node: &Node, peer: &str, port: u16) {
+    let words = format!("{peer} at 127.0.0.1:{port} cannot be reached");
+    let names = |line: &str| (line.contains(" WARN ") && line.contains(&words)).then_some(());
+    node.output().wait(0, PATIENCE, names).expect(&words);
+    assert_eq!(node.output().text(0).matches(&words).count(), 1);
+}
+
+#[test]
+fn a_voter_and_a_leader_are_named() {
+    let closed = free_port();
+    let roles = [Role::Combined, Role::Combined, Role::Controller];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 3], &roles, Mode::KRAFT, &[]);
+    cluster.node(1).set("advertised.listeners", Some(&format!("PLAINTEXT://127.0.0.1:{closed}")));
+    cluster.format();
+    // The third voter never starts.
+    let from = [1, 2].map(|id| cluster.node_mut(id).spawn());
+    [1, 2].into_iter().zip(from).for_each(|(id, from)| cluster.node(id).wait_ready(from));
+    cluster.create_assigned(2, "t", &[&[1, 2]]);
+    is_named(cluster.node(2), "broker 1,", closed);
+    is_named(cluster.node(cluster.controller()), "of the quorum", cluster.node(3).controller_port());
+}
+
+/// The address takes connections, but nobody answers.
+#[test]
+fn a_silent_controller_is_named() {
+    let mut cluster =
+        Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
+    cluster.format();
+    cluster.node_mut(1).start();
+    cluster.node(1).freeze();
+    let from = cluster.node_mut(2).spawn();
+    is_named(cluster.node(2), "of the quorum", cluster.node(1).controller_port());
+    cluster.node(1).thaw();
+    cluster.node(2).wait_ready(from);
+    assert!(cluster.node(2).output().text(0).contains("answers again"));
+}
