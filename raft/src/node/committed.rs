@@ -7,7 +7,8 @@
 //!   epoch is committed. And everything that a sole voter has written is committed.
 //! - No leader may cut the log below that offset, or replace it with a shorter snapshot.
 //! - The first Fetch of an epoch asks for a batch that this node has, and the bytes must be the same. It names no replica,
-//!   so the leader does not count it as an acknowledgement.
+//!   so the leader does not count it as an acknowledgement. It claims the leader's own epoch for the records before, so
+//!   the leader sends whatever it has at that offset.
 //!
 //! A node that fails one of these checks ends with an unchanged log.
 
@@ -65,28 +66,25 @@ impl<L: Log> Node<L> {
         Fault::LeaderLacksRecords { leader_id: self.leader_id().unwrap_or(-1), offset }
     }
 
-    /// The position of the batch that has to be compared with the leader's log: its offset, and the epoch before it.
-    ///
-    /// It is the last committed batch, but not the first of the log. The epoch before that one may be unknown, and a
-    /// leader answers the offset 0 with its snapshot.
-    pub(super) fn position_to_compare(&self) -> Option<OffsetAndEpoch> {
-        let (start, end) = (self.log.log_start_offset(), self.committed_end());
+    /// The offset of the batch that has to be compared with the leader's log. It is the last committed batch, or the one
+    /// after it: a leader answers the offset 0 with its snapshot.
+    pub(super) fn offset_to_compare(&self) -> Option<i64> {
+        let end = self.committed_end();
         if self.committed.compared_in == Some(self.epoch) || end == 0 {
             return None;
         }
         // A log that cannot be read fails where its records are needed.
-        let last = self.log.read((end - 1).max(start), 1).ok()?;
-        let before = self.log.read((first_batch(&last)?.base_offset() - 1).max(start), 1).ok()?;
-        let before = first_batch(&before)?;
-        let position = OffsetAndEpoch { offset: before.next_offset(), epoch: before.epoch() };
-        (position.offset < self.log.log_end_offset()).then_some(position)
+        let last = self.log.read((end - 1).max(self.log.log_start_offset()), 1).ok()?;
+        let last = first_batch(&last)?;
+        let offset = if last.base_offset() == 0 { last.next_offset() } else { last.base_offset() };
+        (offset < self.log.log_end_offset()).then_some(offset)
     }
 
     /// Compares the batch at `offset` with the leader's. If the leader has deleted it, or its bytes were damaged on their
     /// way, nothing can be compared.
     pub(super) fn compare(&self, offset: i64, response: &FetchResponse) -> Result<(), Fault> {
-        if let Some(diverging) = response.diverging_epoch {
-            return self.check_uncommitted(self.common_end(diverging));
+        if let Some(leader_end) = response.diverging_epoch {
+            return self.check_uncommitted(leader_end.offset);
         }
         let own = self.log.read(offset, 1)?;
         let (Some(own), Some(theirs)) = (first_batch(&own), first_batch(&response.records)) else {
@@ -127,7 +125,7 @@ mod tests {
     use super::*;
 
     /// A log with one batch for each word: a digit for the epoch, and a letter for the content. `L` begins an epoch of
-    /// three voters, and `A` one of a sole voter.
+    /// three voters, `A` one of a sole voter, and a snapshot ends with `S`.
     fn log(words: &str) -> MemoryLog {
         let mut log = MemoryLog::default();
         for (offset, word) in (0..).zip(words.split(' ')) {
@@ -141,6 +139,10 @@ mod tests {
                 data => batch::encode(offset, epoch, 0, false, &[(None, Bytes::from(data.to_owned()))]),
             };
             log.append(&bytes).unwrap();
+            if word.ends_with('S') {
+                let id = OffsetAndEpoch { offset: offset + 1, epoch };
+                log.add_snapshot(id, control::snapshot_header_batch(epoch, 0, 0, 0, None));
+            }
         }
         log
     }
@@ -182,6 +184,7 @@ mod tests {
         assert_eq!(follow("1L 1a 1b", "1L 1x 1y 1z"), Some(1), "offsets and epochs fit");
         assert_eq!(follow("1A 1a 1b", "1L 1x 1y 1z"), Some(2));
         assert_eq!(follow("1L 1a 1b", "2L 2x 2y 2z"), Some(0));
+        assert_eq!(follow("1A 1a 1b", "2L 2x 2y 2S"), Some(2), "the leader would send its snapshot");
         assert_eq!(follow("1L 1a 3L 3b", "1L 1a 2L 2x"), Some(2));
         assert_eq!(follow("1A 1a 1b", "1A 1a"), Some(2), "an earlier copy of the same log");
     }

@@ -192,21 +192,17 @@ impl<L: Log> Node<L> {
         Ok(())
     }
 
-    /// Where this log and the leader's part, at the latest. `diverging` is the end of the last common epoch in the
-    /// leader's log.
-    pub(super) fn common_end(&self, diverging: OffsetAndEpoch) -> i64 {
-        match self.log.end_offset_for_epoch(diverging.epoch) {
+    /// Removes records that the leader does not have. `diverging` is the end of the last
+    /// common epoch in the leader's log.
+    fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
+        let log_start = self.log.log_start_offset();
+        let to = match self.log.end_offset_for_epoch(diverging.epoch) {
             Some(local) if local.epoch == diverging.epoch => local.offset.min(diverging.offset),
             Some(local) => local.offset,
-            None => self.log.log_start_offset(),
-        }
-    }
-
-    /// Removes records that the leader does not have.
-    fn truncate_after(&mut self, diverging: OffsetAndEpoch) -> Result<bool, Fault> {
-        let to = self.common_end(diverging);
+            None => log_start,
+        };
         self.check_uncommitted(to)?;
-        let to = to.max(self.log.log_start_offset());
+        let to = to.max(log_start);
         if to >= self.log.log_end_offset() {
             return Ok(false);
         }

@@ -152,8 +152,13 @@ impl<L: Log> Node<L> {
             self.send(peer, sent, Request::FetchSnapshot(request));
             return;
         }
-        let (position, replica, max_wait_ms, max_bytes) = match self.position_to_compare() {
-            Some(position) => (position, ReplicaKey { id: -1, directory_id: None }, 0, 1),
+        let (position, replica, max_wait_ms, max_bytes) = match self.offset_to_compare() {
+            Some(offset) => (
+                OffsetAndEpoch { offset, epoch: self.epoch },
+                ReplicaKey { id: -1, directory_id: None },
+                0,
+                1,
+            ),
             None => {
                 let end = OffsetAndEpoch { offset: self.log.log_end_offset(), epoch: self.last_epoch() };
                 (end, replica, i32::try_from(self.config.fetch_max_wait_ms).unwrap_or(i32::MAX), max_bytes)
