@@ -43,6 +43,7 @@ mod metadata_source;
 mod metrics;
 mod outside;
 mod patient_lock;
+mod pattern;
 mod permits;
 mod probe;
 mod producer_ids;

@@ -105,15 +105,13 @@ pub(crate) struct Filter {
     pub(crate) producer_ids: Option<Vec<i64>>,
     /// Only transactions that began before this time.
     pub(crate) began_before_ms: Option<i64>,
-    pub(crate) ids: Option<regex::Regex>,
 }
 
 impl Filter {
-    fn has(&self, id: &str, transaction: &Transaction) -> bool {
+    fn has(&self, transaction: &Transaction) -> bool {
         self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
             && self.producer_ids.as_ref().is_none_or(|ids| ids.contains(&transaction.producer.id))
             && self.began_before_ms.is_none_or(|limit| transaction.started_ms < limit)
-            && self.ids.as_ref().is_none_or(|pattern| pattern.is_match(id))
     }
 }
 
@@ -196,7 +194,7 @@ impl TransactionCoordinator {
         for cell in self.cells() {
             let listed = self.with(&cell, |shard, _| {
                 let all = shard.all().map(|all| {
-                    all.filter(|(id, transaction)| filter.has(id, transaction))
+                    all.filter(|(_, transaction)| filter.has(transaction))
                         .map(|(id, transaction)| (id.clone(), transaction.producer.id, transaction.state))
                         .collect::<Vec<_>>()
                 });

@@ -26,7 +26,6 @@ mod leave;
 mod member;
 mod partitions;
 mod pattern;
-mod re2;
 mod reconcile;
 mod records;
 mod subscriptions;

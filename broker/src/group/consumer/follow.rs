@@ -14,8 +14,8 @@ use super::reconcile::{self, Target};
 use super::target::Joined;
 use super::{
     Alarm, Change, ConsumerGroup, Matches, MemberTimer, Partitions, Refused, Subscriptions, View, When,
-    pattern,
 };
+use crate::pattern::Pattern;
 
 /// The shortest time between two look-ups of the topics for the patterns.
 const LOOK_UP_PAUSE_MS: i64 = 10_000;
@@ -132,7 +132,7 @@ impl ConsumerGroup {
             has_changed = new.is_none_or(|new| self.matches.contains_key(new));
         }
         if let Some(new) = new.filter(|_| is_unknown) {
-            pattern::compile(new).map_err(|error| {
+            Pattern::compile(new).map_err(|error| {
                 let message = format!("The regular expression `{new}` for topics is invalid: {error}");
                 Refused::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
             })?;

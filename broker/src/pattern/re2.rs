@@ -1,16 +1,37 @@
-//! Translates the syntax of RE2 into that of the crate `regex`, for names that have only ASCII.
+//! Translates the syntax of RE2 into that of the crate `regex`.
 //!
 //! The two look alike, but RE2 takes much as plain text that the crate refuses or reads as an operator: `[\w-.]`, `${env}`,
 //! `[a&&b]`. So every character that is no letter or digit comes out as an escape.
 //!
-//! Invariant: the result needs no Unicode. With Unicode, `\w` alone compiles to 50 KB, and a few classes take seconds.
+//! Invariants:
+//! - `\w`, `\d`, `\s` and `\b` know only ASCII, as in RE2. With Unicode, `\w` alone compiles to 50 KB.
+//! - The brackets of the result are balanced, so it can stand between others.
+//! - What takes the crate milliseconds to compile has a limit.
 
 use regex::Regex;
 
-/// Stands for every character that is not ASCII. No name has it.
+/// For names that have only ASCII, this stands for every other character.
 const NOT_ASCII: u8 = 0x80;
 /// The largest number of classes like `\pL` in one pattern. Each of them takes time.
 const MAX_UNICODE_CLASSES: usize = 32;
+/// The largest number of ranges beyond ASCII in a pattern that ignores case. The crate looks at each of their characters.
+const MAX_FOLDED_RANGES: usize = 16;
+/// The classes of Perl, as RE2 defines them.
+const PERL_CLASSES: [(&str, &str); 6] = [
+    (r"\d", "[0-9]"),
+    (r"\D", "[^0-9]"),
+    (r"\s", r"[\t\n\f\r ]"),
+    (r"\S", r"[^\t\n\f\r ]"),
+    (r"\w", "[0-9A-Za-z_]"),
+    (r"\W", "[^0-9A-Za-z_]"),
+];
+
+/// The characters of the names that a translation is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Alphabet {
+    Ascii,
+    Unicode,
+}
 
 /// Why a pattern is invalid.
 type Invalid = &'static str;
@@ -18,24 +39,51 @@ type Invalid = &'static str;
 struct Translation<'a> {
     rest: &'a str,
     out: String,
+    alphabet: Alphabet,
+    open_groups: usize,
     unicode_classes: usize,
+    /// The number of ranges and classes that may reach far beyond ASCII.
+    wide_ranges: usize,
+    ignores_case: bool,
 }
 
-/// The same pattern for a [`regex::bytes::Regex`] without Unicode, which still has to check brackets and repetitions.
-pub(super) fn translate(pattern: &str) -> Result<String, Invalid> {
-    let mut translation = Translation { rest: pattern, out: String::new(), unicode_classes: 0 };
+/// The same pattern for a [`regex::bytes::Regex`], which still has to check repetitions and ranges.
+pub(super) fn translate(pattern: &str, alphabet: Alphabet) -> Result<String, Invalid> {
+    let mut translation = Translation {
+        rest: pattern,
+        out: String::new(),
+        alphabet,
+        open_groups: 0,
+        unicode_classes: 0,
+        wide_ranges: 0,
+        ignores_case: false,
+    };
     while !translation.rest.is_empty() {
         translation.item()?;
+    }
+    if translation.open_groups > 0 {
+        return Err("missing closing )");
+    }
+    if alphabet == Alphabet::Unicode
+        && translation.ignores_case
+        && translation.wide_ranges > MAX_FOLDED_RANGES
+    {
+        return Err("too many large classes that ignore case");
     }
     Ok(translation.out)
 }
 
 impl<'a> Translation<'a> {
     fn item(&mut self) -> Result<(), Invalid> {
-        const OPERATORS: [&str; 13] =
-            ["(", ")", "|", "*", "+", "?", ".", "^", "$", r"\A", r"\z", r"\b", r"\B"];
+        const OPERATORS: [&str; 9] = ["|", "*", "+", "?", ".", "^", "$", r"\A", r"\z"];
         if self.skip("(?") {
             self.group()?;
+        } else if self.copy(&["("]) {
+            self.open_groups += 1;
+        } else if self.copy(&[")"]) {
+            self.open_groups = self.open_groups.checked_sub(1).ok_or("unexpected )")?;
+        } else if let Some(boundary) = [r"\b", r"\B"].into_iter().find(|boundary| self.skip(boundary)) {
+            self.out.extend(["(?-u:", boundary, ")"]);
         } else if self.skip("[") {
             self.class()?;
         } else if self.skip(r"\Q") {
@@ -57,12 +105,15 @@ impl<'a> Translation<'a> {
                 return Err("invalid name of a group");
             }
             self.out.push('(');
+            self.open_groups += 1;
             return Ok(());
         }
         let flags = self.take(usize::MAX, |byte| b"imsU-".contains(&byte));
         if flags.is_empty() && self.skip(")") {
             return Ok(());
         }
+        self.ignores_case |= flags.contains('i');
+        self.open_groups += usize::from(self.rest.starts_with(':'));
         self.out.extend(["(?", flags]);
         if self.copy(&[":", ")"]) { Ok(()) } else { Err("invalid or unsupported Perl syntax") }
     }
@@ -78,6 +129,7 @@ impl<'a> Translation<'a> {
                 if !self.rest.starts_with("-]") && self.copy(&["-"]) {
                     let last = self.character()?;
                     self.literal(last);
+                    self.wide_ranges += usize::from(last >= NOT_ASCII.into());
                 }
             }
             if self.copy(&["]"]) {
@@ -104,6 +156,7 @@ impl<'a> Translation<'a> {
         let is_whole = self.skip("[:")
             && !self.take(usize::MAX, |byte| byte.is_ascii_lowercase() || byte == b'^').is_empty()
             && self.skip(":]");
+        self.wide_ranges += usize::from(is_whole && start.starts_with("[:^"));
         self.copy_or_go_back(start, is_whole)
     }
 
@@ -111,8 +164,14 @@ impl<'a> Translation<'a> {
     fn named_class(&mut self) -> Result<bool, Invalid> {
         let mut is_negated = self.skip(r"\P");
         if !is_negated && !self.skip(r"\p") {
-            return Ok(self.copy(&[r"\d", r"\D", r"\s", r"\S", r"\w", r"\W"]));
+            let Some((_, class)) = PERL_CLASSES.into_iter().find(|(name, _)| self.skip(name)) else {
+                return Ok(false);
+            };
+            self.wide_ranges += usize::from(class.starts_with("[^"));
+            self.out.push_str(class);
+            return Ok(true);
         }
+        self.wide_ranges += 1;
         self.unicode_classes += 1;
         if self.unicode_classes > MAX_UNICODE_CLASSES {
             return Err("too many Unicode classes");
@@ -124,8 +183,12 @@ impl<'a> Translation<'a> {
         let class = Regex::new(&format!(r"\p{{{name}}}")).ok().filter(|_| !has_braces || self.skip("}"));
         let class = class.ok_or("unknown Unicode class")?;
         self.out.push_str(if is_negated { "[^" } else { "[" });
-        let members = (0..NOT_ASCII).filter(|byte| class.is_match(&char::from(*byte).to_string()));
-        members.chain([NOT_ASCII]).for_each(|byte| self.literal(byte.into()));
+        if self.alphabet == Alphabet::Unicode {
+            self.out.push_str(class.as_str());
+        } else {
+            let members = (0..NOT_ASCII).filter(|byte| class.is_match(&char::from(*byte).to_string()));
+            members.chain([NOT_ASCII]).for_each(|byte| self.literal(byte.into()));
+        }
         self.out.push(']');
         Ok(true)
     }
@@ -165,6 +228,9 @@ impl<'a> Translation<'a> {
         let byte = u8::try_from(code).map_or(NOT_ASCII, |byte| byte.min(NOT_ASCII));
         if byte.is_ascii_alphanumeric() {
             self.out.push(char::from(byte));
+        } else if byte == NOT_ASCII && self.alphabet == Alphabet::Unicode {
+            // No name has a surrogate, and the crate refuses them.
+            self.out.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
         } else {
             self.out.push_str(r"\x");
             let digits = [byte / 16, byte % 16];
