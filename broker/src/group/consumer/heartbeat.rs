@@ -67,7 +67,7 @@ impl ConsumerGroup {
         Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 
-    /// The member that joins. It is new, or a static member that
+    /// The member that joins. It is new, or was fenced, or is a static member that
     /// takes the place of its old self, for which it needs records.
     fn joining(
         &self,
@@ -79,6 +79,9 @@ impl ConsumerGroup {
             return Ok((self.new_or_known(member_id), Vec::new()));
         };
         if old.metadata.classic.is_none() && old.current.epoch != AWAY {
+            if **old_id == *member_id {
+                return Ok((self.new_or_known(member_id), Vec::new()));
+            }
             let message =
                 format!("Member {old_id} still has the instance id {}.", instance_id.unwrap_or_default());
             return Err(Refused::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
@@ -120,13 +123,14 @@ impl ConsumerGroup {
 
 impl Sender<'_> {
     /// Refuses a member that does not have the epoch that the coordinator gave it. A member
-    /// that has not got the last response may still have the epoch before.
+    /// that has not got the last response may still have the epoch before. A member that was refused has
+    /// given up its partitions, and joins again with epoch 0 (KAFKA-19233).
     fn check_epoch(&self, epoch: i32, owned: Option<&Partitions>) -> Result<(), Refused> {
         let current = &self.member.current;
         let has_missed_one = epoch == current.previous_epoch
             && epoch < current.epoch
             && owned.is_some_and(|owned| owned.is_within(&current.assigned));
-        if epoch == current.epoch || has_missed_one {
+        if epoch == 0 || epoch == current.epoch || has_missed_one {
             return Ok(());
         }
         let message = format!(

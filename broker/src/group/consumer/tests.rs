@@ -102,6 +102,24 @@ fn a_silent_member_is_removed() {
 }
 
 #[test]
+fn a_fenced_member_joins_again() {
+    for instance_id in [None, Some("i".into())] {
+        let mut world = World::new(&[("a", 1), ("b", 1)]);
+        let first = join("m", &["a"]).with_instance_id(instance_id);
+        world.heartbeat(&first).unwrap();
+        let stale = heartbeat("m", 1).with_topic_partitions(owned("a", &[0]));
+        // The member gets neither response.
+        for other in ["x", "y"] {
+            world.heartbeat(&join(other, &["b"])).unwrap();
+            world.heartbeat(&stale).unwrap();
+        }
+        assert_eq!(world.heartbeat(&stale).unwrap_err().error, ErrorCode::FENCED_MEMBER_EPOCH);
+        let again = world.heartbeat(&first).unwrap();
+        assert_eq!((again.member_epoch, told(&again)), (3, Some(vec![0])));
+    }
+}
+
+#[test]
 fn wrong_epochs() {
     let mut world = World::new(&[("a", 1)]);
     world.heartbeat(&join("m1", &["a"])).unwrap();
