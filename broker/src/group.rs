@@ -39,7 +39,7 @@ mod subscription;
 mod topic_identity;
 mod uncommitted;
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use metadata::image::MetadataImage;
@@ -147,15 +147,26 @@ impl Default for GroupConfig {
 pub struct ClientContext<'a> {
     /// The client id of the request header. Empty if the header has none.
     pub client_id: &'a str,
-    /// The address of the client.
-    pub client_host: IpAddr,
+    /// The client's end of the connection.
+    pub peer: SocketAddr,
+    /// The name of the connection's principal.
+    pub principal: &'a str,
+}
+
+#[cfg(test)]
+impl ClientContext<'static> {
+    /// A client on this machine.
+    pub(crate) const fn local(client_id: &'static str) -> Self {
+        let peer = SocketAddr::new(IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 50_000);
+        Self { client_id, peer, principal: "ANONYMOUS" }
+    }
 }
 
 impl ClientContext<'_> {
     /// The host in the format of Java's `InetAddress.toString`, for example
     /// `/10.0.0.1`. DescribeGroups shows it, and group records store it.
     pub fn host(&self) -> String {
-        match self.client_host.to_canonical() {
+        match self.peer.ip().to_canonical() {
             IpAddr::V4(address) => format!("/{address}"),
             IpAddr::V6(address) => {
                 let parts: Vec<String> = address.segments().iter().map(|part| format!("{part:x}")).collect();

@@ -47,6 +47,12 @@ impl Client {
         Some((self.access.requester()?, self.client_id.as_str()))
     }
 
+    /// The client, as groups know it.
+    pub(crate) fn context(&self) -> ClientContext<'_> {
+        let principal = self.access.requester().map_or("", |requester| &requester.principal.name);
+        ClientContext { client_id: &self.client_id, peer: self.peer, principal }
+    }
+
     /// The host and port at which this client reaches a broker. `None` if the broker lacks the client's listener.
     pub(crate) fn address_of(&self, broker: &BrokerRegistration) -> Option<(String, i32)> {
         let advertised = broker.listener(&self.listener)?;
@@ -209,7 +215,7 @@ impl<Req, Res: Encodable> Asked<Req, Res> {
         Res: Send + 'static,
     {
         let Call { ctx, client, place, charge, .. } = self.call;
-        let who = ClientContext { client_id: &client.client_id, client_host: client.peer.ip() };
+        let who = client.context();
         let answer = |request| handler(&ctx.groups, client.version, who, request);
         let reply = match self.request {
             Ok((request, Checked::Allowed)) => answer(request),

@@ -11,7 +11,7 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 
 use super::call::Client;
 use crate::context::Context;
-use crate::group::{Assignor, ClientContext, Refused, Reply, wire_text};
+use crate::group::{Assignor, Refused, Reply, wire_text};
 
 /// The epoch of a member that joins.
 const JOINS: i32 = 0;
@@ -39,8 +39,7 @@ pub(crate) fn handle(
     if let Err(refused) = checked.and_then(|()| name_member(&mut request)) {
         return Reply::ready(refusal(refused));
     }
-    let sender = ClientContext { client_id: &client.client_id, client_host: client.peer.ip() };
-    let answer = broker.groups.consumer_heartbeat((sender, &client.access), &request);
+    let answer = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
     answer.map(|answer| answer.unwrap_or_else(refusal))
 }
 

@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use protocol::messages::join_group_response::JoinGroupResponseMember;
 use protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use protocol::{ErrorCode, StrBytes};
@@ -36,9 +37,6 @@ pub(crate) fn handle(
     if getrandom::fill(&mut random).is_err() {
         return refuse(ErrorCode::UNKNOWN_SERVER_ERROR);
     }
-    let Some(protocols) = protocols(groups, &request) else {
-        return refuse(ErrorCode::COORDINATOR_NOT_AVAILABLE);
-    };
     let unique = uuid::Builder::from_random_bytes(random).into_uuid();
     let join = JoinRequest {
         new_member_id: format!("{}-{unique}", instance_id.as_deref().unwrap_or(client.client_id)).into(),
@@ -53,21 +51,20 @@ pub(crate) fn handle(
             request.rebalance_timeout_ms
         },
         protocol_type: request.protocol_type.as_str().into(),
-        protocols,
+        protocols: protocols(&request),
         requires_member_id: version >= 4,
         can_skip_assignment: version >= 9,
     };
-    groups.join(&request.group_id, join).map(move |reply| response(version, reply))
+    groups.join(&request.group_id, client, join).map(move |reply| response(version, reply))
 }
 
 /// The protocols that the member offers, copied from the frame. If a name occurs twice, the first one counts.
-/// `None` if there is no memory for them.
-fn protocols(groups: &GroupCoordinator, request: &JoinGroupRequest) -> Option<Vec<Protocol>> {
+fn protocols(request: &JoinGroupRequest) -> Vec<Protocol> {
     let mut seen = HashSet::new();
     let first = request.protocols.iter().filter(|protocol| seen.insert(protocol.name.as_str()));
-    let keep =
-        |name: &str, metadata: &[u8]| Some((name.into(), groups.member_memory().keep(name, metadata)?));
-    first.map(|protocol| keep(&protocol.name, &protocol.metadata)).collect()
+    first
+        .map(|protocol| (protocol.name.as_str().into(), Bytes::copy_from_slice(&protocol.metadata)))
+        .collect()
 }
 
 fn response(version: i16, reply: JoinReply) -> JoinGroupResponse {
@@ -93,7 +90,6 @@ fn response(version: i16, reply: JoinReply) -> JoinGroupResponse {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
 
     use bytes::BytesMut;
     use metadata::image::MetadataImage;
@@ -128,7 +124,7 @@ mod tests {
 
     #[tokio::test]
     async fn members_with_large_metadata_are_refused_when_memory_is_short() {
-        let config = GroupConfig { member_bytes: 100_000, ..GroupConfig::default() };
+        let config = GroupConfig { member_bytes: 170_000, ..GroupConfig::default() };
         let groups = GroupCoordinator::new(config, Arc::new(Nothing), Arc::new(Nothing));
         for partition in 0..50 {
             let load = groups.begin_load(partition, 0).expect("it leads the partition now");
@@ -143,7 +139,7 @@ mod tests {
                 .with_session_timeout_ms(10_000)
                 .with_protocol_type(StrBytes::from_static_str("consumer"))
                 .with_protocols(vec![protocol]);
-            let client = ClientContext { client_id: "client", client_host: Ipv4Addr::LOCALHOST.into() };
+            let client = ClientContext::local("client");
             handle(&groups, 3, client, request)
         };
         let waiting: Vec<_> = (0..3).map(join).collect();

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use super::call::Client;
 use crate::clock::millis;
 use crate::context::Context;
-use crate::group::{Beat, ClientContext, GroupCoordinator, Partitions, Refused, wire_text};
+use crate::group::{Beat, GroupCoordinator, Partitions, Refused, wire_text};
 use crate::share::{PartitionState, ShareKey, SharePartitions, StateRequest};
 
 /// Whether this cluster serves share groups.
@@ -36,7 +36,7 @@ pub(crate) fn handle(
     request: ShareGroupHeartbeatRequest,
 ) -> impl Future<Output = ShareGroupHeartbeatResponse> + Send + use<> {
     let checked = if is_on(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
-    let beat = checked.map(|()| broker.groups.share_heartbeat(sender(&client), &request));
+    let beat = checked.map(|()| broker.groups.share_heartbeat(client.context(), &request));
     let (groups, shares) = (broker.groups.clone(), broker.shares.clone());
     async move {
         let answered = match beat {
@@ -54,7 +54,7 @@ pub(crate) fn handle(
                 }
                 let again =
                     request.with_member_epoch(response.member_epoch).with_subscribed_topic_names(None);
-                let second = groups.share_heartbeat(sender(&client), &again).await;
+                let second = groups.share_heartbeat(client.context(), &again).await;
                 second
                     .map(|second| second.response)
                     .ok()
@@ -69,10 +69,6 @@ pub(crate) fn handle(
             }
         }
     }
-}
-
-fn sender(client: &Client) -> ClientContext<'_> {
-    ClientContext { client_id: &client.client_id, client_host: client.peer.ip() }
 }
 
 /// Lets the share coordinator begin the states of new partitions, and tells the group.

@@ -18,7 +18,7 @@ use super::call::Client;
 use crate::auto_topics::is_valid_name;
 use crate::clock::millis;
 use crate::context::Context;
-use crate::group::{ClientContext, IfMissing, InternalTopic, Refused, StreamsBeat, wire_text};
+use crate::group::{IfMissing, InternalTopic, Refused, StreamsBeat, wire_text};
 use crate::metadata_cache::is_internal;
 use crate::rights::streams::topics_of;
 
@@ -40,7 +40,7 @@ pub(crate) fn handle(
     request: StreamsGroupHeartbeatRequest,
 ) -> impl Future<Output = StreamsGroupHeartbeatResponse> + Send + use<> {
     let checked = if is_on(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
-    let beat = checked.map(|()| broker.groups.streams_heartbeat(sender(&client), &request, IfMissing::Wait));
+    let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
     let (groups, topics) = (broker.groups.clone(), broker.auto_topics.clone());
     async move {
         let StreamsBeat { response, missing } = match beat {
@@ -60,7 +60,7 @@ pub(crate) fn handle(
             // If it takes longer, the members get their tasks with a later heartbeat.
             let _ = timeout(patience, topics.create_these(client.asker(), missing)).await;
         }
-        let beat = groups.streams_heartbeat(sender(&client), &request, IfMissing::GoOn).await;
+        let beat = groups.streams_heartbeat(client.context(), &request, IfMissing::GoOn).await;
         let mut response = beat.map_or_else(refusal, |beat| beat.response);
         if let Err(refused) = created {
             tell_refusal(&mut response, &refused);
@@ -73,10 +73,6 @@ fn refusal(refused: Refused) -> StreamsGroupHeartbeatResponse {
     let error_message = Some(refused.message).filter(|message| !message.is_empty());
     let error_code = refused.error.code();
     StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() }
-}
-
-fn sender(client: &Client) -> ClientContext<'_> {
-    ClientContext { client_id: &client.client_id, client_host: client.peer.ip() }
 }
 
 /// Returns the names of the topics that the client may not create.

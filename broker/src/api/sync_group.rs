@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use protocol::{ErrorCode, StrBytes};
 
@@ -15,7 +16,7 @@ use crate::group::{ClientContext, GroupCoordinator, Reply, wire_text};
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     version: i16,
-    _client: ClientContext<'_>,
+    client: ClientContext<'_>,
     request: SyncGroupRequest,
 ) -> Reply<SyncGroupResponse> {
     if version >= 5 && (request.protocol_type.is_none() || request.protocol_name.is_none()) {
@@ -25,22 +26,18 @@ pub(crate) fn handle(
         return Reply::ready(response(version, &SyncReply::error(ErrorCode::INVALID_GROUP_ID)));
     }
     let text = |text: &Option<StrBytes>| text.as_ref().map(|text| Arc::from(text.as_str()));
-    let assignments = request.assignments.iter().map(|assignment| {
-        let member_id = assignment.member_id.as_str();
-        Some((member_id.into(), groups.member_memory().keep(member_id, &assignment.assignment)?))
-    });
-    let Some(assignments) = assignments.collect() else {
-        return Reply::ready(response(version, &SyncReply::error(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
-    };
+    let assignments = request.assignments.iter();
+    let assignments =
+        assignments.map(|of| (of.member_id.as_str().into(), Bytes::copy_from_slice(&of.assignment)));
     let sync = SyncRequest {
         member_id: request.member_id.as_str().into(),
         instance_id: text(&request.group_instance_id),
         generation: request.generation_id,
         protocol_type: text(&request.protocol_type),
         protocol: text(&request.protocol_name),
-        assignments,
+        assignments: assignments.collect(),
     };
-    groups.sync(&request.group_id, sync).map(move |reply| response(version, &reply))
+    groups.sync(&request.group_id, client, sync).map(move |reply| response(version, &reply))
 }
 
 fn response(version: i16, reply: &SyncReply) -> SyncGroupResponse {

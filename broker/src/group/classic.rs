@@ -336,6 +336,18 @@ impl ClassicGroup {
         !self.pending_joins.is_empty()
     }
 
+    /// Whether this is the id of a member, or one that was handed out.
+    pub(super) fn knows(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id) || self.pending_joins.contains(member_id)
+    }
+
+    /// Whether a SyncGroup brings the assignment that the group waits for.
+    pub(super) fn takes_assignments_of(&self, request: &SyncRequest) -> bool {
+        self.state == State::CompletingRebalance
+            && request.generation == self.generation
+            && self.is_leader(&request.member_id)
+    }
+
     /// Whether members use the offsets of `topic`. If the subscriptions
     /// of a consumer group are unreadable, it uses all topics.
     pub fn is_subscribed_to(&self, topic: &str) -> bool {

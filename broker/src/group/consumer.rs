@@ -213,13 +213,6 @@ impl NewerGroup for ConsumerGroup {
         })
     }
 
-    fn removed_by(record: &OffsetsRecord) -> Option<&str> {
-        match record {
-            OffsetsRecord::ConsumerGroupMember(key, None) => Some(&key.member_id),
-            _ => None,
-        }
-    }
-
     fn has_member(&self, member_id: &str) -> bool {
         self.members.contains_key(member_id)
     }

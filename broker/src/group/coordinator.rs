@@ -24,7 +24,7 @@ use crate::transaction_marker::TransactionMarker;
 use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest};
 use super::cluster_view::ClusterView;
 use super::consumer::{Refused, look_up};
-use super::member_memory::{Charge, MemberMemory, memory_of_names};
+use super::member_memory::MemberMemory;
 use super::shard::{
     CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, ListedGroup, Shard,
     ShardResponse, Wait,
@@ -51,11 +51,6 @@ impl GroupCoordinator {
         &self.shared.config
     }
 
-    /// The memory for what members send to their groups.
-    pub(crate) fn member_memory(&self) -> &Arc<MemberMemory> {
-        &self.shared.member_memory
-    }
-
     /// The topics that exist.
     pub(crate) fn topics(&self) -> &dyn TopicLookup {
         &*self.shared.cluster.topics
@@ -65,9 +60,11 @@ impl GroupCoordinator {
 /// Methods for the API handlers.
 impl GroupCoordinator {
     /// JoinGroup. The caller has checked the group id and the session timeout.
-    pub fn join(&self, group_id: &str, request: JoinRequest) -> Reply<JoinReply> {
+    pub fn join(&self, group_id: &str, client: ClientContext<'_>, request: JoinRequest) -> Reply<JoinReply> {
         let member_id = request.member_id.clone();
-        let parked = self.parked(group_id, |shard, token, cx| shard.join(group_id, request, token, cx));
+        let parked = self.parked(group_id, |shard, token, cx| {
+            shard.charge_and_join((group_id, client), request, token, cx)
+        });
         parked.map(move |answer| match answer {
             ShardResponse::Join(reply) => reply,
             other => JoinReply::error(member_id, other.error()),
@@ -75,8 +72,10 @@ impl GroupCoordinator {
     }
 
     /// SyncGroup.
-    pub fn sync(&self, group_id: &str, request: SyncRequest) -> Reply<SyncReply> {
-        let parked = self.parked(group_id, |shard, token, cx| shard.sync(group_id, request, token, cx));
+    pub fn sync(&self, group_id: &str, client: ClientContext<'_>, request: SyncRequest) -> Reply<SyncReply> {
+        let parked = self.parked(group_id, |shard, token, cx| {
+            shard.charge_and_sync((group_id, client), request, token, cx)
+        });
         parked.map(|answer| match answer {
             ShardResponse::Sync(reply) => reply,
             other => SyncReply::error(other.error()),
@@ -114,9 +113,8 @@ impl GroupCoordinator {
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Reply<Result<ConsumerGroupHeartbeatResponse, Refused>> {
         let (this, id, access) = (self.clone(), request.group_id.clone(), access.clone());
-        let told = told_bytes(request);
-        self.member_heartbeat(&request.group_id, told, |shard, memory, token, cx| {
-            let (beat, wait) = shard.consumer_heartbeat(request, client, memory, token, cx)?;
+        self.member_heartbeat(&request.group_id, |shard, token, cx| {
+            let (beat, wait) = shard.consumer_heartbeat(request, client, token, cx)?;
             if !beat.look_up.is_empty() {
                 this.look_up(&id, beat.look_up, access);
             }
@@ -245,23 +243,16 @@ impl GroupCoordinator {
 }
 
 impl GroupCoordinator {
-    /// A heartbeat of a newer protocol. `told` is the memory that the group needs for what the member tells: 0 if it tells nothing
-    /// new. The response comes when the records of the group are committed.
+    /// A heartbeat of a newer protocol. The response comes when the records of the group are committed.
     fn member_heartbeat<T: Send + 'static>(
         &self,
         group_id: &str,
-        told: usize,
-        beat: impl FnOnce(&mut Shard, Option<Charge>, Token, &mut Cx<'_>) -> Result<(T, Wait), Refused>,
+        beat: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), Refused>,
     ) -> Reply<Result<T, Refused>> {
-        let Some(memory) = self.member_memory().charge(told) else {
-            return Reply::ready(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE.into()));
-        };
         let token = self.token();
-        let called = self.with_id(group_id, |shard, cx| {
-            match beat(shard, Some(memory).filter(|_| told > 0), token, cx) {
-                Ok((answer, wait)) => (Ok(answer), (wait == Wait::Yes).then_some(token)),
-                Err(refused) => (Err(refused), None),
-            }
+        let called = self.with_id(group_id, |shard, cx| match beat(shard, token, cx) {
+            Ok((answer, wait)) => (Ok(answer), (wait == Wait::Yes).then_some(token)),
+            Err(refused) => (Err(refused), None),
         });
         match called {
             Err(error) => Reply::ready(Err(error.into())),
@@ -317,12 +308,6 @@ impl ShardResponse {
             }
         }
     }
-}
-
-/// The memory that a group needs for what a member tells. 0 if it tells nothing new.
-fn told_bytes(request: &ConsumerGroupHeartbeatRequest) -> usize {
-    let names = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
-    memory_of_names(names.chain(request.subscribed_topic_regex.as_deref()))
 }
 
 /// Splits a shard's result into the value and the token of the parked request.

@@ -1,109 +1,133 @@
-//! The memory for what members send to their groups: metadata for each protocol, and assignments.
+//! The memory for what members send to their groups: subscriptions, assignments and topologies.
 //!
-//! It stays in memory as long as the member stays in its group. So it has a limit of its own, and does not
-//! take memory from requests. Each piece of data returns its bytes when its last copy is dropped.
+//! It stays in use as long as the member stays in its group. So it has a limit of its own, and takes nothing from requests.
+//!
+//! No single name tells clients apart: many have the same principal and host, and a client chooses its id freely. So a charge
+//! counts in several accounts, from its group to its principal, and one rule holds for each of them: **an account may have at
+//! most so many times what is still free**. The largest user is refused first, and always leaves room for the others.
+//! Two parts of the limit are reserves for small members, with the same rule.
+//!
+//! Invariants:
+//! - The charges never exceed the limit.
+//! - A member that needs no more than it has is never refused. So a group that is at its share can still rebalance.
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use bytes::Bytes;
+use parking_lot::Mutex;
 
-/// The used part of the limit.
-#[derive(Debug)]
-pub(crate) struct MemberMemory {
-    limit: usize,
-    used: AtomicUsize,
-    /// The log has a line about the lack of memory.
-    is_told: AtomicBool,
+use super::ClientContext;
+
+/// The parts of the limit, in the order in which a charge tries them: the largest charge, and the size in eighths.
+const PARTS: [(usize, usize); 3] = [(usize::MAX, 6), (128 << 10, 1), (8 << 10, 1)];
+/// How many times the free memory an account may have: a group, a connection, a client id of a host, a host of a principal, and a
+/// principal. With 3, it gets three quarters of what the others leave. An account may have more than those within it.
+const FACTORS: [usize; 5] = [3, 3, 7, 15, 31];
+
+/// The accounts of a charge, in the order of [`FACTORS`]. They are hashes with a secret key.
+type Accounts = [u64; FACTORS.len()];
+
+/// The use of the limit by the members of all groups.
+pub(super) struct MemberMemory {
+    hasher: RandomState,
+    parts: Mutex<[Part; PARTS.len()]>,
 }
 
-/// Data of a member.
-struct Kept {
-    data: Box<[u8]>,
-    _charge: Charge,
+/// One part of the limit.
+struct Part {
+    largest: usize,
+    free: usize,
+    /// The bytes of each account that has any.
+    held: HashMap<u64, usize>,
 }
 
-/// A part of the limit. It is free again when this is dropped.
-pub(crate) struct Charge {
-    bytes: usize,
+/// What one member has of the limit. It is free again when this is dropped.
+pub(super) struct Charge {
     memory: Arc<MemberMemory>,
+    bytes: usize,
+    part: usize,
+    accounts: Accounts,
 }
 
-impl AsRef<[u8]> for Kept {
-    fn as_ref(&self) -> &[u8] {
-        &self.data
+impl Part {
+    fn has_room(&self, accounts: &Accounts, bytes: usize) -> bool {
+        let Some(left) = self.free.checked_sub(bytes).filter(|_| bytes <= self.largest) else { return false };
+        let held = |account| self.held.get(account).copied().unwrap_or(0);
+        accounts
+            .iter()
+            .zip(FACTORS)
+            .all(|(account, factor)| held(account) + bytes <= left.saturating_mul(factor))
     }
-}
 
-impl Charge {
-    /// Counts at least `bytes`. They are in use already, so they may go beyond the limit.
-    pub(crate) fn at_least(mut self, bytes: usize) -> Self {
-        let more = bytes.saturating_sub(self.bytes);
-        self.memory.used.fetch_add(more, Ordering::Relaxed);
-        self.bytes += more;
-        self
+    fn take(&mut self, accounts: &Accounts, bytes: usize) {
+        self.free -= bytes;
+        for account in accounts {
+            *self.held.entry(*account).or_default() += bytes;
+        }
     }
-}
 
-/// The memory that a group needs to keep these names.
-pub(super) fn memory_of_names<'a>(names: impl Iterator<Item = &'a str>) -> usize {
-    /// What a name takes beside its text.
-    const NAME: usize = 48;
-    names.map(|name| name.len() + NAME).sum()
-}
-
-impl Drop for Charge {
-    fn drop(&mut self) {
-        self.memory.used.fetch_sub(self.bytes, Ordering::Relaxed);
+    fn give_back(&mut self, accounts: &Accounts, bytes: usize) {
+        self.free += bytes;
+        for account in accounts {
+            match self.held.get_mut(account) {
+                Some(held) if *held > bytes => *held -= bytes,
+                _ => drop(self.held.remove(account)),
+            }
+        }
     }
 }
 
 impl MemberMemory {
     pub(super) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, used: AtomicUsize::new(0), is_told: AtomicBool::new(false) })
+        let parts =
+            PARTS.map(|(largest, eighths)| Part { largest, free: limit / 8 * eighths, held: HashMap::new() });
+        Arc::new(Self { hasher: RandomState::new(), parts: Mutex::new(parts) })
     }
 
-    /// Copies the data of a member that is stored under `name`. `None` if the members of all groups have too much data.
-    pub(crate) fn keep(self: &Arc<Self>, name: &str, data: &[u8]) -> Option<Bytes> {
-        let charge = self.charge(name.len() + data.len())?;
-        Some(Bytes::from_owner(Kept { data: data.into(), _charge: charge }))
+    /// A charge of no bytes.
+    pub(super) fn nothing(self: &Arc<Self>) -> Charge {
+        Charge { memory: self.clone(), bytes: 0, part: 0, accounts: Accounts::default() }
     }
 
-    /// Takes a part of the limit. `None` if the members of all groups have too much data.
-    pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
-        let take = |used: usize| used.checked_add(bytes).filter(|total| *total <= self.limit);
-        match self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take) {
-            Ok(used) if used < self.limit / 2 => self.is_told.store(false, Ordering::Relaxed),
-            Ok(_) => {}
-            Err(used) => {
-                if !self.is_told.swap(true, Ordering::Relaxed) {
-                    tracing::warn!(
-                        "The members of all groups sent {used} bytes of metadata and assignments, and may not send \
-                         more. A quarter of queued.max.request.bytes is the limit"
-                    );
-                }
-                return None;
-            }
-        }
-        Some(Charge { bytes, memory: self.clone() })
+    fn accounts(&self, group: &str, client: ClientContext<'_>) -> Accounts {
+        let ClientContext { client_id, peer, principal } = client;
+        [
+            self.hasher.hash_one((0, group)),
+            self.hasher.hash_one((1, peer)),
+            self.hasher.hash_one((2, principal, peer.ip(), client_id)),
+            self.hasher.hash_one((3, principal, peer.ip())),
+            self.hasher.hash_one((4, principal)),
+        ]
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+impl Charge {
+    /// Makes this a charge of at least `bytes`. If it grows, `client` pays for all of it. Returns false, and changes nothing,
+    /// if the client or the group has its share already.
+    pub(super) fn raise(&mut self, bytes: usize, group: &str, client: ClientContext<'_>) -> bool {
+        if bytes <= self.bytes {
+            return true;
+        }
+        let accounts = self.memory.accounts(group, client);
+        let mut parts = self.memory.parts.lock();
+        parts[self.part].give_back(&self.accounts, self.bytes);
+        let found = parts.iter().position(|part| part.has_room(&accounts, bytes));
+        if let Some(part) = found {
+            (self.bytes, self.part, self.accounts) = (bytes, part, accounts);
+        }
+        if self.bytes > 0 {
+            parts[self.part].take(&self.accounts, self.bytes);
+        }
+        found.is_some()
+    }
+}
 
-    #[test]
-    fn data_counts_until_its_last_copy_is_gone() {
-        let memory = MemberMemory::new(100);
-        let first = memory.keep("range", &[1; 60]).unwrap();
-        assert_eq!(first, [1; 60][..]);
-        let copy = first.clone();
-        drop(first);
-        assert!(memory.keep("range", &[2; 60]).is_none());
-        assert!(memory.keep("", &[2; 35]).is_some());
-        drop(copy);
-        assert!(memory.keep("range", &[2; 95]).is_some());
-        assert_eq!(memory.used.load(Ordering::Relaxed), 0);
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.memory.parts.lock()[self.part].give_back(&self.accounts, self.bytes);
     }
 }

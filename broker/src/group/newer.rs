@@ -18,9 +18,6 @@ pub(in crate::group) trait NewerGroup {
     /// The id of the group of this kind that has the record. `None` if it is another record.
     fn id_in(record: &OffsetsRecord) -> Option<&str>;
 
-    /// The member that goes with this record.
-    fn removed_by(record: &OffsetsRecord) -> Option<&str>;
-
     /// Whether the group has this member.
     fn has_member(&self, member_id: &str) -> bool;
 

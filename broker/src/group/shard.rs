@@ -10,6 +10,7 @@
 //! - A read never waits for another group.
 //! - A group exists if it has offsets.
 
+mod charges;
 mod commits;
 mod consumers;
 mod expiry;
@@ -29,6 +30,7 @@ use protocol::ErrorCode;
 use protocol::offsets::OffsetsRecord;
 use protocol::wire::DecodeError;
 
+use charges::Charges;
 pub(super) use commits::FetchRequest;
 pub use commits::{CommitRequest, FetchedOffset, FetchedTopics, PartitionCommit};
 use served::ServedGroups;
@@ -41,6 +43,7 @@ use crate::coordinator::{self, Appended, Entry, Now, StoredRecord, Token, Transa
 use super::classic::{AfterWrite, ClassicGroup, Effect, JoinReply, Settings, SyncReply, Timer};
 use super::cluster_view::ClusterView;
 use super::consumer::{ConsumerGroup, MemberTimer};
+use super::member_memory::MemberMemory;
 use super::newer::NewerGroup;
 use super::offsets::Offsets;
 use super::records;
@@ -106,6 +109,7 @@ pub struct Shard {
     consumers: ServedGroups<ConsumerGroup>,
     shares: ServedGroups<ShareGroup>,
     streams: ServedGroups<StreamsGroup>,
+    charges: Charges,
     offsets: Offsets,
     /// The changes in `offsets` that can still be lost.
     uncommitted: Uncommitted,
@@ -127,7 +131,7 @@ impl coordinator::Shard for Shard {
     const BASE_SEQUENCE: i32 = 0;
 
     fn new(shared: &Groups) -> Self {
-        Self::with_config(shared.config.clone(), shared.cluster.clone())
+        Self::with_config(shared.config.clone(), shared.cluster.clone(), shared.member_memory.clone())
     }
 
     fn replay(&mut self, record: StoredRecord<'_>) -> Result<(), DecodeError> {
@@ -218,7 +222,11 @@ impl coordinator::Shard for Shard {
 }
 
 impl Shard {
-    pub(super) fn with_config(config: Arc<GroupConfig>, cluster: Arc<ClusterView>) -> Self {
+    pub(super) fn with_config(
+        config: Arc<GroupConfig>,
+        cluster: Arc<ClusterView>,
+        memory: Arc<MemberMemory>,
+    ) -> Self {
         Self {
             config,
             cluster,
@@ -226,6 +234,7 @@ impl Shard {
             consumers: ServedGroups::default(),
             shares: ServedGroups::default(),
             streams: ServedGroups::default(),
+            charges: Charges::new(memory),
             offsets: Offsets::default(),
             uncommitted: Uncommitted::default(),
             ending: VecDeque::new(),
@@ -266,8 +275,11 @@ impl Shard {
         match timer {
             ShardTimer::Group(id, timer) => {
                 self.with_group(&id, cx, |group, now, settings, out| {
-                    group.expired(timer, now, settings, out)
+                    group.expired(timer.clone(), now, settings, out)
                 });
+                if let Timer::Session(member) = timer {
+                    self.release(&id, &member);
+                }
             }
             ShardTimer::Member(id, member, timer) => self.member_expired(&id, &member, timer, cx),
             ShardTimer::Deferred(id) => {
@@ -333,7 +345,12 @@ impl Shard {
                 Effect::Join(token, reply) => cx.answers.push((token, ShardResponse::Join(reply))),
                 Effect::Sync(token, reply) => cx.answers.push((token, ShardResponse::Sync(reply))),
                 Effect::SetTimer(timer, at) => self.timers.set(ShardTimer::Group(id.clone(), timer), at),
-                Effect::CancelTimer(timer) => self.timers.cancel(&ShardTimer::Group(id.clone(), timer)),
+                Effect::CancelTimer(timer) => {
+                    if let Timer::Session(member) = &timer {
+                        self.release(id, member);
+                    }
+                    self.timers.cancel(&ShardTimer::Group(id.clone(), timer));
+                }
                 Effect::Write(stored, after) => {
                     let appended = records::group(id, stored).and_then(|entry| self.append(&[entry], cx));
                     let outcome = match appended {

@@ -128,13 +128,6 @@ impl NewerGroup for ShareGroup {
         })
     }
 
-    fn removed_by(record: &OffsetsRecord) -> Option<&str> {
-        match record {
-            OffsetsRecord::ShareGroupMember(key, None) => Some(&key.member_id),
-            _ => None,
-        }
-    }
-
     fn has_member(&self, member_id: &str) -> bool {
         self.members.contains_key(member_id)
     }

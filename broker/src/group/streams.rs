@@ -171,13 +171,6 @@ impl NewerGroup for StreamsGroup {
         })
     }
 
-    fn removed_by(record: &OffsetsRecord) -> Option<&str> {
-        match record {
-            OffsetsRecord::StreamsGroupMember(key, None) => Some(&key.member_id),
-            _ => None,
-        }
-    }
-
     fn has_member(&self, member_id: &str) -> bool {
         self.members.contains_key(member_id)
     }

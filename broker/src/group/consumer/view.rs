@@ -59,12 +59,6 @@ impl ConsumerGroup {
         self.topics.contains_key(topic) || self.matches.values().any(|matches| matches.topics.contains(topic))
     }
 
-    /// The topics and the pattern of a member.
-    pub(crate) fn subscription_of(&self, member_id: &str) -> Vec<&str> {
-        let Some(Member { metadata, .. }) = self.members.get(member_id) else { return Vec::new() };
-        metadata.topics.iter().chain(metadata.pattern()).map(|name| &**name).collect()
-    }
-
     /// Checks whether this sender may commit offsets. `epoch` is negative for a sender outside of the group.
     pub(crate) fn check_commit(
         &self,

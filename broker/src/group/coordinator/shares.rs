@@ -13,7 +13,7 @@ use super::super::consumer::Refused;
 use super::super::shard::SHARE;
 use super::super::share::{Beat, Change, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
-use super::{GroupCoordinator, memory_of_names, parks};
+use super::{GroupCoordinator, parks};
 
 impl GroupCoordinator {
     /// ShareGroupHeartbeat. The caller has checked the form of the request.
@@ -22,10 +22,8 @@ impl GroupCoordinator {
         client: ClientContext<'_>,
         request: &ShareGroupHeartbeatRequest,
     ) -> Reply<Result<Beat, Refused>> {
-        let names = request.subscribed_topic_names.iter().flatten();
-        let told = memory_of_names(names.map(|name| name.as_str()));
-        self.member_heartbeat(&request.group_id, told, |shard, memory, token, cx| {
-            shard.share_heartbeat(request, client, memory, token, cx)
+        self.member_heartbeat(&request.group_id, |shard, token, cx| {
+            shard.share_heartbeat(request, client, token, cx)
         })
     }
 

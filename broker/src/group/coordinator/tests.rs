@@ -2,7 +2,6 @@
 //! They also replay the requests, responses and logs of Apache Kafka.
 
 use std::collections::HashMap;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -24,8 +23,7 @@ use crate::api;
 use crate::coordinator::Appended;
 use crate::group::ClientContext;
 
-const CLIENT: ClientContext<'static> =
-    ClientContext { client_id: "g-classic-client", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+const CLIENT: ClientContext<'static> = ClientContext::local("g-classic-client");
 
 /// Four partitions in memory. The high watermark follows at once, unless `held` is set.
 #[derive(Default)]
@@ -348,7 +346,7 @@ async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinReply {
         requires_member_id: true,
         can_skip_assignment: true,
     };
-    coordinator.join("g", request).await
+    coordinator.join("g", CLIENT, request).await
 }
 
 /// Several threads commit while the high watermark moves. Every commit gets its response, and none hangs.

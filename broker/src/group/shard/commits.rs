@@ -404,6 +404,7 @@ impl Shard {
         self.consumers.remove(group_id);
         self.shares.remove(group_id);
         self.groups.remove(group_id);
+        self.release_group(group_id);
         Ok(())
     }
 

@@ -16,9 +16,9 @@ use crate::coordinator::{Now, Token, write_error};
 use super::super::classic::{JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
 use super::super::cluster_view::Surroundings;
 use super::super::consumer::{Change, ConsumerGroup, Matches, MemberTimer, Refused, Settings, Upgrade, View};
-use super::super::member_memory::{Charge, memory_of_names};
 use super::super::newer::NewerGroup;
 use super::super::{ClientContext, records};
+use super::charges::Told;
 use super::served::CONSUMER;
 use super::{Cx, Deferred, Shard, ShardResponse, ShardTimer, Wait};
 
@@ -29,12 +29,11 @@ pub(in crate::group) struct Beat {
 }
 
 impl Shard {
-    /// ConsumerGroupHeartbeat. `memory` is charged for what the member tells.
+    /// ConsumerGroupHeartbeat.
     pub(in crate::group) fn consumer_heartbeat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
         client: ClientContext<'_>,
-        memory: Option<Charge>,
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(Beat, Wait), Refused> {
@@ -51,13 +50,8 @@ impl Shard {
             }
         };
         let look_up = change.look_up.clone();
-        let response = self.carry_out(&id, first, change, cx)?;
-        let member_id = response.member_id.as_deref().unwrap_or_default();
-        // A member that tells only its pattern keeps its topics, and the other way round.
-        let memory = memory.zip(self.consumers.get(&id)).map(|(memory, served)| {
-            memory.at_least(memory_of_names(served.group.subscription_of(member_id).into_iter()))
-        });
-        self.consumers.keep(&id, member_id, memory);
+        let (sender, told) = ((&*id, request.member_id.as_str(), client), Told::of(&change.records));
+        let response = self.charged(sender, told, cx.now, |shard| shard.carry_out(&id, first, change, cx))?;
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
         Ok((Beat { response, look_up }, wait))
     }
@@ -145,9 +139,10 @@ impl Shard {
         if let Some(served) = self.consumers.get_mut(id) {
             served.group.note(noted);
         }
+        // The members of a group that changes its kind keep their memory: they are in the classic group before their timers stop.
+        let is_classic = classic.map(|classic| self.groups.insert(id.clone(), *classic)).is_some();
         self.set_alarms(id, alarms, cx.now);
-        if let Some(classic) = classic {
-            self.groups.insert(id.clone(), *classic);
+        if is_classic {
             self.with_group(id, cx, |group, now, settings, out| {
                 group.loaded(now, settings, out);
                 group.prepare_rebalance(now, settings, out);

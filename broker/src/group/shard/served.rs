@@ -1,4 +1,4 @@
-//! The groups of one newer protocol in a shard, and what they all need: their writes, the memory of their members, and timers.
+//! The groups of one newer protocol in a shard, and what they all need: their writes, and timers.
 
 use std::collections::HashMap;
 use std::ops::{Deref, DerefMut};
@@ -10,7 +10,6 @@ use protocol::offsets::OffsetsRecord;
 use crate::coordinator::{Entry, Now, Token, write_error};
 
 use super::super::consumer::{Alarm, MemberTimer, Refused, When};
-use super::super::member_memory::Charge;
 use super::super::newer::{Applied, NewerGroup};
 use super::super::records;
 use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
@@ -29,8 +28,6 @@ pub(in crate::group) struct Served<G> {
     pub(in crate::group) group: G,
     /// The end of the last write of this group.
     end_offset: i64,
-    /// The memory for what each member has told.
-    memory: HashMap<Arc<str>, Charge>,
 }
 
 /// All groups of one protocol, by their ids.
@@ -65,15 +62,12 @@ impl<G: NewerGroup> ServedGroups<G> {
             None if record.is_tombstone() => return None,
             None => {
                 let id: Arc<str> = group_id.into();
-                let served = Served { group: G::new(id.clone()), end_offset: 0, memory: HashMap::new() };
+                let served = Served { group: G::new(id.clone()), end_offset: 0 };
                 self.0.insert(id.clone(), served);
                 (id.clone(), Some(id))
             }
         };
         let served = self.0.get_mut(&id)?;
-        if let Some(member) = G::removed_by(&record) {
-            served.memory.remove(member);
-        }
         if served.group.apply(record) == Applied::IsGone {
             self.0.remove(&id);
         }
@@ -90,16 +84,6 @@ impl<G: NewerGroup> ServedGroups<G> {
     /// The end of the last write of a group. `None` if the group does not exist.
     pub(super) fn end_offset(&self, id: &str) -> Option<i64> {
         self.0.get(id).map(|served| served.end_offset)
-    }
-
-    /// Keeps the memory for what a member has told, until it tells something else or leaves. What it tells while it
-    /// leaves is not kept: nothing would ever give that memory back.
-    pub(super) fn keep(&mut self, id: &str, member: &str, memory: Option<Charge>) {
-        if let (Some(served), Some(memory)) = (self.0.get_mut(id), memory)
-            && served.group.has_member(member)
-        {
-            served.memory.insert(member.into(), memory);
-        }
     }
 
     /// The records that delete a group. None if no group of this kind has the id.
@@ -141,6 +125,9 @@ impl Shard {
     /// Sets and stops timers of members.
     pub(super) fn set_alarms(&mut self, id: &Arc<str>, alarms: Vec<Alarm>, now: Now) {
         for Alarm { member, timer, when } in alarms {
+            if (timer, when) == (MemberTimer::Session, When::Never) {
+                self.release(id, &member);
+            }
             let timer = ShardTimer::Member(id.clone(), member, timer);
             match when {
                 When::InUnlessSet(_) if self.timers.is_set(&timer) => {}
@@ -165,6 +152,7 @@ impl Shard {
         } else {
             self.remove_consumer(id, member_id, timer, cx)
         };
+        self.release(id, member_id);
         match removed {
             Ok(false) => {}
             Ok(true) => {

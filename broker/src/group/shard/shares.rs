@@ -10,20 +10,19 @@ use crate::coordinator::{Now, Token};
 
 use super::super::cluster_view::Surroundings;
 use super::super::consumer::{Alarm, MemberTimer, Refused, When};
-use super::super::member_memory::Charge;
 use super::super::newer::NewerGroup;
 use super::super::share::{Beat, Change, Settings, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
+use super::charges::Told;
 use super::served::SHARE;
 use super::{Cx, Shard, Wait};
 
 impl Shard {
-    /// ShareGroupHeartbeat. `memory` is charged for what the member tells.
+    /// ShareGroupHeartbeat.
     pub(in crate::group) fn share_heartbeat(
         &mut self,
         request: &ShareGroupHeartbeatRequest,
         client: ClientContext<'_>,
-        memory: Option<Charge>,
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(Beat, Wait), Refused> {
@@ -39,15 +38,15 @@ impl Shard {
                 (id, change)
             }
         };
-        let beat = self.carry_out_share(&id, change, cx)?;
+        let (member, told) = (request.member_id.as_str(), Told::of(&change.records));
+        let beat = self
+            .charged((&id, member, client), told, cx.now, |shard| shard.carry_out_share(&id, change, cx))?;
         let when = match beat.response.member_epoch {
             0.. => When::In(around.settings.session_timeout_ms),
             _ => When::Never,
         };
-        let member = request.member_id.as_str();
         let session = Alarm { member: member.into(), timer: MemberTimer::Session, when };
         self.set_alarms(&id, vec![session], cx.now);
-        self.shares.keep(&id, member, memory);
         Ok((beat, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 

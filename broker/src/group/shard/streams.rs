@@ -15,19 +15,18 @@ use super::super::ClientContext;
 use super::super::classic::State;
 use super::super::cluster_view::Surroundings;
 use super::super::consumer::Refused;
-use super::super::member_memory::Charge;
 use super::super::newer::NewerGroup;
 use super::super::streams::{Beat, Change, IfMissing, Settings, StreamsGroup};
+use super::charges::Told;
 use super::served::STREAMS;
 use super::{Cx, Shard, Wait};
 
 impl Shard {
-    /// StreamsGroupHeartbeat. `memory` is charged for what the member tells.
+    /// StreamsGroupHeartbeat.
     pub(in crate::group) fn streams_heartbeat(
         &mut self,
         (request, client): (&StreamsGroupHeartbeatRequest, ClientContext<'_>),
         if_missing: IfMissing,
-        memory: Option<Charge>,
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(Beat, Wait), Refused> {
@@ -52,8 +51,8 @@ impl Shard {
         if if_missing == IfMissing::Wait && !change.answer.missing.is_empty() {
             return Ok((change.answer, Wait::No));
         }
-        let beat = self.carry_out_streams(&id, change, cx)?;
-        self.streams.keep(&id, &request.member_id, memory);
+        let (sender, told) = ((&*id, request.member_id.as_str(), client), Told::of(&change.records));
+        let beat = self.charged(sender, told, cx.now, |shard| shard.carry_out_streams(&id, change, cx))?;
         Ok((beat, self.wait_for_write(self.streams.end_offset(&id), token, cx.now)))
     }
 

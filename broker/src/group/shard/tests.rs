@@ -1,5 +1,6 @@
 //! Tests of a shard with a log in memory: the rules for commits, deletion and expiry, and random histories.
 
+mod charges;
 mod consumers;
 mod deleted_topics;
 mod readers;
@@ -101,7 +102,11 @@ impl World {
         let config = GroupConfig { offsets_retention_ms: 3_600_000, ..GroupConfig::default() };
         let topics = Topics(Arc::new(MetadataImage::empty()));
         Self {
-            shard: Shard::with_config(Arc::new(config), Arc::new(ClusterView::new(Arc::new(topics)))),
+            shard: Shard::with_config(
+                Arc::new(config),
+                Arc::new(ClusterView::new(Arc::new(topics))),
+                MemberMemory::new(usize::MAX),
+            ),
             log: FakeLog::default(),
             now: 0,
             answers: HashMap::new(),
@@ -149,7 +154,11 @@ impl World {
 
     /// A new shard that has read the records of the log.
     fn replayed(&self) -> Shard {
-        let mut shard = Shard::with_config(self.shard.config.clone(), self.shard.cluster.clone());
+        let mut shard = Shard::with_config(
+            self.shard.config.clone(),
+            self.shard.cluster.clone(),
+            MemberMemory::new(usize::MAX),
+        );
         for (entry, offset) in self.log.records.borrow().iter().zip(0..) {
             let by = self.log.transactional.borrow().get(&offset).copied();
             let record = stored(&entry.key, entry.value.as_deref(), offset);

@@ -1,7 +1,5 @@
 //! Share groups with their log: what members get, and what is written.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;
@@ -17,8 +15,7 @@ mod histories;
 
 const TOPIC: Uuid = Uuid::from_u128(7);
 const SETTINGS: Settings = Settings { max_size: 3, session_timeout_ms: 45_000, heartbeat_interval_ms: 5_000 };
-const CLIENT: ClientContext<'_> =
-    ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+const CLIENT: ClientContext<'_> = ClientContext::local("c");
 
 /// A group that reads the topic `t`.
 struct World {

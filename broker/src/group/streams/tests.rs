@@ -1,7 +1,5 @@
 //! Streams groups with their log: what members get, and what is written.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;
@@ -24,8 +22,7 @@ const SETTINGS: Settings = Settings {
     standby_replicas: 0,
     initial_delay_ms: 0,
 };
-const CLIENT: ClientContext<'_> =
-    ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+const CLIENT: ClientContext<'_> = ClientContext::local("c");
 const CHANGELOG: &str = "app-store-changelog";
 const REPARTITION: &str = "app-store-repartition";
 

@@ -1,7 +1,5 @@
 //! A consumer group in virtual time, with a log, timers and topics.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
@@ -132,7 +130,7 @@ impl World {
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<ConsumerGroupHeartbeatResponse, Refused> {
-        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+        let client = ClientContext::local("c");
         let change = self.with_view(|group, view| group.heartbeat(request, client, view))?;
         Ok(self.carry_out(change))
     }

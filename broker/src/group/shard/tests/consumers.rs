@@ -1,7 +1,5 @@
 //! Consumer groups in a shard: what is written, who waits, and the live change between the two protocols.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use metadata::delta::MetadataDelta;
 use metadata::image::resource_type;
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
@@ -12,7 +10,6 @@ use uuid::Uuid;
 use super::*;
 use crate::group::classic::{JoinReply, SyncReply};
 use crate::group::consumer::look_up;
-use crate::group::member_memory::MemberMemory;
 use crate::group::{ClientContext, Refused};
 
 /// The id of the topic `t`.
@@ -73,8 +70,8 @@ impl World {
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<(ConsumerGroupHeartbeatResponse, Wait), Refused> {
         let token = self.token();
-        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
-        let beat = self.run(|shard, cx| shard.consumer_heartbeat(request, client, None, token, cx));
+        let client = ClientContext::local("c");
+        let beat = self.run(|shard, cx| shard.consumer_heartbeat(request, client, token, cx));
         beat.map(|(beat, wait)| (beat.response, wait))
     }
 
@@ -90,9 +87,8 @@ impl World {
     /// Whether the heartbeat starts a look-up. If so, its result comes at once.
     fn looks_up(&mut self, request: &ConsumerGroupHeartbeatRequest) -> bool {
         let token = self.token();
-        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
-        let (beat, _) =
-            self.run(|shard, cx| shard.consumer_heartbeat(request, client, None, token, cx)).unwrap();
+        let client = ClientContext::local("c");
+        let (beat, _) = self.run(|shard, cx| shard.consumer_heartbeat(request, client, token, cx)).unwrap();
         let found = look_up(&beat.look_up, &self.shard.cluster.look().metadata, |_| true);
         self.run(|shard, cx| shard.looked_up("g", found, cx));
         !beat.look_up.is_empty()
@@ -309,28 +305,6 @@ fn a_classic_member_does_not_end_the_look_ups() {
     world.pass(10_001);
     assert_eq!(world.join("", &[]).error, ErrorCode::NONE);
     assert!(world.looks_up(&heartbeat("d", 2)));
-}
-
-#[test]
-fn a_member_that_leaves_keeps_no_memory() {
-    let (mut world, memory) = (world(), MemberMemory::new(100));
-    let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
-    for epoch in [0, -1] {
-        let (request, told, token) = (heartbeat("c", epoch), memory.charge(49), world.token());
-        assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
-    }
-    assert!(memory.charge(100).is_some());
-}
-
-#[test]
-fn topics_still_count_when_a_member_tells_only_its_pattern() {
-    let (mut world, memory) = (world(), MemberMemory::new(100));
-    let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
-    for request in [heartbeat("c", 0), heartbeat("c", 1).with_subscribed_topic_regex(Some("a".into()))] {
-        let (told, token) = (memory.charge(49), world.token());
-        assert!(world.run(|shard, cx| shard.consumer_heartbeat(&request, client, told, token, cx)).is_ok());
-    }
-    assert!(memory.charge(3).is_none() && memory.charge(2).is_some());
 }
 
 /// The first heartbeat of the static member `i`.

@@ -8,8 +8,6 @@
 //!
 //! When the faults end, every partition has exactly one reader.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use planted::Bug;
 use protocol::guard::{self, Embedded};
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
@@ -184,8 +182,8 @@ impl Client {
                 .with_topic_partitions(Some(if self.reads.is_empty() { Vec::new() } else { vec![owned] }));
         }
         let token = world.token();
-        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
-        let beat = world.run(|shard, cx| shard.consumer_heartbeat(&request, client, None, token, cx));
+        let client = ClientContext::local("c");
+        let beat = world.run(|shard, cx| shard.consumer_heartbeat(&request, client, token, cx));
         if !arrives {
             self.has_news = true;
             return;
@@ -220,9 +218,9 @@ impl Client {
                 .with_member_id((*self.id).to_owned().into())
                 .with_member_epoch(-1);
             let token = world.token();
-            let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
+            let client = ClientContext::local("c");
             // It may have been removed already.
-            let _ = world.run(|shard, cx| shard.consumer_heartbeat(&request, client, None, token, cx));
+            let _ = world.run(|shard, cx| shard.consumer_heartbeat(&request, client, token, cx));
         } else {
             let leave = vec![LeaveRequest { member_id: self.id.clone(), instance_id: None }];
             world.run(|shard, cx| shard.leave("g", leave, cx));

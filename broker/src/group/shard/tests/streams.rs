@@ -1,7 +1,5 @@
 //! Streams groups in a shard: they keep the offsets of a classic group, lose silent members, and can be deleted.
 
-use std::net::{IpAddr, Ipv4Addr};
-
 use protocol::messages::streams_group_heartbeat::Topology;
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 use protocol::offsets::Subtopology;
@@ -28,9 +26,9 @@ impl World {
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<StreamsGroupHeartbeatResponse, Refused> {
         let token = self.token();
-        let client = ClientContext { client_id: "c", client_host: IpAddr::V4(Ipv4Addr::LOCALHOST) };
-        let beat = self
-            .run(|shard, cx| shard.streams_heartbeat((request, client), IfMissing::GoOn, None, token, cx));
+        let client = ClientContext::local("c");
+        let beat =
+            self.run(|shard, cx| shard.streams_heartbeat((request, client), IfMissing::GoOn, token, cx));
         beat.map(|(beat, _)| beat.response)
     }
 
