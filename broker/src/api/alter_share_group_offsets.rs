@@ -1,4 +1,6 @@
 //! AlterShareGroupOffsets (key 91), version 0 (KIP-932): lets a share group without members begin elsewhere.
+//!
+//! It creates a group that does not exist, so that its first member begins there.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -113,6 +113,8 @@ fn consumers(session: &mut ParitySession, ids: [Uuid; 2], version: i16, seed: u3
         let (group, member) = (format!("newer-{seed}-{}", who / 3), format!("member-{}", who % 3));
         let known = epochs[who];
         let epoch = choices.one(&[known, known, known, known, known, known, 0, known + 1, known - 1, -1]);
+        // Apache Kafka 4.1 does not let a member join again that the group still has (KAFKA-19233).
+        let epoch = if epoch == 0 { known } else { epoch };
         let mut request =
             if epoch == 0 { joining(&group, &member) } else { heartbeat(&group, &member, epoch) };
         let topics: Option<&[&str]> = choices.one(&[
@@ -142,7 +144,7 @@ fn consumers(session: &mut ParitySession, ids: [Uuid; 2], version: i16, seed: u3
         let response = session.ask_with(version, &label, &request, told);
         epochs[who] = match response {
             Some(response) if response.error_code == 0 => response.member_epoch.max(0),
-            Some(_) => choices.one(&[0, known]),
+            Some(_) => known,
             None => 0,
         };
         if step % 26 == 25 {

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::text;
 use minikafka_tests::node::PATIENCE;
-use minikafka_tests::wire::Wire;
+use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
-use protocol::messages::{FindCoordinatorRequest, ListGroupsRequest};
+use protocol::messages::{ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId, ListGroupsRequest};
 
 /// Asks until there is a value.
 pub(crate) fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
@@ -29,4 +29,14 @@ pub(crate) fn coordinator(address: &str) -> Wire {
         (found.error_code == 0 && ErrorCode(listed.error_code) == ErrorCode::NONE).then_some(())
     });
     wire
+}
+
+/// The first heartbeat of a member of KIP-848.
+pub(crate) fn joining(group: &str, member: &str, topics: &[String]) -> ConsumerGroupHeartbeatRequest {
+    ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_member_id(text(member))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_names(Some(topics.iter().map(|topic| name(topic)).collect()))
+        .with_topic_partitions(Some(Vec::new()))
 }

@@ -4,6 +4,7 @@ mod applications;
 mod consumer_groups;
 mod deleted_topics;
 mod group_requests;
+mod group_rules;
 mod late_requests;
 mod librdkafka_epochs;
 mod share_groups;

@@ -37,17 +37,23 @@ impl GroupCoordinator {
         self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
     }
 
-    /// The start offsets of partitions of an empty group will change. Returns the epoch of the group.
+    /// The start offsets of partitions of an empty group will change. A group that does not exist is created, as in
+    /// Apache Kafka 4.2. Returns the epoch of the group.
     pub(crate) fn alter_share_offsets(
         &self,
         group_id: &str,
         partitions: &Partitions,
     ) -> Reply<Result<i32, ErrorCode>> {
-        self.change_share_group(group_id, |group, view| {
+        let alter = |group: &ShareGroup, view: &View<'_>| {
             check_empty(group)?;
             let Change { records, noted, answer: () } = group.alter_offsets(partitions, view);
             Ok(Change { records, noted, answer: group.epoch() })
-        })
+        };
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            let created = shard.create_share_group(group_id, cx);
+            parks(created.and_then(|()| shard.change_share_group(group_id, alter, token, cx)), token)
+        }))
     }
 
     /// The states of an empty group will be deleted, for some topics or for all. Returns the partitions that have one.

@@ -50,6 +50,20 @@ impl Shard {
         Ok((beat, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 
+    /// Creates a share group without members, unless a group of any kind has the id.
+    pub(in crate::group) fn create_share_group(
+        &mut self,
+        group_id: &str,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        if !self.is_known(group_id)
+            && let Some(end_offset) = self.write(vec![ShareGroup::new(group_id.into()).first_record()], cx)?
+        {
+            self.shares.written(group_id, end_offset);
+        }
+        Ok(())
+    }
+
     /// Makes another change of a share group. The response waits until it is committed.
     pub(in crate::group) fn change_share_group<T>(
         &mut self,

@@ -43,6 +43,11 @@ impl ShareGroup {
         OffsetsRecord::ShareGroup(ShareGroupMetadataKey { group_id: self.id.to_string() }, Some(value))
     }
 
+    /// The record that creates a group before it has members.
+    pub(crate) fn first_record(&self) -> OffsetsRecord {
+        self.epoch_record(self.epoch, self.metadata_hash)
+    }
+
     /// The partitions are assigned for this epoch.
     pub(super) fn assignment_record(&self, assignment_epoch: i32) -> OffsetsRecord {
         let key = ShareGroupTargetAssignmentMetadataKey { group_id: self.id.to_string() };
