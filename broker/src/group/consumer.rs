@@ -26,7 +26,6 @@ mod leave;
 mod member;
 mod partitions;
 mod pattern;
-mod re2;
 mod reconcile;
 mod records;
 mod subscriptions;
@@ -212,13 +211,6 @@ impl NewerGroup for ConsumerGroup {
             OffsetsRecord::ConsumerGroupRegularExpression(key, _) => &key.group_id,
             _ => return None,
         })
-    }
-
-    fn removed_by(record: &OffsetsRecord) -> Option<&str> {
-        match record {
-            OffsetsRecord::ConsumerGroupMember(key, None) => Some(&key.member_id),
-            _ => None,
-        }
     }
 
     fn has_member(&self, member_id: &str) -> bool {

@@ -13,7 +13,7 @@ use super::super::consumer::Refused;
 use super::super::shard::SHARE;
 use super::super::share::{Beat, Change, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
-use super::{GroupCoordinator, memory_of_names, parks};
+use super::{GroupCoordinator, parks};
 
 impl GroupCoordinator {
     /// ShareGroupHeartbeat. The caller has checked the form of the request.
@@ -22,10 +22,8 @@ impl GroupCoordinator {
         client: ClientContext<'_>,
         request: &ShareGroupHeartbeatRequest,
     ) -> Reply<Result<Beat, Refused>> {
-        let names = request.subscribed_topic_names.iter().flatten();
-        let told = memory_of_names(names.map(|name| name.as_str()));
-        self.member_heartbeat(&request.group_id, told, |shard, memory, token, cx| {
-            shard.share_heartbeat(request, client, memory, token, cx)
+        self.member_heartbeat(&request.group_id, |shard, token, cx| {
+            shard.share_heartbeat(request, client, token, cx)
         })
     }
 
@@ -39,17 +37,23 @@ impl GroupCoordinator {
         self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
     }
 
-    /// The start offsets of partitions of an empty group will change. Returns the epoch of the group.
+    /// The start offsets of partitions of an empty group will change. A group that does not exist is created, as in
+    /// Apache Kafka 4.2. Returns the epoch of the group.
     pub(crate) fn alter_share_offsets(
         &self,
         group_id: &str,
         partitions: &Partitions,
     ) -> Reply<Result<i32, ErrorCode>> {
-        self.change_share_group(group_id, |group, view| {
+        let alter = |group: &ShareGroup, view: &View<'_>| {
             check_empty(group)?;
             let Change { records, noted, answer: () } = group.alter_offsets(partitions, view);
             Ok(Change { records, noted, answer: group.epoch() })
-        })
+        };
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            let created = shard.create_share_group(group_id, cx);
+            parks(created.and_then(|()| shard.change_share_group(group_id, alter, token, cx)), token)
+        }))
     }
 
     /// The states of an empty group will be deleted, for some topics or for all. Returns the partitions that have one.
