@@ -10,6 +10,7 @@ mod handshake;
 pub(crate) mod reader;
 mod relay;
 mod servers;
+pub(crate) mod standing;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,6 @@
 pub(crate) mod author;
 mod registration;
 mod settings;
-pub(crate) mod standing;
 #[cfg(test)]
 mod tests;
 
@@ -33,7 +32,7 @@ use zookeeper_client::{Client, Error, SessionState};
 
 use self::registration::{Registered, check_predecessor, register, replace, watch_own};
 use self::settings::Settings;
-use self::standing::Standing;
+use crate::ensemble::standing::Standing;
 use crate::ensemble::writer::WriteError;
 use crate::ensemble::{Ensemble, PAUSE, SEQUENTIAL, Sessions, close, create};
 

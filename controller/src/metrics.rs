@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use raft::{Node, RoleName};
 use tokio::time::Instant;
 
-use crate::member::standing::{SessionSnapshot, Standing};
+use crate::ensemble::standing::{SessionSnapshot, Standing};
 
 /// The counters of one controller.
 #[derive(Debug, Default)]

@@ -36,11 +36,11 @@ pub(crate) struct Standing {
 }
 
 impl Standing {
-    pub(super) fn new(session_timeout: Duration) -> Self {
+    pub(crate) fn new(session_timeout: Duration) -> Self {
         Self { session_timeout, known: Mutex::default() }
     }
 
-    pub(super) fn set_connected(&self, is_connected: bool, now: Instant) {
+    pub(crate) fn set_connected(&self, is_connected: bool, now: Instant) {
         let (session, lost_at) = &mut *self.known.lock();
         if std::mem::replace(&mut session.is_connected, is_connected) != is_connected {
             session.connects += u64::from(is_connected);
@@ -49,11 +49,11 @@ impl Standing {
         }
     }
 
-    pub(super) fn set_registered(&self, is_registered: bool) {
+    pub(crate) fn set_registered(&self, is_registered: bool) {
         self.known.lock().0.is_registered = is_registered;
     }
 
-    pub(super) fn has_expired(&self) {
+    pub(crate) fn has_expired(&self) {
         let (session, _) = &mut *self.known.lock();
         session.expirations += 1;
         session.is_registered = false;
