@@ -1,8 +1,9 @@
 //! Runs rounds of faults on a cluster of real processes under load, and checks what its clients saw.
 //!
 //! ```text
-//!   plan (by the seed)  ->  breaker: kill, freeze, cut, fill, wipe, mend
+//!   plan (by the seed)  ->  breaker: kill, freeze, cut, fill, wipe, damage, mend
 //!   our library, librdkafka, raw clients, a maker of topics, an observer  ->  history  ->  rules
+//!   beside them: transactions in a compacted topic, a topic that is replaced, a share group
 //! ```
 //!
 //! A round has its own topic. It starts the load, causes one or two faults, repairs them, waits for the recovery,
@@ -20,16 +21,19 @@ use std::time::{Duration, Instant};
 
 use protocol::ErrorCode;
 use protocol::batch;
+use protocol::messages::CreateTopicsRequest;
+use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
-use crate::cluster::{Cluster, Layout, PartitionView, Role, create_topic};
+use crate::cluster::{Cluster, Layout, PartitionView, Role, text};
 use crate::history::{Chain, Event, History, Limits, Place, now, violations};
 use crate::network::Network;
 use crate::node::{Node, PATIENCE, Target};
 use crate::random::Random;
 use crate::setup;
-use crate::wire::Wire;
+use crate::wire::{Wire, name};
 
 pub mod breaker;
+pub mod compacted;
 pub mod directory;
 pub mod foreign;
 pub mod library;
@@ -37,6 +41,8 @@ pub mod observer;
 pub mod plan;
 pub mod producer;
 pub mod reader;
+pub mod sharers;
+pub mod successors;
 
 use breaker::Breaker;
 use directory::Addresses;
@@ -46,6 +52,7 @@ use observer::Asked;
 use plan::{Step, plan};
 use producer::{Care, Producer};
 use reader::{Ends, Reader, latest, read_whole};
+use sharers::Sharers;
 
 /// Three nodes, each both controller and broker.
 pub const COMBINED: &[Role] = &[Role::Combined; 3];
@@ -85,6 +92,13 @@ const SETTINGS: &[(&str, &str)] = &[
     ("min.insync.replicas", "2"),
     ("default.replication.factor", "3"),
     ("offsets.topic.replication.factor", "3"),
+    ("transaction.state.log.replication.factor", "3"),
+    ("transaction.state.log.min.isr", "2"),
+    ("share.coordinator.state.topic.replication.factor", "3"),
+    ("share.coordinator.state.topic.min.isr", "2"),
+    ("group.share.min.record.lock.duration.ms", "2000"),
+    ("group.share.record.lock.duration.ms", "2000"),
+    ("log.cleaner.backoff.ms", "100"),
     ("log.segment.bytes", "1048576"),
     ("log.index.interval.bytes", "256"),
     ("log.index.size.max.bytes", "2048"),
@@ -103,6 +117,9 @@ pub struct Run {
     /// Number, topic and history of each round so far.
     rounds: Vec<(u64, String, History)>,
 }
+
+/// A client beside the topic of a round. It runs until the flag is set.
+type Beside = Box<dyn FnOnce(&AtomicBool) + Send>;
 
 /// The result of a round.
 pub struct RoundResult {
@@ -177,18 +194,37 @@ impl Run {
         println!("stopped after {:?}", started.elapsed());
     }
 
-    fn create(&mut self, topic: &str, history: &History) {
+    /// Creates a topic with three replicas.
+    fn create_topic(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
+        let config = |(key, value): &(&str, &str)| {
+            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        };
+        let wanted = CreatableTopic::default()
+            .with_name(name(topic))
+            .with_num_partitions(partitions)
+            .with_replication_factor(3)
+            .with_configs(settings.iter().map(config).collect());
+        let request = CreateTopicsRequest::default().with_topics(vec![wanted]).with_timeout_ms(30_000);
         let deadline = Instant::now() + PATIENCE;
         // In ZooKeeper mode, only the controller creates topics.
         for (_, address) in self.brokers.iter().cycle() {
-            let made =
-                Wire::connect(address).and_then(|mut wire| create_topic(&mut wire, topic, PARTITIONS, 3));
+            let answer = Wire::connect(address).and_then(|mut wire| wire.call(7, &request));
+            let made = answer.map(|answer| ErrorCode(answer.topics[0].error_code));
             if let Ok(ErrorCode::NONE | ErrorCode::TOPIC_ALREADY_EXISTS) = made {
                 break;
             }
             assert!(Instant::now() < deadline, "{topic} cannot be created: {made:?}");
             std::thread::sleep(LOOK_AGAIN);
         }
+    }
+
+    /// Whether the clients beside the topic of a round run. Apache Kafka does not keep their rules.
+    fn is_all_ours(&self) -> bool {
+        self.breaker.cluster.nodes.iter().all(|node| node.target() == Target::Ours)
+    }
+
+    fn create(&mut self, topic: &str, history: &History) {
+        self.create_topic(topic, PARTITIONS, &[("segment.ms", "400")]);
         for partition in 0..PARTITIONS {
             let broker = self.brokers[0].0;
             let view =
@@ -216,6 +252,7 @@ impl Run {
         let is_classic = round.is_multiple_of(2) || self.breaker.cluster.has_zookeeper();
         let protocol = if is_classic { "classic" } else { "consumer" };
         let mut recovered = Duration::ZERO;
+        let beside = self.clients_beside(topic, history, random);
         std::thread::scope(|scope| {
             let (stop, watched, ends) = (&writing_ends, &watching_ends, &ends);
             // The flags must also be set if this thread panics. Otherwise the other threads never end.
@@ -235,6 +272,7 @@ impl Run {
             }
             let (maker, prefix) = (random.fork(), format!("made-{topic}"));
             writers.push(scope.spawn(move || observer::make_topics(brokers, &prefix, history, maker, stop)));
+            writers.extend(beside.into_iter().map(|client| scope.spawn(move || client(stop))));
             scope.spawn(|| observer::watch(&nodes, topic, history, watched));
 
             self.break_and_mend(steps, topic, history);
@@ -254,6 +292,29 @@ impl Run {
             assert_eq!(behind, "", "librdkafka's consumer does not reach the ends of {topic}");
         });
         recovered
+    }
+
+    /// Creates the topics beside that of a round, and returns their clients.
+    fn clients_beside(&self, topic: &str, history: &History, random: &mut Random) -> Vec<Beside> {
+        let mut clients: Vec<Beside> = Vec::new();
+        let mut add = |topic: String, client: fn(&Addresses, &str, &History, Random, &AtomicBool)| {
+            let (brokers, history, random) = (self.brokers.clone(), history.clone(), random.fork());
+            clients.push(Box::new(move |stop| client(&brokers, &topic, &history, random, stop)));
+        };
+        if self.is_all_ours() {
+            self.create_topic(&compacted::topic_beside(topic), 1, compacted::SETTINGS);
+            add(compacted::topic_beside(topic), compacted::transact);
+            add(format!("replaced-{topic}"), successors::replace_topic);
+        }
+        // ZooKeeper mode has no share groups.
+        if self.is_all_ours() && !self.breaker.cluster.has_zookeeper() {
+            let shared = format!("shared-{topic}");
+            self.create_topic(&shared, 1, &[]);
+            add(shared, |brokers, topic, history, random, stop| {
+                Sharers::new(brokers, topic, history, random).run(stop)
+            });
+        }
+        clients
     }
 
     /// All nodes, with the port for clients or else that for controllers.
@@ -360,6 +421,9 @@ impl Run {
                 read_whole(process, &place, broker, *end, history);
             }
             self.copy(&place, history);
+        }
+        if self.is_all_ours() {
+            compacted::read_tables(&self.brokers, &compacted::topic_beside(topic), history);
         }
         observer::list_topics(&self.brokers, history);
     }

@@ -3,6 +3,8 @@
 //! The random generator makes all choices, so a seed repeats them. For a log, the result lists the damaged batches.
 //! They are found by comparing the bytes of each batch before and after.
 
+pub mod at_rest;
+
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

@@ -5,9 +5,10 @@
 //! events do not show whether a rule was broken, it counts as kept. For example, a request without an answer may or
 //! may not have had its effect.
 //!
-//! The rules have the names of the usual list of log properties (P1 to P22). Each has its own file with the statement,
+//! The rules have the names of the usual list of log properties (P1 to P22), and go on from there. Each has its own file with the statement,
 //! its source, and a test that the rule finds a violation.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
@@ -31,7 +32,10 @@ pub mod p16_commits_stay;
 pub mod p18_one_leader_per_epoch;
 pub mod p19_topics_stay;
 pub mod p20_replicas_agree;
+pub mod p21_compaction_keeps_outcomes;
 pub mod p22_service_returns;
+pub mod p23_offsets_go_with_their_topic;
+pub mod p24_shared_records_reach_members;
 
 use facts::Facts;
 
@@ -256,6 +260,54 @@ pub enum Event {
         /// The content of the log.
         chain: Chain,
     },
+    /// A transaction in the compacted topic. It ends before the next one begins.
+    Transacted {
+        /// The keys with their values. `None` is a tombstone.
+        writes: Vec<(String, Option<Value>)>,
+        /// `None` if the outcome is unknown.
+        is_committed: Option<bool>,
+    },
+    /// A replica of the compacted topic was read with `read_committed`, after the last transaction.
+    Tabled {
+        /// The node of the replica.
+        node: usize,
+        /// The last value of each key. `None` if the reader did not reach the end.
+        table: Option<BTreeMap<String, Value>>,
+    },
+    /// A client read the offset of a group in the topic that is deleted again and again, and committed another one.
+    Resumed {
+        /// The group.
+        group: String,
+        /// The id that the coordinator had for the topic, before and afterwards.
+        topic: uuid::Uuid,
+        /// The offset that was read; -1 if there was none, `None` after an error.
+        found: Option<i64>,
+        /// The new offset, if it was acknowledged. No other commit has it.
+        committed: Option<i64>,
+    },
+    /// A record for the share group was acknowledged.
+    Queued {
+        /// When it was sent.
+        began: Micros,
+        /// Its offset.
+        offset: i64,
+    },
+    /// A member of the share group got records.
+    Shared {
+        /// When the answer arrived.
+        at: Micros,
+        /// Their offsets and delivery counts.
+        records: Vec<(i64, i16)>,
+        /// False if the member was killed before it accepted them.
+        is_processed: bool,
+    },
+    /// A fetch of a member of the share group failed, or the member was killed while it waited.
+    ShareLost {
+        /// When the request was sent.
+        began: Micros,
+        /// From this time on, the fetch cannot get a record any more.
+        until: Micros,
+    },
     /// A fault was caused.
     Faulted {
         /// When it was caused.
@@ -303,7 +355,7 @@ pub enum TopicEvent {
     /// The topic was deleted.
     Deleted(String),
     /// The topic list of a broker, after all faults were repaired.
-    Listed(std::collections::BTreeMap<String, uuid::Uuid>),
+    Listed(BTreeMap<String, uuid::Uuid>),
 }
 
 /// The list of events. Many threads add to it.
@@ -338,7 +390,7 @@ pub struct Limits {
 
 /// A rule: one property with its statement, its source, and a function that finds violations.
 pub struct Rule {
-    /// The name of the property, P1 to P22.
+    /// The name of the property, such as P1.
     pub name: &'static str,
     /// What must hold.
     pub statement: &'static str,
@@ -363,7 +415,10 @@ pub const RULES: &[Rule] = &[
     p18_one_leader_per_epoch::RULE,
     p19_topics_stay::RULE,
     p20_replicas_agree::RULE,
+    p21_compaction_keeps_outcomes::RULE,
     p22_service_returns::RULE,
+    p23_offsets_go_with_their_topic::RULE,
+    p24_shared_records_reach_members::RULE,
 ];
 
 /// The violations of all rules. Each starts with the name of its rule.

@@ -5,12 +5,15 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
 
+use super::compacted::topic_beside;
 use super::plan::{Kind, Step, Who};
 use crate::cluster::{Cluster, Role, describe_quorum, metadata};
+use crate::damage::at_rest;
 use crate::faults::SmallDisk;
 use crate::history::{Event, History, now};
 use crate::network::{CLIENTS, Network};
-use crate::node::{PATIENCE, is_ready};
+use crate::node::{PATIENCE, Target, is_ready};
+use crate::random::Random;
 use crate::wire::Wire;
 
 /// Texts that a node must never print, whatever the fault.
@@ -33,6 +36,8 @@ pub struct Breaker {
     excused: BTreeSet<usize>,
     /// Nodes whose log directory is empty.
     wiped: BTreeSet<usize>,
+    /// A node whose logs of this topic are damaged before it starts again, with the choices for that.
+    damaged: Option<(usize, String, Random)>,
     /// Nodes that were started again, each with the line of its output where that start begins.
     spawned: BTreeMap<usize, usize>,
     /// The number of output lines of each node that were already checked.
@@ -62,6 +67,7 @@ impl Breaker {
             full: Vec::new(),
             excused: BTreeSet::new(),
             wiped: BTreeSet::new(),
+            damaged: None,
             spawned: BTreeMap::new(),
         }
     }
@@ -110,6 +116,17 @@ impl Breaker {
                 self.kill(hit);
                 self.wiped.insert(hit);
             }
+            Kind::KillAndDamage | Kind::StopAndDamage => {
+                if kind == Kind::KillAndDamage {
+                    self.kill(hit)
+                } else {
+                    self.stop(hit)
+                }
+                // Apache Kafka does not look for such damage.
+                let is_ours = self.cluster.node(hit).target() == Target::Ours;
+                self.damaged = is_ours
+                    .then(|| (hit, topic.to_owned(), Random::new(step.after_ms << 16 | step.lasts_ms)));
+            }
             _ => self.cut(kind, &hits),
         }
         let is_down = |id: &&usize| self.frozen.contains(id) || !self.cluster.node(**id).is_running();
@@ -141,6 +158,14 @@ impl Breaker {
         }
         for id in std::mem::take(&mut self.wiped) {
             self.wipe(id);
+        }
+        if let Some((id, topic, mut random)) = self.damaged.take() {
+            let data = self.cluster.node(id).data();
+            let done = [
+                at_rest::harm_logs(&data, &topic, &mut random),
+                at_rest::harm_txn_indexes(&data, &topic_beside(&topic), &mut random),
+            ];
+            println!("    {}", done.concat().join("; "));
         }
         for (id, node) in (1..).zip(&mut self.cluster.nodes) {
             if !node.is_running() {
@@ -200,7 +225,9 @@ impl Breaker {
             Who::Leader => of_broker(true),
             Who::Follower => of_broker(false),
             // These faults need a broker, because only brokers have data.
-            _ if matches!(kind, Kind::Wipe | Kind::FillData) => any_broker,
+            _ if matches!(kind, Kind::Wipe | Kind::FillData | Kind::KillAndDamage | Kind::StopAndDamage) => {
+                any_broker
+            }
             Who::Controller => self.controller().unwrap_or(any_broker),
             Who::Any(number) => number as usize % self.roles.len() + 1,
         }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::time::Duration;
 
-use crate::cluster::metadata;
+use protocol::messages::FindCoordinatorRequest;
+
+use crate::cluster::{metadata, text};
 use crate::random::Random;
 use crate::wire::Wire;
 
@@ -58,6 +60,13 @@ impl Directory {
         let topic = self.topic.clone();
         let answer = self.with(broker, |wire| metadata(wire, &topic));
         answer.ok().and_then(|answer| usize::try_from(answer.controller_id.0).ok()).unwrap_or(broker)
+    }
+
+    /// The coordinator of a group, as a random broker says.
+    pub fn coordinator(&mut self, group: &str) -> Option<usize> {
+        let (broker, request) = (self.any(), FindCoordinatorRequest::default().with_key(text(group)));
+        let answer = self.with(broker, |wire| wire.call(3, &request)).ok()?;
+        usize::try_from(answer.node_id.0).ok().filter(|_| answer.error_code == 0)
     }
 
     /// Asks one broker for the leaders. An answer with an older epoch than the known one is ignored.

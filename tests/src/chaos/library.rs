@@ -137,6 +137,6 @@ impl Work<'_> {
 }
 
 /// The runtime has no thread of its own, so its sockets are in the network namespace of this thread.
-fn run(work: impl Future<Output = ()>) {
+pub(super) fn run(work: impl Future<Output = ()>) {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime").block_on(work);
 }

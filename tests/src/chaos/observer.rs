@@ -127,7 +127,8 @@ pub fn make_topics(
     }
 }
 
-fn create(wire: &mut Wire, topic: &str) -> io::Result<Uuid> {
+/// Creates a topic with one partition. Returns its id.
+pub(super) fn create(wire: &mut Wire, topic: &str) -> io::Result<Uuid> {
     let topic =
         CreatableTopic::default().with_name(name(topic)).with_num_partitions(1).with_replication_factor(3);
     let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(2_500);

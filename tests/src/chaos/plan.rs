@@ -48,6 +48,10 @@ pub enum Kind {
     FillMetadata,
     /// The node is killed, and its log directory is empty when it starts again.
     Wipe,
+    /// The node is killed, and parts of its logs are cut, removed or changed before it starts again.
+    KillAndDamage,
+    /// The same after a clean stop.
+    StopAndDamage,
     /// All ZooKeeper servers are killed. In ZooKeeper mode, this replaces the faults of a quorum.
     LoseZooKeeper,
 }
@@ -98,8 +102,21 @@ const WEIGHTS: &[(Kind, u64)] = &[
     (Kind::Wipe, 6),
 ];
 
+/// One round in this many damages logs.
+const DAMAGE_EVERY: u64 = 7;
+
 /// Plans the steps of a round.
 pub fn plan(random: &mut Random) -> Vec<Step> {
+    let steps = faults(random);
+    if random.between(0, DAMAGE_EVERY) > 0 || steps[0].kind == Kind::Wipe {
+        return steps;
+    }
+    // The other nodes must have all records, so no other fault may happen. The logs need time for some segments.
+    let step = step(random, &[(Kind::KillAndDamage, 1), (Kind::StopAndDamage, 1)]);
+    vec![Step { after_ms: step.after_ms + 1_200, lasts_ms: step.lasts_ms.max(1_000), ..step }]
+}
+
+fn faults(random: &mut Random) -> Vec<Step> {
     let first = step(random, WEIGHTS);
     // When a node loses its disk, the other nodes must have all records, so no other fault may happen.
     if first.kind == Kind::Wipe || random.between(0, 3) == 0 {
@@ -141,8 +158,8 @@ mod tests {
     #[test]
     fn every_kind_occurs_and_a_seed_repeats() {
         let plans: Vec<_> = (0..400).map(|seed| plan(&mut Random::new(seed))).collect();
-        for (kind, _) in WEIGHTS {
-            assert!(plans.iter().flatten().any(|step| step.kind == *kind), "{kind:?}");
+        for kind in WEIGHTS.iter().map(|(kind, _)| *kind).chain([Kind::KillAndDamage, Kind::StopAndDamage]) {
+            assert!(plans.iter().flatten().any(|step| step.kind == kind), "{kind:?}");
         }
         assert_eq!(plans[7], plan(&mut Random::new(7)));
         assert!(plans.iter().all(|steps| steps.len() == 1 || steps.iter().all(|s| s.kind != Kind::Wipe)));

@@ -1,4 +1,4 @@
-//! Brokers and controllers are killed, frozen or disconnected under load, or their disks are filled or emptied. The
+//! Brokers and controllers are killed, frozen or disconnected under load, or their disks are filled, emptied or damaged. The
 //! observations of the clients must keep all rules.
 //!
 //! - `MINIKAFKA_CHAOS_ROUNDS`: the number of rounds. Every [`ROUNDS_EACH`] rounds use a new cluster. Without
@@ -33,9 +33,9 @@ fn faults_under_load(mode: Mode) {
     report(outcomes);
 }
 
-/// These rounds empty a disk and kill all nodes. With separate controllers, a broker loses everything.
+/// These rounds damage logs, empty a disk and kill all nodes. With separate controllers, a broker loses everything.
 fn few(mode: Mode, seed: u64) -> Vec<RoundResult> {
-    let mut outcomes = rounds(mode, seed, &[8, 81]);
+    let mut outcomes = rounds(mode, seed, &[4, 8, 81]);
     outcomes.extend(rounds(mode, seed, &[51]));
     outcomes
 }
