@@ -85,10 +85,14 @@ async fn transaction(
     commits: bool,
 ) -> client::Result<()> {
     producer.begin()?;
+    let mut deliveries = Vec::new();
     for (key, value) in writes {
         let (record, text) = (Record::to(topic).partition(0).key(key), value.map(|value| value.text(0)));
         let record = if let Some(text) = &text { record.value(text) } else { record };
-        producer.send(record).await?.await?;
+        deliveries.push(producer.send(record).await?);
+    }
+    for delivery in deliveries {
+        delivery.await?;
     }
     tokio::time::sleep(OPEN).await;
     if commits { producer.commit().await } else { producer.abort().await }
