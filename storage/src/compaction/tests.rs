@@ -143,12 +143,16 @@ impl Bench {
     }
 
     fn end(&mut self, producer: i64, abort: bool) {
+        self.end_in_epoch(producer, 0, abort);
+    }
+
+    fn end_in_epoch(&mut self, producer: i64, epoch: i16, abort: bool) {
         if !self.in_txn.remove(&producer) {
             return;
         }
         let mut log = self.log.borrow_mut();
         let mut builder = BatchBuilder::new(log.log_end_offset()).leader_epoch(3);
-        builder = builder.producer(producer, 0, -1).transactional(true).control();
+        builder = builder.producer(producer, epoch, -1).transactional(true).control();
         builder.push_pair(self.now, Some(&[0, 0, 0, u8::from(!abort)]), Some(&[0, 0, 0, 0, 0, 7]));
         log.append_as_follower(&builder.build(), self.now).unwrap();
         let end = log.log_end_offset();
@@ -486,14 +490,14 @@ fn a_snapshot_from_within_a_transaction_does_not_outlive_its_marker() {
         let mut bench = Bench::new();
         bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
         bench.log.borrow_mut().roll(NOW).unwrap();
-        bench.end(TRANSACTIONAL, abort);
-        bench.append(TRANSACTIONAL, &[Some(1)], 0, false);
-        bench.end(TRANSACTIONAL, false);
+        // With a new epoch, nothing of the producer's last batch is kept.
+        bench.end_in_epoch(TRANSACTIONAL, 1, abort);
+        bench.append(-1, &[Some(1)], 0, false);
         bench.log.borrow_mut().roll(NOW).unwrap();
         // The segments are not joined, so the snapshot between them is still at the base of one.
         bench.log.borrow_mut().set_config(LogConfig { segment_bytes: 1, ..config() });
         let left = [(); 3].map(|()| clean_again(&mut bench, i64::MAX));
-        assert_eq!(left, [vec![1, 2, 3], vec![1, 2, 3], vec![2, 3]]);
+        assert_eq!(left, [vec![1, 2], vec![1, 2], vec![2]]);
     }
 }
 

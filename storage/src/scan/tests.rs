@@ -71,7 +71,7 @@ fn a_follower_copies_and_truncates_whole_wrappers() {
         "the name is the first offset of a wrapper"
     );
     for (offset, end) in [(42, 40), (27, 25), (7, 5)] {
-        log.truncate_to(offset).unwrap();
+        log.truncate_to(offset).unwrap().remove().unwrap();
         assert_eq!(log.log_end_offset(), end);
     }
     log.append_as_follower(&OLD[position_of(5)..], START).unwrap();
@@ -110,7 +110,7 @@ fn the_age_of_a_segment_without_timestamps_is_that_of_its_file() {
     let (mut log, _) = Log::open(dir.path(), config, args(false)).unwrap();
     log.set_high_watermark(20);
     for (now_ms, start) in [(START + 1000, 0), (START + 1001, 20)] {
-        log.apply_retention(now_ms).unwrap();
+        log.apply_retention(now_ms).unwrap().remove().unwrap();
         assert_eq!(log.log_start_offset(), start);
     }
 }

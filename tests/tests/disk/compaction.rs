@@ -53,10 +53,15 @@ fn put_in_transaction(cluster: &Cluster, sequence: i32, key: &str) -> i64 {
     send(cluster, "t", batch, Some("id"))
 }
 
-fn end_transaction(cluster: &Cluster, commit: bool) {
+fn end_transaction(cluster: &Cluster, producer_epoch: i16, commit: bool) {
     let topics = vec![WritableTxnMarkerTopic { name: "t".into(), partition_indexes: vec![0] }];
-    let marker =
-        WritableTxnMarker { producer_id: PRODUCER, transaction_result: commit, topics, ..Default::default() };
+    let marker = WritableTxnMarker {
+        producer_id: PRODUCER,
+        producer_epoch,
+        transaction_result: commit,
+        topics,
+        ..Default::default()
+    };
     let response = cluster.wire(1).call(1, &WriteTxnMarkersRequest { markers: vec![marker] });
     assert_eq!(
         response.expect("an answer to WriteTxnMarkers").markers[0].topics[0].partitions[0].error_code,
@@ -110,9 +115,9 @@ fn markers_and_tombstones_wait_for_an_absent_replica(mode: Mode) {
         [0, 1]
     );
     cluster.node_mut(3).stop();
-    end_transaction(&cluster, false);
+    end_transaction(&cluster, 0, false);
     assert_eq!([put(&cluster, "t", "deleted", None), put_in_transaction(&cluster, 1, "committed")], [3, 4]);
-    end_transaction(&cluster, true);
+    end_transaction(&cluster, 0, true);
     // The follower keeps them too: it may be the leader when broker 3 comes back.
     for id in [1, 2] {
         clean_several_times(&cluster, id);
@@ -133,10 +138,9 @@ fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {
     put(&cluster, "t", "first", Some(&large));
     put_in_transaction(&cluster, 0, "aborted");
     let second = put(&cluster, "t", "second", Some(&large));
-    end_transaction(&cluster, false);
-    put_in_transaction(&cluster, 1, "committed");
-    end_transaction(&cluster, true);
-    write_until(&cluster, &[1], 6, &[0, 2, 4, 5]);
+    // With a new epoch, nothing of the producer's last batch is kept.
+    end_transaction(&cluster, 1, false);
+    write_until(&cluster, &[1], 4, &[0, 2]);
     cluster.node_mut(1).kill();
     // The checkpoint is written once a minute, so it may be this old.
     let checkpoint = cluster.node(1).data().join("recovery-point-offset-checkpoint");
