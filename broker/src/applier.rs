@@ -7,6 +7,7 @@ use metadata::delta::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use metadata::quotas::connection_rates;
 use protocol::features::TRANSACTION_VERSION;
+use tokio::runtime::Handle;
 
 use crate::blocking::blocking;
 use crate::bounds;
