@@ -341,8 +341,8 @@ fn offsets(session: &mut ParitySession) {
             session.ask_with(0, &format!("{group:?} {topics:?}"), &request, described);
         }
         for topic in [TOPIC, "missing", ""] {
-            // From Apache Kafka 4.2 on, this request creates the group.
-            for partition in [0, 7].into_iter().filter(|_| group != "nowhere") {
+            // From Apache Kafka 4.2 on, this request creates a group that does not exist.
+            for partition in [0, 7].into_iter().filter(|_| !["nowhere", "g-life"].contains(&group)) {
                 let partition = AlterShareGroupOffsetsRequestPartition::default()
                     .with_partition_index(partition)
                     .with_start_offset(2);
