@@ -133,14 +133,14 @@ in_both_modes!(markers_and_tombstones_wait_for_an_absent_replica);
 fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &EAGER);
     cluster.create_assigned(1, "t", &[&[1]]);
+    put_in_transaction(&cluster, 0, "aborted");
     // These two never share a segment. The transaction is open where the second one begins.
     let large = "v".repeat(600_000);
     put(&cluster, "t", "first", Some(&large));
-    put_in_transaction(&cluster, 0, "aborted");
     let second = put(&cluster, "t", "second", Some(&large));
     // With a new epoch, nothing of the producer's last batch is kept.
     end_transaction(&cluster, 1, false);
-    write_until(&cluster, &[1], 4, &[0, 2]);
+    write_until(&cluster, &[1], 4, &[1, 2]);
     cluster.node_mut(1).kill();
     // The checkpoint is written once a minute, so it may be this old.
     let checkpoint = cluster.node(1).data().join("recovery-point-offset-checkpoint");
