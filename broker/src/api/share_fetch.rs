@@ -39,6 +39,9 @@ use crate::wire::TopicKey;
 /// The acquire mode in which a member never gets more records than it asks for.
 const EXACT: i8 = 1;
 
+/// How many partitions that do not exist a session keeps. This broker may be about to hear of them.
+const UNKNOWN_PARTITIONS: usize = 1_000;
+
 /// A fetch in progress.
 struct ShareFetch {
     ctx: Arc<Context>,
@@ -151,7 +154,22 @@ fn open_session(
         forgotten: forgotten.collect(),
         has_acknowledgements,
     })?;
+    if has_too_many_unknown(ctx, &fetching.partitions) {
+        // A client then opens a new session, with the partitions that it knows now.
+        ctx.shares.end_session(&member, None);
+        return Err(ErrorCode::SHARE_SESSION_NOT_FOUND);
+    }
     Ok((member, fetching.partitions, fetching.guard))
+}
+
+fn has_too_many_unknown(ctx: &Context, partitions: &[TopicPartition]) -> bool {
+    partitions.len() > UNKNOWN_PARTITIONS && {
+        let image = ctx.metadata.image();
+        let is_known = |(id, index): &TopicPartition| {
+            image.topics.by_id(*id).is_some_and(|topic| topic.partition(*index).is_some())
+        };
+        partitions.iter().filter(|partition| !is_known(partition)).count() > UNKNOWN_PARTITIONS
+    }
 }
 
 /// What the member tells of records that it got earlier.

@@ -380,6 +380,30 @@ fn a_fetch_whose_member_has_left_takes_no_records() {
 }
 
 #[test]
+fn a_session_does_not_collect_partitions_that_do_not_exist() {
+    let node = Node::fresh(Target::Ours, &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("a connection");
+    let errors = [0, 1, 2].map(|epoch| {
+        let partitions =
+            (0..600).map(|partition_index| FetchPartition { partition_index, ..Default::default() });
+        let topic =
+            FetchTopic { topic_id: Uuid::from_u128(100 + epoch as u128), partitions: partitions.collect() };
+        let request = ShareFetchRequest {
+            group_id: Some(GROUP.to_owned()),
+            member_id: Some("greedy".to_owned()),
+            share_session_epoch: epoch,
+            topics: vec![topic],
+            ..ShareFetchRequest::default()
+        };
+        ErrorCode(wire.call(1, &request).expect("an answer").error_code)
+    });
+    assert_eq!(
+        errors,
+        [ErrorCode::NONE, ErrorCode::SHARE_SESSION_NOT_FOUND, ErrorCode::SHARE_SESSION_NOT_FOUND]
+    );
+}
+
+#[test]
 fn deleted_records_are_no_lag() {
     if Target::from_env() == Target::Apache {
         // Apache Kafka 4.1 does not tell the lag.
