@@ -16,12 +16,15 @@ use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use metadata::zookeeper::znode::PartitionStateZnode;
 use net::tasks::Tasks;
 use parking_lot::Mutex;
 use storage::DoomedFiles;
 use storage::compaction::{CleanArgs, CleanError, Cleanable};
 use storage::dirs::Checkpoint;
 use storage::log::clean;
+use tokio::runtime::Handle;
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use self::replicated::{Replicated, View};
@@ -38,6 +41,8 @@ use crate::replica::partition::{LockedLog, Partition};
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// Shorter pauses are added up.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
+/// After this time without ZooKeeper, a cleaning goes on and keeps all tombstones and markers.
+const ZOOKEEPER_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Keeps the configured number of workers until the tasks are
 /// cancelled. With `log.cleaner.enable=false`, it ends at once.
@@ -160,6 +165,7 @@ impl Cleaner {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         let settings = self.ctx.settings();
         let memory_bytes = u64::try_from(settings.log_cleaner_dedupe_buffer_size).unwrap_or(0);
+        let replicated_offset = if self.is_confirmed(claim) { claim.replicated_offset } else { 0 };
         let _files = partition.files.lock();
         let work = replicas.pulses().work(partition.log_dir());
         // This is called after every batch, and during pauses.
@@ -169,7 +175,7 @@ impl Cleaner {
         };
         let args = CleanArgs {
             now_ms: clock::now_ms(),
-            replicated_offset: claim.replicated_offset,
+            replicated_offset,
             memory_bytes: memory_bytes / self.threads() as u64,
             load_factor: settings.log_cleaner_io_buffer_load_factor,
             hashers: [RandomState::new(), RandomState::new()],
@@ -186,13 +192,29 @@ impl Cleaner {
                 tracing::info!(
                     partition = %partition.name, from = cleanable.first_dirty_offset, to = cleaned.end_offset,
                     bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after,
-                    replicated_to = claim.replicated_offset, "compacted a log"
+                    replicated_to = replicated_offset, "compacted a log"
                 );
                 self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
                 replicas.write_checkpoint(Checkpoint::Cleaner);
                 self.state.lock().turns.succeeded(id_of(partition));
             }
             Err(error) => self.failed(partition, &error),
+        }
+    }
+
+    /// In ZooKeeper mode, no heartbeat shows that a follower still hears from the controller. So it reads the ISR itself.
+    fn is_confirmed(&self, claim: &Claim) -> bool {
+        let Some(told) = self.ctx.told.as_ref().filter(|_| claim.replicated_offset > 0) else { return true };
+        let Some(state) = claim.partition.try_enter() else { return false };
+        let (is_leader, replicas) = (state.is_leader(), state.replicas.clone());
+        drop(state);
+        is_leader || {
+            let name = &claim.partition.name;
+            let read = told.znodes().read(vec![PartitionStateZnode::path(&name.topic, name.partition)]);
+            let found = Handle::current().block_on(async { timeout(ZOOKEEPER_PATIENCE, read).await });
+            let znode = found.ok().and_then(|mut znodes| znodes.pop()?.1);
+            let state = znode.and_then(|znode| PartitionStateZnode::decode(&znode.data).ok());
+            state.is_some_and(|state| replicas.iter().all(|id| state.isr.contains(id)))
         }
     }
 

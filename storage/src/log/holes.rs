@@ -85,6 +85,10 @@ fn is_thinned(segment: &Segment, from: i64) -> Result<bool, StorageError> {
     let mut scan = BatchScan::new(&file, 0, segment.size(), Depth::Header);
     let mut next_offset = segment.base_offset();
     while let Step::Batch(header) = scan.step().map_err(segment.failed("read", FileKind::Log))? {
+        // A compressed message of an old format has its count inside.
+        let exact =
+            if header.is_wrapper() { file.header_at(scan.position(), segment.size()) } else { Ok(None) };
+        let header = exact.map_err(segment.failed("read", FileKind::Log))?.unwrap_or(header);
         let is_whole = i64::from(header.records_count) == header.next_offset() - next_offset;
         next_offset = header.next_offset();
         if !is_whole && next_offset > from {

@@ -75,6 +75,10 @@ impl WrongEpoch {
 pub(super) fn write_epoch(file: &SegmentFile, position: u64, epoch: i32) -> io::Result<()> {
     let mut header = [0; HEADER_SIZE];
     file.read_at(&mut header, position)?;
+    // The old formats have their checksum in the place of the epoch.
+    if BatchHeader::parse_current(&header).is_err() {
+        return Ok(());
+    }
     patch_leader_epoch(&mut header, epoch);
     file.write_at(&header, position)?;
     file.with_file(File::sync_data)

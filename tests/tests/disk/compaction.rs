@@ -130,6 +130,29 @@ fn markers_and_tombstones_wait_for_an_absent_replica(mode: Mode) {
 in_both_modes!(markers_and_tombstones_wait_for_an_absent_replica);
 
 #[test]
+fn a_replica_that_has_lost_a_tombstone_drops_the_value_too() {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::KRAFT, &EAGER);
+    cluster.node_mut(2).set("log.cleaner.enable", Some("false"));
+    cluster.node_mut(2).restart();
+    cluster.create_assigned(1, "t", &[&[1, 2]]);
+    assert_eq!([put(&cluster, "t", "deleted", Some("value")), put(&cluster, "t", "deleted", None)], [0, 1]);
+    write_until(&cluster, &[1], 2, &[]);
+    cluster.node_mut(2).stop();
+    // Only the value stays.
+    let folder = cluster.node(2).data().join("t-0");
+    let first = folder.join(format!("{:020}.log", 0));
+    let bytes = std::fs::read(&first).expect("the first segment is there");
+    let value = batches(&bytes).next().and_then(Result::ok).expect("the batch of the value").bytes;
+    let files = std::fs::read_dir(&folder).expect("the folder is there").flatten().map(|entry| entry.path());
+    for segment in files.filter(|path| path.extension().is_some_and(|kind| kind == "log")) {
+        std::fs::remove_file(segment).expect("the segment can be removed");
+    }
+    std::fs::write(first, value).expect("the segment can be written");
+    cluster.node_mut(2).start();
+    write_until(&cluster, &[2], 2, &[]);
+}
+
+#[test]
 fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &EAGER);
     cluster.create_assigned(1, "t", &[&[1]]);
