@@ -156,18 +156,31 @@ impl Joining {
             stop: Mutex::new(Some(stop)),
             ended: ended_receiver,
         });
-        let (control, entropy) = (runtime.handle(), entropy()?);
-        let work = async move {
-            let _telling = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
-            run(setup, ZooKeeperStore::start(settings, entropy)).await
-        };
-        own_thread("controller", move || {
-            let result =
-                runtime.block_on(work).inspect_err(|reason| tracing::error!(reason, "The controller failed"));
-            ended.send_replace(Some(result));
-        })?;
+        let control = runtime.handle();
+        run_on_own_thread(runtime, setup, settings, brokers, ended)?;
         Ok((handle, member, control))
     }
+}
+
+/// Runs the loop and the control requests, and reports their end to `ended`.
+fn run_on_own_thread(
+    runtime: OwnRuntime,
+    setup: Setup,
+    settings: Settings,
+    brokers: Brokers,
+    ended: watch::Sender<Option<Result<(), String>>>,
+) -> Result<(), StartError> {
+    let entropy = entropy()?;
+    let work = async move {
+        let _telling = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
+        run(setup, ZooKeeperStore::start(settings, entropy)).await
+    };
+    own_thread("controller", move || {
+        let result =
+            runtime.block_on(work).inspect_err(|reason| tracing::error!(reason, "The controller failed"));
+        ended.send_replace(Some(result));
+    })?;
+    Ok(())
 }
 
 /// The limits of the connections to brokers.
