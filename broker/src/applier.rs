@@ -47,8 +47,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let turn = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
-    let zookeeper = ctx.told.as_ref().map(ToldMetadata::znodes);
-    Handle::current().block_on(ctx.groups.metadata_coming(delta, image.clone(), zookeeper));
+    let znodes = ctx.told.as_ref().map(ToldMetadata::znodes);
+    Handle::current().block_on(ctx.groups.metadata_coming(delta, image.clone(), znodes));
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));

@@ -16,7 +16,6 @@ use std::hash::RandomState;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use metadata::zookeeper::znode::PartitionStateZnode;
 use net::tasks::Tasks;
 use parking_lot::Mutex;
 use storage::DoomedFiles;
@@ -42,7 +41,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// Shorter pauses are added up.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
 /// After this time without ZooKeeper, a cleaning goes on and keeps all tombstones and markers.
-const ZOOKEEPER_PATIENCE: Duration = Duration::from_secs(2);
+const ISR_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Keeps the configured number of workers until the tasks are
 /// cancelled. With `log.cleaner.enable=false`, it ends at once.
@@ -209,12 +208,9 @@ impl Cleaner {
         let (is_leader, replicas) = (state.is_leader(), state.replicas.clone());
         drop(state);
         is_leader || {
-            let name = &claim.partition.name;
-            let read = told.znodes().read(vec![PartitionStateZnode::path(&name.topic, name.partition)]);
-            let found = Handle::current().block_on(async { timeout(ZOOKEEPER_PATIENCE, read).await });
-            let znode = found.ok().and_then(|mut znodes| znodes.pop()?.1);
-            let state = znode.and_then(|znode| PartitionStateZnode::decode(&znode.data).ok());
-            state.is_some_and(|state| replicas.iter().all(|id| state.isr.contains(id)))
+            let read = async { timeout(ISR_PATIENCE, told.stored_isr(&claim.partition.name)).await };
+            let isr = Handle::current().block_on(read).ok().flatten();
+            isr.is_some_and(|isr| replicas.iter().all(|id| isr.contains(id)))
         }
     }
 

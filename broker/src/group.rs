@@ -191,8 +191,8 @@ pub trait TopicLookup: Send + Sync + 'static {
     /// All metadata of the cluster.
     fn metadata(&self) -> Arc<MetadataImage>;
 
-    /// Whether the cluster is in ZooKeeper mode. The records then have the formats of Apache Kafka 3.9.
-    fn is_zookeeper_mode(&self) -> bool {
+    /// Whether the controller tells this broker of the metadata, as in ZooKeeper mode. The records then have the formats of Apache Kafka 3.9.
+    fn is_told(&self) -> bool {
         false
     }
 }

@@ -221,7 +221,7 @@ impl TopicLookup for MetadataCache {
         self.image()
     }
 
-    fn is_zookeeper_mode(&self) -> bool {
+    fn is_told(&self) -> bool {
         self.is_told()
     }
 }

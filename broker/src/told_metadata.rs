@@ -19,12 +19,14 @@ use std::time::Duration;
 use metadata::image::ConfigResource;
 use metadata::local::LocalChanges;
 use metadata::zookeeper::Znode;
+use metadata::zookeeper::znode::PartitionStateZnode;
 use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::messages::{
     LeaderAndIsrRequest, LeaderAndIsrResponse, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
 };
+use storage::TopicPartition;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -210,6 +212,13 @@ impl ToldMetadata {
     /// The way to read in ZooKeeper.
     pub(crate) fn znodes(&self) -> Arc<dyn ZnodeReader> {
         self.shared.znodes.clone()
+    }
+
+    /// The ISR of a partition as ZooKeeper has it, whatever this broker was told.
+    pub(crate) async fn stored_isr(&self, name: &TopicPartition) -> Option<Vec<i32>> {
+        let path = PartitionStateZnode::path(&name.topic, name.partition);
+        let znode = self.shared.znodes.read(vec![path]).await.pop()?.1?;
+        PartitionStateZnode::decode(&znode.data).ok().map(|state| state.isr)
     }
 
     /// The roles of all replicas here.

@@ -33,7 +33,7 @@ pub(super) struct Seen {
 impl ClusterView {
     pub(super) fn new(topics: Arc<dyn TopicLookup>) -> Self {
         Self {
-            known: RwLock::new(KnownTopics::new(topics.is_zookeeper_mode())),
+            known: RwLock::new(KnownTopics::new(topics.is_told())),
             missing: OnceLock::new(),
             topics,
             topics_changed: AtomicI64::new(-1),

@@ -14,7 +14,7 @@ use super::classic::{StoredGroup, StoredMember};
 use super::offsets::CommittedOffset;
 
 /// The newest version of an offset's value that Apache Kafka 3.9 writes. It has no topic id.
-const ZOOKEEPER_OFFSET_VERSION: i16 = 3;
+const OFFSET_VERSION_OF_3_9: i16 = 3;
 
 /// The record of a committed offset.
 pub(super) fn offset(
@@ -22,7 +22,7 @@ pub(super) fn offset(
     topic: &str,
     partition: i32,
     committed: &CommittedOffset,
-    is_zookeeper_mode: bool,
+    is_told: bool,
 ) -> Result<Entry, ErrorCode> {
     let value = OffsetCommitValue {
         offset: committed.offset,
@@ -33,7 +33,7 @@ pub(super) fn offset(
         topic_id: committed.topic_id,
     };
     let record = OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value));
-    let newest = if is_zookeeper_mode { ZOOKEEPER_OFFSET_VERSION } else { i16::MAX };
+    let newest = if is_told { OFFSET_VERSION_OF_3_9 } else { i16::MAX };
     entry_in(record.value_version().min(newest), &record)
 }
 

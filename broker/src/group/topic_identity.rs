@@ -68,8 +68,8 @@ impl Named {
 }
 
 impl KnownTopics {
-    pub(super) fn new(is_zookeeper_mode: bool) -> Self {
-        Self { may_lack_topics: is_zookeeper_mode, ..Self::default() }
+    pub(super) fn new(is_told: bool) -> Self {
+        Self { may_lack_topics: is_told, ..Self::default() }
     }
 
     /// Takes the next metadata. Returns the new topics of which ZooKeeper must tell when they were created.

@@ -134,8 +134,7 @@ impl Shard {
         self.check_committer(group_id, &request, cx)?;
         let mut committed = Vec::with_capacity(request.offsets.len());
         let mut entries = Vec::with_capacity(request.offsets.len());
-        let (image, is_zookeeper_mode) =
-            (self.cluster.topics.metadata(), self.cluster.topics.is_zookeeper_mode());
+        let (image, is_told) = (self.cluster.topics.metadata(), self.cluster.topics.is_told());
         for of_topic in request.offsets.chunk_by(|a, b| a.topic == b.topic) {
             let topic_id = match image.topics.by_name(of_topic[0].topic) {
                 Some(topic) => topic.id,
@@ -156,7 +155,7 @@ impl Shard {
                     record_offset: 0,
                     topic_id,
                 };
-                entries.push(records::offset(group_id, topic, partition, &value, is_zookeeper_mode)?);
+                entries.push(records::offset(group_id, topic, partition, &value, is_told)?);
                 committed.push((topic, partition, value));
             }
         }

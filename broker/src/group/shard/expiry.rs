@@ -103,9 +103,9 @@ impl Shard {
             }
         }
         drop(known);
-        if let Some(zookeeper) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
+        if let Some(lookups) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
             // The receiver is gone only while the node stops.
-            let _ = zookeeper.send(missing.into_iter().collect());
+            let _ = lookups.send(missing.into_iter().collect());
         }
         by_group.iter().try_for_each(|(group, partitions)| self.tombstone_offsets(group, partitions, cx))
     }

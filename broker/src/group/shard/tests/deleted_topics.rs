@@ -13,7 +13,7 @@ use crate::transaction_marker::TransactionMarker;
 /// Topics that come and go.
 struct Changing {
     image: ArcSwap<MetadataImage>,
-    is_zookeeper_mode: bool,
+    is_told: bool,
 }
 
 impl TopicLookup for Changing {
@@ -25,8 +25,8 @@ impl TopicLookup for Changing {
         self.image.load_full()
     }
 
-    fn is_zookeeper_mode(&self) -> bool {
-        self.is_zookeeper_mode
+    fn is_told(&self) -> bool {
+        self.is_told
     }
 }
 
@@ -40,8 +40,8 @@ struct Broker {
 
 impl Broker {
     /// A broker with the topics `t` and `u`.
-    fn new(is_zookeeper_mode: bool, skew_ms: i64) -> Self {
-        let topics = Arc::new(Changing { image: ArcSwap::default(), is_zookeeper_mode });
+    fn new(is_told: bool, skew_ms: i64) -> Self {
+        let topics = Arc::new(Changing { image: ArcSwap::default(), is_told });
         let mut world = World::new();
         world.shard.cluster = Arc::new(ClusterView::new(topics.clone()));
         let mut broker = Self { world, topics, skew_ms };
@@ -112,7 +112,7 @@ impl Broker {
 }
 
 fn both_modes() -> [Broker; 2] {
-    [false, true].map(|is_zookeeper_mode| Broker::new(is_zookeeper_mode, 0).with_offsets())
+    [false, true].map(|is_told| Broker::new(is_told, 0).with_offsets())
 }
 
 #[test]
@@ -145,10 +145,10 @@ fn offsets_are_hidden_at_once_and_go_when_the_log_works() {
 
 #[test]
 fn a_new_coordinator_finds_a_deletion_that_nobody_has_seen() {
-    for is_zookeeper_mode in [false, true] {
+    for is_told in [false, true] {
         // With a retention time of its own, an offset has the oldest format in both modes.
         for retention_ms in [None, Some(60_000)] {
-            let mut broker = Broker::new(is_zookeeper_mode, 0).with_offsets();
+            let mut broker = Broker::new(is_told, 0).with_offsets();
             let request = CommitRequest { retention_ms, ..commit_of("t", 7) };
             broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
             broker.load();
@@ -182,8 +182,8 @@ fn only_zookeeper_can_confirm_that_a_missing_topic_is_deleted() {
 
 #[test]
 fn clocks_that_differ_cost_no_offset() {
-    for (is_zookeeper_mode, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
-        let mut broker = Broker::new(is_zookeeper_mode, skew_ms).with_offsets();
+    for (is_told, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
+        let mut broker = Broker::new(is_told, skew_ms).with_offsets();
         broker.load();
         assert_eq!(broker.shown(), [5, 6]);
         broker.delete("t");
