@@ -491,7 +491,9 @@ impl Api {
                 ));
             }
         };
-        connection.kept = Kept::bytes(kept_bytes);
+        // What a member waits with is in the memory for members. Nobody can hurry a rebalance, so it must not end for memory.
+        let is_of_member = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
+        connection.kept = Kept::bytes(if is_of_member { 0 } else { kept_bytes });
         let request = Request { ctx, connection, header, frame };
         match self.handler {
             Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),

@@ -100,6 +100,11 @@ impl Account {
         self.holding.bytes() > 0
     }
 
+    /// Whether this is the one connection that may go beyond the limit.
+    pub(crate) fn is_beyond(&self) -> bool {
+        self.holding.is_beyond()
+    }
+
     /// Whether [`Account::ask`] has said no, and not yes since then.
     pub(crate) fn is_waiting(&self) -> bool {
         self.holding.is_waiting()
@@ -107,7 +112,7 @@ impl Account {
 
     /// Whether there is so much room that a request of this size need not ask.
     pub(crate) fn has_free_pass(&self, size: usize) -> bool {
-        size < self.half.free_pass.load(Ordering::Relaxed) && !self.is_waiting() && !self.holding.is_beyond()
+        size < self.half.free_pass.load(Ordering::Relaxed) && !self.is_waiting() && !self.is_beyond()
     }
 
     /// Takes the memory for a request. If there is none, `waker` tells when to ask again.

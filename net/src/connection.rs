@@ -359,7 +359,7 @@ impl<S: Service> Connection<S> {
 
     /// Applies the rules about time. Returns the time of the next check, or `None` if nobody needs the connection any more.
     fn check(&mut self, now: Instant) -> Result<Option<Instant>, End> {
-        self.check_memory(now, 0.0)?;
+        self.check_memory(now, 1.0)?;
         let deadline = self.deadline();
         // Only after the idle time: a producer with `acks=0` may leave while its records wait for their turn.
         if now >= deadline && !self.parked.is_empty() && self.is_abandoned() {
@@ -370,13 +370,15 @@ impl<S: Service> Connection<S> {
         Ok((now < deadline || !self.parked.is_empty()).then_some(next))
     }
 
-    /// Gives back memory that others need. An error ends the connection. `sent` is the part of the outbox that has left.
+    /// Gives back memory that others need. An error ends the connection. `sent` is the part of the outbox that has left, or 1.
     fn check_memory(&mut self, now: Instant, sent: f64) -> Result<(), End> {
         let held = |account: &Account, done| {
             account.is_counted().then(|| Held { pressure: account.pressure(), done })
         };
         let come = self.read.len() as f64 / self.read.first_frame_bytes().max(self.read.len()).max(1) as f64;
         let (frame, kept) = (held(&self.frames, come), held(&self.kept, sent));
+        // Frames that this node holds back are not slow, and may have records. But they must not keep the way beyond the limit.
+        let frame = frame.filter(|_| self.has_room() || self.frames.is_beyond());
         let frame = self.patience.check_frame(now, self.missing(), frame);
         frame.and(self.patience.check_kept(now, kept)).map_err(|reason| End::Refused(reason.to_owned()))?;
         self.answer_early_if_pressed();

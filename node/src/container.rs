@@ -19,6 +19,7 @@ mod variables;
 pub(crate) mod wait;
 pub(crate) mod zookeeper_shell;
 
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{fs, io};
@@ -102,6 +103,14 @@ fn fail(error: &ContainerError) -> ExitCode {
 
 /// All steps in one process.
 fn run_node() -> ExitCode {
+    if let Some(options) = bitnami::options_with_jaas_file(&environment(), |path| Path::new(path).is_file()) {
+        // The node reads its options from the environment, as after the script of the image with a shell.
+        let again = |program| {
+            Command::new(program).args(std::env::args_os().skip(1)).env("KAFKA_OPTS", options).exec()
+        };
+        let error = crate::machine::program().map_or_else(|error| error, again);
+        return fail(&ContainerError::file(Path::new("minikafka"), &error));
+    }
     let prepared = || -> Result<_, ContainerError> {
         let environment = environment();
         let properties = translated(&environment)?;

@@ -158,10 +158,14 @@ impl Fetch {
             .filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok())
             .map(|partition| partition.waiters.add(wait, waits_for))
             .collect();
-        while !wait.is_abandoned() {
+        loop {
             // From here on, every new byte wakes this fetch. So nothing is missed between the read and the sleep.
             wait.expect(0);
-            let results = read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
+            let mut results = read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
+            if wait.is_abandoned() {
+                // Records would count for the client's quota, and in the metrics.
+                results.iter_mut().for_each(|result| result.slice = None);
+            }
             if is_enough(&results, self.min_bytes) || wait.is_ended() {
                 return results;
             }
@@ -173,7 +177,6 @@ impl Fetch {
                 wait.end();
             }
         }
-        Vec::new()
     }
 
     /// Drops the results of partitions whose right was taken away during the wait.

@@ -50,7 +50,17 @@ pub(super) fn take(
             );
             truncate(ctx, partition, &mut state, Truncation::To(to))
         }
-        FollowerVerdict::Append => append(ctx, partition, state, data),
+        // Only now: the leader has shown that it lives, and it does not take this replica for one in sync.
+        FollowerVerdict::Append if state.may_lack_markers && asked.offset < data.high_watermark => {
+            state.may_lack_markers = false;
+            tracing::warn!("{}: the whole compacted log is fetched again", partition.name);
+            let start = state.log.log_start_offset();
+            truncate(ctx, partition, &mut state, Truncation::To(start))
+        }
+        FollowerVerdict::Append => {
+            state.may_lack_markers = false;
+            append(ctx, partition, state, data)
+        }
         FollowerVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
         FollowerVerdict::Refused(ErrorCode::FENCED_LEADER_EPOCH) => {
             tracing::info!("{}: the leader has a newer epoch than {}", partition.name, asked.leader_epoch);

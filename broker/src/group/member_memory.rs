@@ -28,6 +28,9 @@ const PARTS: [(usize, usize); 3] = [(usize::MAX, 6), (128 << 10, 1), (8 << 10, 1
 /// principal. With 3, it gets three quarters of what the others leave. An account may have more than those within it.
 const FACTORS: [usize; 5] = [3, 3, 7, 15, 31];
 
+/// The least factor for what a whole group has. New members are refused first, so those that have joined can get their assignment.
+const WHOLE_GROUP_FACTOR: usize = 7;
+
 /// The accounts of a charge, in the order of [`FACTORS`]. They are hashes with a secret key.
 type Accounts = [u64; FACTORS.len()];
 
@@ -54,13 +57,13 @@ pub(super) struct Charge {
 }
 
 impl Part {
-    fn has_room(&self, accounts: &Accounts, bytes: usize) -> bool {
+    fn has_room(&self, accounts: &Accounts, bytes: usize, least_factor: usize) -> bool {
         let Some(left) = self.free.checked_sub(bytes).filter(|_| bytes <= self.largest) else { return false };
         let held = |account| self.held.get(account).copied().unwrap_or(0);
         accounts
             .iter()
             .zip(FACTORS)
-            .all(|(account, factor)| held(account) + bytes <= left.saturating_mul(factor))
+            .all(|(account, factor)| held(account) + bytes <= left.saturating_mul(factor.max(least_factor)))
     }
 
     fn take(&mut self, accounts: &Accounts, bytes: usize) {
@@ -109,13 +112,33 @@ impl Charge {
     /// Makes this a charge of at least `bytes`. If it grows, `client` pays for all of it. Returns false, and changes nothing,
     /// if the client or the group has its share already.
     pub(super) fn raise(&mut self, bytes: usize, group: &str, client: ClientContext<'_>) -> bool {
+        self.raise_with(0, bytes, group, client)
+    }
+
+    /// Like [`Charge::raise`], for an assignment or a topology.
+    pub(super) fn raise_for_whole_group(
+        &mut self,
+        bytes: usize,
+        group: &str,
+        client: ClientContext<'_>,
+    ) -> bool {
+        self.raise_with(WHOLE_GROUP_FACTOR, bytes, group, client)
+    }
+
+    fn raise_with(
+        &mut self,
+        least_factor: usize,
+        bytes: usize,
+        group: &str,
+        client: ClientContext<'_>,
+    ) -> bool {
         if bytes <= self.bytes {
             return true;
         }
         let accounts = self.memory.accounts(group, client);
         let mut parts = self.memory.parts.lock();
         parts[self.part].give_back(&self.accounts, self.bytes);
-        let found = parts.iter().position(|part| part.has_room(&accounts, bytes));
+        let found = parts.iter().position(|part| part.has_room(&accounts, bytes, least_factor));
         if let Some(part) = found {
             (self.bytes, self.part, self.accounts) = (bytes, part, accounts);
         }

@@ -76,6 +76,8 @@ pub(crate) struct PartitionState<L = Log> {
     pub(crate) flushed_at_ms: i64,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a follower.
     loss: Loss,
+    /// The log is compacted, and has lost records. The leader may have removed a marker or a tombstone among them.
+    pub(crate) may_lack_markers: bool,
     /// A new high watermark of which [`Partition::on_commit`] has not been told. That happens when the lock is free.
     untold_commit: Option<i64>,
 }
@@ -197,6 +199,7 @@ impl<L: ReplicaLog> Partition<L> {
                 agreed_in: -1,
                 flushed_at_ms,
                 loss,
+                may_lack_markers: false,
                 untold_commit: None,
             }),
             waiters: Arc::new(Waiters::default()),

@@ -24,9 +24,9 @@ pub(crate) enum Pressure {
     None,
     /// It should give back what costs nothing to give back.
     Some,
-    /// It is beyond the limit, and another connection waits.
-    Beyond,
-    /// It must be quick, or end.
+    /// It must make progress, or end.
+    Much,
+    /// Another client waits for its memory. It must be quick, or end.
     High,
 }
 
@@ -92,6 +92,8 @@ pub(super) struct Ledger {
     /// The client that was beyond the limit last. Any other comes first.
     last_beyond: Option<u64>,
     waiters: VecDeque<Waiter>,
+    /// The number of waiters of each client that has any.
+    waiting_clients: HashMap<u64, usize>,
 }
 
 impl Ledger {
@@ -117,7 +119,10 @@ impl Ledger {
         let place = holding.is_waiting.then(|| self.waiters.iter_mut().find(|w| w.connection == connection));
         match place.flatten() {
             Some(known) => *known = waiter,
-            None => self.waiters.push_back(waiter),
+            None => {
+                self.waiters.push_back(waiter);
+                *self.waiting_clients.entry(client).or_default() += 1;
+            }
         }
         holding.is_waiting = true;
         if !fits && self.next_beyond().is_none_or(|next| next.connection != connection) {
@@ -146,12 +151,14 @@ impl Ledger {
     pub(super) fn pressure(&self, holding: &Holding) -> Pressure {
         if holding.is_beyond {
             let others = self.waiters.len() - usize::from(holding.is_waiting);
-            return if others > 0 { Pressure::Beyond } else { Pressure::Some };
+            return if others > 0 { Pressure::Much } else { Pressure::Some };
         }
         let (own, ceiling) = (self.held_by(holding.client), self.ceiling(holding.bytes));
+        let waits_other_client = self.waiting_clients.keys().any(|client| *client != holding.client);
         match self.used + own {
             _ if own.saturating_mul(self.clients.len()) < self.used => Pressure::None,
-            load if load > ceiling - self.limit / 8 => Pressure::High,
+            load if load > ceiling - self.limit / 8 && waits_other_client => Pressure::High,
+            load if load > ceiling - self.limit / 8 => Pressure::Much,
             load if load > ceiling / 2 => Pressure::Some,
             _ => Pressure::None,
         }
@@ -169,7 +176,8 @@ impl Ledger {
     /// Whether there is room for a request, if others of its client take `promised` bytes first.
     fn fits(&self, waiter: &Waiter, promised: usize) -> bool {
         if waiter.size <= OWN_BYTES {
-            return self.used <= self.limit;
+            // Its response can be large. So even small requests must leave room for other clients.
+            return self.used <= self.limit && self.held_by(waiter.client) <= self.limit / 8 * 5;
         }
         let more = waiter.more.saturating_add(promised).saturating_mul(2);
         (self.used + self.held_by(waiter.client)).saturating_add(more) <= self.ceiling(waiter.size)
@@ -198,6 +206,9 @@ impl Ledger {
             && let Some(at) = self.waiters.iter().rposition(|w| w.connection == holding.connection)
         {
             self.waiters.remove(at);
+            if let Some(count @ 2..) = self.waiting_clients.remove(&holding.client) {
+                self.waiting_clients.insert(holding.client, count - 1);
+            }
             // The next one may have stood behind this one.
             self.next_beyond().inspect(|next| next.waker.wake_by_ref());
         }

@@ -28,7 +28,7 @@ pub(super) enum Missing {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Held {
     pub(super) pressure: Pressure,
-    /// The part of the frame that has come, or of the responses that has left: from 0 to 1.
+    /// How much of its part the peer has done, from 0 to 1: to send the frame, or to read the responses.
     pub(super) done: f64,
 }
 
@@ -113,7 +113,7 @@ fn keep_to_schedule(
     let whole = match pressure {
         Pressure::None | Pressure::Some => return Ok(()),
         // Long enough for the largest request on a slow link, and still within the time limit of the one that waits.
-        Pressure::Beyond => limit * 2 / 3,
+        Pressure::Much => limit * 2 / 3,
         Pressure::High => limit / 6,
     };
     match taken >= whole.mul_f64(HEAD_START + done) {
@@ -149,8 +149,8 @@ mod tests {
         assert_eq!(stalled(Missing::Bytes, Pressure::Some, 0.0), None);
         assert_eq!(stalled(Missing::Bytes, Pressure::High, 0.0), Some(200));
         assert_eq!(stalled(Missing::Bytes, Pressure::High, 0.5), Some(2_700));
-        assert_eq!(stalled(Missing::Bytes, Pressure::Beyond, 0.0), Some(800));
-        assert_eq!(stalled(Missing::Nothing, Pressure::Beyond, 1.0), Some(20_800));
+        assert_eq!(stalled(Missing::Bytes, Pressure::Much, 0.0), Some(800));
+        assert_eq!(stalled(Missing::Nothing, Pressure::Much, 1.0), Some(20_800));
         assert_eq!(stalled(Missing::Memory, Pressure::High, 0.0), Some(30_000), "the node is the slow one");
         let in_four_seconds =
             |ms| (ms < 4_000).then_some(Held { pressure: Pressure::High, done: ms as f64 / 4e3 });

@@ -393,6 +393,24 @@ async fn requests_that_wait_for_ever_make_room_for_others() {
     }
 }
 
+#[tokio::test]
+async fn frames_that_wait_for_their_turn_are_not_closed_as_slow() {
+    let server = serve(1, impatient(Duration::from_millis(300)), quotas(100), 8 << 20).await;
+    let mut held = server.connect(0).await;
+    held.write_all(&[frame(b"w"), frame(&[b'x'; 30_000])].concat()).await.unwrap();
+    server.wait_for_memory(|used| used >= 30_000).await;
+    // Each of these is closed for its slowness, long after the time in which the first connection would have been.
+    for _ in 0..3 {
+        let mut slow = Vec::new();
+        for _ in 0..40 {
+            slow.push(server.connect(0).await);
+            slow.last_mut().unwrap().write_all(&frame(&[b'x'; 70_000])[..69_000]).await.unwrap();
+        }
+        assert!(is_closed(&mut slow[0]).await);
+    }
+    assert!(timeout(A_WHILE, held.read_u8()).await.is_err(), "it is still open");
+}
+
 async fn answer_of_fetch(stream: &mut TcpStream) -> Vec<u8> {
     let mut answer = vec![0; 8];
     timeout(SOON, stream.read_exact(&mut answer)).await.unwrap().unwrap();

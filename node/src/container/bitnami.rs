@@ -31,6 +31,9 @@ const IN_FILES: [&str; 12] = [
 const ABOUT_LOGINS: [&str; 6] =
     ["advertised.listeners", "controller.", "inter.broker.listener", "listener", "sasl.", "security."];
 
+/// The option of a JVM that names a JAAS file.
+const JAAS_OPTION: &str = "java.security.auth.login.config";
+
 /// The password of the image for users without one.
 const DEFAULT_PASSWORD: &str = "bitnami";
 
@@ -55,6 +58,12 @@ pub(super) fn mounted(
                 .or_insert_with(|| text.trim_end_matches(['\r', '\n']).to_owned());
         }
     }
+    // Older versions of the image have one user, and these names.
+    for name in ["KAFKA_CLIENT_USER", "KAFKA_CLIENT_PASSWORD"] {
+        if let Some(value) = variables.remove(name) {
+            variables.entry(format!("{name}S")).or_insert(value);
+        }
+    }
     for (name, value) in variables.iter().filter(|(_, value)| !value.is_empty()) {
         let remedy = match name.as_str() {
             "KAFKA_OPTS_FILE" => "set KAFKA_OPTS",
@@ -74,6 +83,14 @@ pub(super) fn mounted(
     }
     stores::add(&mut variables, &read)?;
     Ok(variables)
+}
+
+/// `KAFKA_OPTS` with the JAAS file that is mounted in one of the image's places for it. `None` if there is none, or one is named.
+pub(super) fn options_with_jaas_file(variables: &Pairs, exists: impl Fn(&str) -> bool) -> Option<String> {
+    let options = variables.get("KAFKA_OPTS").map_or("", |options| options);
+    let folders = ["/opt/bitnami/kafka/config", "/opt/bitnami/kafka/conf", "/bitnami/kafka/config"];
+    let file = folders.iter().map(|folder| format!("{folder}/kafka_jaas.conf")).find(|file| exists(file))?;
+    (!options.contains(JAAS_OPTION)).then(|| format!("{options} -D{JAAS_OPTION}={file}"))
 }
 
 /// A user with a password.
@@ -100,7 +117,7 @@ impl Users {
     ///
     /// The lists of users and passwords do not fit together.
     pub(super) fn of(variables: &Pairs, has_own_file: bool) -> Result<Option<Self>, String> {
-        let has_jaas_file = variables.values().any(|value| value.contains("java.security.auth.login.config"));
+        let has_jaas_file = variables.values().any(|value| value.contains(JAAS_OPTION));
         if has_jaas_file || !Family::of(variables.keys().map(String::as_str)).has_users {
             return Ok(None);
         }
@@ -113,7 +130,8 @@ impl Users {
         };
         let names = list(get("KAFKA_CLIENT_USERS").unwrap_or("user"));
         let passwords = get("KAFKA_CLIENT_PASSWORDS").or(default.filter(|_| !has_jaas && !names.is_empty()));
-        let passwords = passwords.map(list);
+        // An empty variable gives nobody a login. It is often an unset `${…}` in a file that needs none.
+        let passwords = passwords.map(list).filter(|passwords| !passwords.is_empty());
         if passwords.as_ref().is_some_and(|passwords| passwords.len() != names.len()) {
             return Err(
                 "KAFKA_CLIENT_PASSWORDS needs one password for each user of KAFKA_CLIENT_USERS".to_owned()
@@ -129,7 +147,10 @@ impl Users {
             let password = password.filter(|password| !password.is_empty())?;
             Some(User { name: name.to_owned(), password: password.to_owned() })
         };
-        let (broker, controller) = (one("INTER_BROKER", "user"), one("CONTROLLER", "controller_user"));
+        // The listener between brokers accepts the clients anyway.
+        let first_client = || clients.first().filter(|_| get("KAFKA_INTER_BROKER_USER").is_none()).cloned();
+        let broker = one("INTER_BROKER", "user").or_else(first_client);
+        let controller = one("CONTROLLER", "controller_user");
         Ok(Some(Self { clients, broker, controller, has_jaas }))
     }
 }
@@ -200,7 +221,7 @@ pub(super) fn check_trust(properties: &Pairs) -> Result<(), String> {
 ///
 /// # Errors
 ///
-/// There is such a listener, and nobody could log in.
+/// There is such a listener, and nobody could log in, or the controllers could not.
 pub(super) fn add_users(users: &Users, properties: &mut Pairs) -> Result<(), String> {
     let names = listeners_with("SASL_", properties);
     let Some(first) = names.first() else { return Ok(()) };
@@ -229,6 +250,12 @@ pub(super) fn add_users(users: &Users, properties: &mut Pairs) -> Result<(), Str
         } else {
             (None, users.clients.clone())
         };
+        let has_peers = properties.get("controller.quorum.voters").is_some_and(|voters| voters.contains(','));
+        if is_of_controllers && has_peers && own.is_none() && !users.has_jaas {
+            return Err(format!(
+                "Listener {name} has SASL, and the controllers have no login. Set KAFKA_CONTROLLER_PASSWORD"
+            ));
+        }
         for mechanism in mechanisms.split(',').map(str::trim) {
             let key = format!("{prefix}.{}.sasl.jaas.config", mechanism.to_lowercase());
             properties.entry(key).or_insert_with(|| login_module(mechanism, own, &accepted));
@@ -336,10 +363,45 @@ mod tests {
         let own = ("KAFKA_CFG_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG", "…");
         assert!(users(&[own]).unwrap().unwrap().clients.is_empty());
         assert!(users(&[("KAFKA_OPTS", "-Djava.security.auth.login.config=/jaas")]).unwrap().is_none());
-        assert!(
-            users(&[("KAFKA_CLIENT_USERS", "a,b")]).is_err()
-                && users(&[("KAFKA_CLIENT_PASSWORDS", "")]).is_err()
+        assert!(users(&[("KAFKA_CLIENT_USERS", "a,b")]).is_err());
+        assert!(users(&[("KAFKA_CLIENT_PASSWORDS", "")]).unwrap().unwrap().clients.is_empty());
+    }
+
+    #[test]
+    fn without_the_default_login_brokers_have_that_of_the_first_client() {
+        let mixed = [
+            ("KAFKA_INTER_BROKER_LISTENER_NAME", "INTERNAL"),
+            ("KAFKA_CLIENT_USERS", "alice"),
+            ("KAFKA_CLIENT_PASSWORDS", "secret"),
+        ];
+        let users = users(&mixed).unwrap().unwrap();
+        assert_eq!(
+            users.broker.as_ref().map(|user| (&*user.name, &*user.password)),
+            Some(("alice", "secret"))
         );
+        let properties = |voters| {
+            pairs(&[
+                ("listeners", "CONTROLLER://:9093"),
+                ("listener.security.protocol.map", "CONTROLLER:SASL_PLAINTEXT"),
+                ("controller.listener.names", "CONTROLLER"),
+                ("controller.quorum.voters", voters),
+            ])
+        };
+        assert!(add_users(&users, &mut properties("1@a:9093")).is_ok());
+        let refusal = add_users(&users, &mut properties("1@a:9093,2@b:9093")).unwrap_err();
+        assert!(refusal.contains("KAFKA_CONTROLLER_PASSWORD"), "{refusal}");
+    }
+
+    #[test]
+    fn a_mounted_jaas_file_counts_unless_another_is_named() {
+        let is_old_place = |path: &str| path == "/opt/bitnami/kafka/conf/kafka_jaas.conf";
+        let options = options_with_jaas_file(&pairs(&[("KAFKA_OPTS", "-Xmx1g")]), is_old_place).unwrap();
+        assert_eq!(
+            options,
+            "-Xmx1g -Djava.security.auth.login.config=/opt/bitnami/kafka/conf/kafka_jaas.conf"
+        );
+        assert_eq!(options_with_jaas_file(&pairs(&[("KAFKA_OPTS", &options)]), is_old_place), None);
+        assert_eq!(options_with_jaas_file(&Pairs::new(), |_| false), None);
     }
 
     #[test]

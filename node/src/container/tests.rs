@@ -225,7 +225,7 @@ fn only_what_is_clearly_bitnamis_gets_the_default_login() {
         (format!("KAFKA_{listeners} KAFKA_CFG_NUM_PARTITIONS=2"), None),
         (format!("KAFKA_{listeners} ALLOW_PLAINTEXT_LISTENER=yes"), None),
         (format!("KAFKA_CFG_{listeners} KAFKA_SASL_ENABLED_MECHANISMS=PLAIN"), None),
-        (format!("KAFKA_CFG_{listeners} KAFKA_CLIENT_PASSWORD=secret"), None),
+        (format!("KAFKA_CFG_{listeners} KAFKA_CLIENTS_PASSWORD=secret"), None),
         (format!("KAFKA_CFG_{listeners}"), Some(Pairs::new())),
     ] {
         assert!(with(lines.clone(), file.clone()).unwrap_err().contains("has SASL and no user"), "{lines}");

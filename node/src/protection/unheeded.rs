@@ -43,9 +43,13 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
         .collect();
     let set = config.properties.originals().map(|(name, value)| (name, value.trim()));
     for (name, value) in set.filter(|(_, value)| !value.is_empty()) {
-        let reason = listeners.iter().find_map(|listener| misspelt(listener, name, value));
+        // The key of a listener `SASL_PLAIN` is no misspelt key of a listener `SASL`.
+        let is_right =
+            listeners.iter().any(|listener| PROTECTIONS.iter().any(|key| listener.name_of(key) == name));
+        let reason =
+            listeners.iter().filter(|_| !is_right).find_map(|listener| misspelt(listener, name, value));
         let reason = reason.or_else(|| lost_client_auth(config, &listeners, name, value));
-        if let Some(reason) = reason.or_else(|| not_here(config, name, value)) {
+        if let Some(reason) = reason.or_else(|| not_here(config, &listeners, name, value)) {
             return Err(format!("{name} asks for a protection that this node would not have: {reason}"));
         }
     }
@@ -106,16 +110,18 @@ fn lost_client_auth(
 }
 
 /// Why a key asks for something that this node does not have.
-fn not_here(config: &NodeConfig, name: &str, value: &str) -> Option<String> {
+fn not_here(config: &NodeConfig, listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Option<String> {
     let is_open = config.authorizer.is_none();
     let reason = match name {
         "security.providers" => "this program loads no Java classes. Remove the key",
-        "ssl.provider" if value != "SunJSSE" => "this program has only its own TLS. Remove the key",
+        "ssl.provider" if value != "SunJSSE" && listeners.iter().any(ListenerKeys::has_tls) => {
+            "this program has only its own TLS. Remove the key"
+        }
         // Bitnami's KAFKA_ZOOKEEPER_PROTOCOL.
         "zookeeper.protocol"
             if config.properties.is_zookeeper_mode() && !value.eq_ignore_ascii_case("PLAINTEXT") =>
         {
-            "SASL and TLS to ZooKeeper are not supported yet"
+            "SASL and TLS to ZooKeeper are not supported yet. Set KAFKA_ZOOKEEPER_PROTOCOL=PLAINTEXT"
         }
         "allow.everyone.if.no.acl.found" if is_open && !value.eq_ignore_ascii_case("true") => {
             return Some(format!("without {AUTHORIZER}, everybody may do everything"));

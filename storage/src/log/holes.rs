@@ -125,6 +125,11 @@ impl Log {
                 return Ok(true);
             }
         }
+        // An interrupted cleaning may have removed only the end of a segment. A segment that began in the gap had a snapshot.
+        let had_segment = self.snapshots_up_to(gap.end - 1).last().is_some_and(|offset| *offset >= gap.start);
+        if self.config.cleanup_compact && !had_segment {
+            return Ok(true);
+        }
         Ok(gap.start > clean_offset && is_thinned(before, clean_offset)?
             || is_thinned(self.opened(next), clean_offset)?)
     }

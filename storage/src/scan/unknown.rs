@@ -27,8 +27,8 @@ pub(crate) enum Unknown {
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the batch at byte {position} has {what}, which this version of minikafka does not know. The segment was not \
-     changed. Run the version of minikafka or Apache Kafka that wrote it. If other replicas have the partition, you can \
-     also move its folder out of the log directory"
+     changed. Run the version of minikafka or Apache Kafka that wrote it. A damaged byte can look the same: if other replicas have the partition, \
+     move its folder out of the log directory"
 )]
 struct UnknownFormat {
     position: u64,

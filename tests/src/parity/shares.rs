@@ -327,6 +327,13 @@ fn write(session: &mut ParitySession, topic: Uuid, at: usize, (partition, leader
 
 /// What administrators do with the offsets of share groups.
 fn offsets(session: &mut ParitySession) {
+    // Only the offsets of an empty group can be changed.
+    let members = ["member-0", "member-1", "member-2"].map(|member| ("share-0", member));
+    for (group, member) in members.into_iter().chain([("sharing-1", "AAAAAAAAAAAAAAAAAAAABQ")]) {
+        let leave =
+            ShareGroupHeartbeatRequest::default().with_group_id(GroupId(s(group))).with_member_epoch(-1);
+        session.until(1, &leave.with_member_id(s(member)), |_| true);
+    }
     for group in ["sharing-1", "share-0", "nowhere", "", "g-life"] {
         for topics in [None, Some(&[TOPIC][..]), Some(&["missing"]), Some(&[])] {
             let topic = |name: &&str| DescribeShareGroupOffsetsRequestTopic {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use protocol::offsets::OffsetsRecord;
 
+use super::leave::stop_timers;
 use super::member::{Current, Member, MemberMetadata, Reconciliation};
 use super::reconcile::{self, Target};
 use super::target::Joined;
@@ -75,6 +76,7 @@ impl ConsumerGroup {
             timer: MemberTimer::Session,
             when: When::In(metadata.session_timeout_ms(view.settings)),
         });
+        alarms.extend(sender.replaces.filter(|old| **old != sender.id).into_iter().flat_map(stop_timers));
         Ok(Change { records, alarms, noted, look_up, classic: None, answer })
     }
 

@@ -95,7 +95,7 @@ impl ConsumerGroup {
     }
 }
 
-fn stop_timers(member: &Arc<str>) -> [Alarm; 4] {
+pub(super) fn stop_timers(member: &Arc<str>) -> [Alarm; 4] {
     let timers = [MemberTimer::Session, MemberTimer::Rebalance, MemberTimer::Join, MemberTimer::Sync];
     timers.map(|timer| Alarm { member: member.clone(), timer, when: When::Never })
 }

@@ -124,7 +124,8 @@ impl Shard {
         let Charges { memory, held, warned_ms } = &mut self.charges;
         let charge =
             held.entry(group.into()).or_default().entry(member.into()).or_insert_with(|| memory.nothing());
-        if charge.raise(bytes, group, client) {
+        let raise = if member == WHOLE_GROUP { Charge::raise_for_whole_group } else { Charge::raise };
+        if raise(charge, bytes, group, client) {
             return Ok(());
         }
         if warned_ms.is_none_or(|at| now.ticks_ms - at >= WARNING_PAUSE_MS) {

@@ -206,12 +206,7 @@ impl<L: ReplicaLog> Partition<L> {
         has_caught_up: bool,
     ) -> Result<(), StorageError> {
         if let Loss::From(from) | Loss::Suspected(from) = state.loss {
-            // The leader may have compacted a lost marker or tombstone away. Then the records that it ends must go too.
-            let from = if self.settings().log.cleanup_compact {
-                from.min(state.log.log_start_offset())
-            } else {
-                from
-            };
+            state.may_lack_markers = self.settings().log.cleanup_compact;
             let is_kept = planted::is(planted::Bug::TailAfterDamage);
             if from < state.log.log_end_offset() && !is_kept {
                 tracing::warn!("{}: the records from offset {from} on are fetched again", self.name);
@@ -222,7 +217,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
         if has_caught_up {
             state.log.forget_missing()?;
-            state.loss = Loss::None;
+            (state.loss, state.may_lack_markers) = (Loss::None, false);
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use metadata::zookeeper::znode::{ControllerEpochZnode, ControllerZnode, FeatureZnode};
 use metadata::zookeeper::{Op, Tree};
-use net::steady_ms;
+use net::{LogPause, steady_ms};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use zookeeper_client::{Client, Error, MultiWriteError};
@@ -115,13 +115,15 @@ impl Keeper {
     }
 
     async fn work(&mut self) -> String {
-        let mut session = None;
+        let (mut session, warned) = (None, LogPause::default());
         loop {
             let client = self.candidate.sessions.connect(&mut session).await;
             self.client = Some(client.clone());
             while !client.state().is_terminated() {
                 let setback = self.stand_for_election(&client).await;
-                tracing::warn!(reason = %setback, "Not the controller of ZooKeeper any more, or not elected");
+                if matches!(setback, Setback::Migrated) || warned.is_over(tokio::time::Instant::now()) {
+                    tracing::warn!(reason = %setback, "Not the controller of ZooKeeper any more, or not elected");
+                }
                 if let Setback::Migrated = setback {
                     return setback.to_string();
                 }

@@ -157,10 +157,25 @@ fn only_a_client_with_more_than_its_share_is_pressed_and_its_larger_requests_fir
             .map(|connection| world.ledger.pressure(&connection.holding))
             .collect::<Vec<_>>()
     };
-    let (none, some, high) = (Pressure::None, Pressure::Some, Pressure::High);
+    let (none, some, much) = (Pressure::None, Pressure::Some, Pressure::Much);
     assert_eq!(pressures([1 << 20, 1 << 20, 10_000, 10_000]), [none; 4]);
     assert_eq!(pressures([6 << 20, 1 << 20, 10_000, 10_000]), [some, none, none, none]);
-    assert_eq!(pressures([8 << 20, 4 << 20, 10_000, 10_000]), [high, none, some, none]);
+    assert_eq!(pressures([8 << 20, 4 << 20, 10_000, 10_000]), [much, none, some, none]);
+    // The first request goes beyond the limit, and the second one waits.
+    assert_eq!([2, 3].map(|at| world.ask(at, 100 << 20)), [true, false]);
+    assert_eq!(world.ledger.pressure(&world.connections[0].holding), Pressure::High);
+}
+
+#[test]
+fn unread_responses_of_one_client_stop_only_that_client() {
+    let mut world = World::new(0, 200, 1);
+    let admitted = (0..200).take_while(|at| {
+        let is_given = world.ask(*at, 100);
+        world.ledger.set(&mut world.connections[*at].holding, if is_given { 500_000 } else { 0 });
+        is_given
+    });
+    assert!(admitted.count() < 50);
+    assert!(world.serves(1, 100_000) && !world.serves(0, 100));
 }
 
 #[test]
@@ -168,7 +183,7 @@ fn clients_take_turns_beyond_the_limit() {
     let mut world = World::new(0, 5, 2);
     let given = [0, 2, 4, 1].map(|at| world.ask(at, 100 << 20));
     assert_eq!(given, [true, false, false, false]);
-    assert_eq!(world.ledger.pressure(&world.connections[0].holding), Pressure::Beyond);
+    assert_eq!(world.ledger.pressure(&world.connections[0].holding), Pressure::Much);
     world.close(0);
     assert_eq!([2, 4, 1].map(|at| world.ask(at, 100 << 20)), [false, false, true]);
 }

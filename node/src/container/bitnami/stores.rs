@@ -14,7 +14,7 @@ type Found = Vec<(&'static str, String)>;
 ///
 /// # Errors
 ///
-/// `KAFKA_TLS_TYPE` is invalid, or a file is there or is named, and cannot be read.
+/// `KAFKA_TLS_TYPE` is invalid, or a file is there and cannot be read.
 pub(super) fn add(variables: &mut Pairs, read: &dyn Fn(&str) -> io::Result<String>) -> Result<(), String> {
     let get = |name: &str| variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
     let (may_be_jks, may_be_pem) = match get("KAFKA_TLS_TYPE").map(str::to_uppercase).as_deref() {
@@ -28,11 +28,11 @@ pub(super) fn add(variables: &mut Pairs, read: &dyn Fn(&str) -> io::Result<Strin
         |path: &String| read(path).map_or_else(|error| error.kind() != io::ErrorKind::NotFound, |_| true);
     let find = |file: &str| FOLDERS.iter().map(|folder| format!("{folder}/{file}")).find(exists);
     let text = |path: &str| read(path).map_err(|error| format!("{path}: {error}"));
+    // A file that is missing stays as it is named. Then only a listener with TLS fails for it.
     let named = get("KAFKA_TLS_TRUSTSTORE_FILE").map(|path| {
         let found = Some(path.to_owned()).filter(exists).or_else(|| find(path.rsplit('/').next()?));
-        found.ok_or_else(|| format!("KAFKA_TLS_TRUSTSTORE_FILE: there is no file {path}"))
+        found.unwrap_or_else(|| path.to_owned())
     });
-    let named = named.transpose()?;
     let password = |key| variables.get("KAFKA_CERTIFICATE_PASSWORD").map(|password| (key, password.clone()));
     let mut found = Found::new();
     let mut trusted = named;
@@ -56,7 +56,7 @@ pub(super) fn add(variables: &mut Pairs, read: &dyn Fn(&str) -> io::Result<Strin
         Some((Ok(pem), path)) if path.ends_with(".pem") || pem.contains("-----BEGIN") => {
             found.extend([("TRUSTSTORE_TYPE", "PEM".to_owned()), ("TRUSTSTORE_CERTIFICATES", pem)]);
         }
-        Some((Err(error), path)) if path.ends_with(".pem") => return Err(error),
+        Some((Err(error), path)) if path.ends_with(".pem") && exists(&path) => return Err(error),
         Some((_, path)) => {
             found.extend([("TRUSTSTORE_LOCATION", path)].into_iter().chain(password("TRUSTSTORE_PASSWORD")))
         }
@@ -100,8 +100,8 @@ mod tests {
             (&*pem["KAFKA_SSL_KEYSTORE_KEY"], &*pem["KAFKA_SSL_TRUSTSTORE_CERTIFICATES"]),
             (KEY[0], "/own/ca.pem")
         );
-        for wrong in ["KAFKA_TLS_TYPE", "KAFKA_TLS_TRUSTSTORE_FILE"] {
-            assert!(with(&KEY, &[(wrong, "other")]).unwrap_err().starts_with(wrong));
-        }
+        assert!(with(&KEY, &[("KAFKA_TLS_TYPE", "other")]).unwrap_err().starts_with("KAFKA_TLS_TYPE"));
+        let missing = with(&KEY, &[("KAFKA_TLS_TRUSTSTORE_FILE", "/gone.pem")]).unwrap();
+        assert_eq!(missing["KAFKA_SSL_TRUSTSTORE_LOCATION"], "/gone.pem");
     }
 }
