@@ -98,6 +98,12 @@ fn is_thinned(segment: &Segment, from: i64) -> Result<bool, StorageError> {
     Ok(false)
 }
 
+/// A cleaning gives its new file the time of the old one. So that time is before the file's creation, as after a copy.
+fn may_be_cleaned(segment: &Segment) -> Result<bool, StorageError> {
+    let file = fs::metadata(segment.path(FileKind::Log)).map_err(segment.failed("stat", FileKind::Log))?;
+    Ok(file.created().ok().zip(file.modified().ok()).is_none_or(|(created, modified)| modified < created))
+}
+
 impl Log {
     /// The first gap between two segments that compaction does not explain. Nothing proves that it had records. The log
     /// must have the settings of its topic and its [clean offset](Log::set_clean_offset).
@@ -127,7 +133,7 @@ impl Log {
         }
         // An interrupted cleaning may have removed only the end of a segment. A segment that began in the gap had a snapshot.
         let had_segment = self.snapshots_up_to(gap.end - 1).last().is_some_and(|offset| *offset >= gap.start);
-        if self.config.cleanup_compact && !had_segment {
+        if self.config.cleanup_compact && !had_segment && may_be_cleaned(before)? {
             return Ok(true);
         }
         Ok(gap.start > clean_offset && is_thinned(before, clean_offset)?
