@@ -217,6 +217,13 @@ pub(super) fn check_trust(properties: &Pairs) -> Result<(), String> {
     Ok(())
 }
 
+/// The mechanisms of the image count beside a JAAS file too. Kafka's own default is Kerberos.
+pub(super) fn add_mechanisms(properties: &mut Pairs) {
+    if !listeners_with("SASL_", properties).is_empty() {
+        properties.entry("sasl.enabled.mechanisms".to_owned()).or_insert(MECHANISMS.to_owned());
+    }
+}
+
 /// Gives each listener with SASL its users, unless it has some.
 ///
 /// # Errors

@@ -99,6 +99,7 @@ pub(crate) fn translate(variables: &Pairs, around: &Surroundings) -> Result<Tran
         bitnami::add_users(&users, &mut properties).map_err(ConfigError::Invalid)?;
     }
     if family.has_users {
+        bitnami::add_mechanisms(&mut properties);
         bitnami::check_trust(&properties).map_err(ConfigError::Invalid)?;
     }
     if properties.contains_key("process.roles") {
