@@ -19,8 +19,9 @@ use tokio::sync::oneshot;
 use crate::event::DecidedAnswer;
 use crate::event::Response;
 
-/// How long an answer waits for brokers that do not fetch the metadata.
-const HEAR_MS: i64 = 100;
+/// How long an answer waits for brokers that do not fetch the metadata. They sync their log first, which a busy disk can
+/// stretch beyond 100 ms.
+const HEAR_MS: i64 = 500;
 /// How long an answer waits for brokers that know its records but have not applied them.
 const APPLY_MS: i64 = 2_000;
 

@@ -218,11 +218,12 @@ fn elect(b: &mut Bench) {
     let words = "--election-type preferred --topic moved --partition 1";
     let text = b.run(ELECTION, words);
     has(&text, &["moved-1"]);
-    assert_eq!(b.described("moved")[1][0], "1");
+    b.until(TOPICS, "--describe --topic moved", |text| partitions_of(text)[1][0] == "1");
     has(&b.run(ELECTION, words), &["Valid replica already elected for partitions moved-1"]);
     let file = b.file("election", &json!({"partitions": [{"topic": "moved", "partition": 0}]}));
     b.run(ELECTION, &format!("--election-type preferred --path-to-json-file {}", file.display()));
-    assert_eq!(b.described("moved")[0][0], "3");
+    // Only the broker that has answered the election knows of it at once.
+    b.until(TOPICS, "--describe --topic moved", |text| partitions_of(text)[0][0] == "3");
     b.run(ELECTION, "--election-type preferred --all-topic-partitions");
 
     // Only broker 2 has all records of the last partition. When it is down, broker 1 leads with the
@@ -253,7 +254,7 @@ fn elect(b: &mut Bench) {
         &b.run(ELECTION, "--election-type unclean --topic risky --partition 0"),
         &["Successfully completed leader election (UNCLEAN) for partitions risky-0"],
     );
-    assert_eq!(b.described("risky")[0][0], "1");
+    b.until(TOPICS, "--describe --topic risky", |text| partitions_of(text)[0][0] == "1");
     b.fill("risky", 5);
     b.cluster.start_all();
     b.until(TOPICS, "--describe --topic risky", |text| partitions_of(text)[0][2].contains('2'));
