@@ -266,7 +266,10 @@ fn class_archive(shell: &Shell, kafka: &Path) -> Result<(), Failed> {
 fn rust(shell: &Shell) -> Result<(), Failed> {
     let manifest = shell.root().join("tests/clients/rdkafka/Cargo.toml").display().to_string();
     let target = shell.setup_dir().join("rdkafka").display().to_string();
-    shell.run("cargo", &["build", "-q", "--locked", "--manifest-path", &manifest, "--target-dir", &target])
+    // librdkafka optimises itself whatever the profile says, which takes minutes.
+    let env = [("CFLAGS", "-O0 -g0"), ("CXXFLAGS", "-O0 -g0"), ("CARGO_PROFILE_DEV_DEBUG", "false")];
+    let words = ["build", "-q", "--locked", "--manifest-path", &manifest, "--target-dir", &target];
+    shell.run_with(&env, "cargo", &words)
 }
 
 /// A Maven project that only lists the artifacts to download: `group:artifact:version`, with `:classifier` for

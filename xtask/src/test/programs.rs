@@ -10,6 +10,13 @@ use crate::shell::{Failed, Shell, WORKSPACE, is_ci};
 
 /// `Cargo.toml` says why the tests have this profile.
 const OPTIONS: &[&str] = &["--profile", "bench"];
+/// In CI nobody builds a second time, or starts a debugger. Without what serves those, a crate compiles in three fifths of the time.
+/// A panic still names its line.
+const BUILT_ONCE: [(&str, &str); 3] = [
+    ("CARGO_PROFILE_BENCH_INCREMENTAL", "false"),
+    ("CARGO_PROFILE_BENCH_DEBUG", "false"),
+    ("CARGO_PROFILE_BENCH_CODEGEN_UNITS", "4"),
+];
 /// The test programs that are built once more with the feature `portable`.
 const PORTABLE_PROGRAMS: [&str; 3] = ["log", "net", "broker"];
 /// The beginnings of the process tests that run once more with that feature.
@@ -140,9 +147,7 @@ impl<'a> Builder<'a> {
 
     fn env(&self) -> Vec<(&'static str, &'static str)> {
         let clippy = self.has_clippy.then_some(("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"));
-        // Nobody builds there a second time.
-        let once = is_ci().then_some(("CARGO_PROFILE_BENCH_INCREMENTAL", "false"));
-        clippy.into_iter().chain(once).collect()
+        clippy.into_iter().chain(BUILT_ONCE.into_iter().filter(|_| is_ci())).collect()
     }
 }
 
