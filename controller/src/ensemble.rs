@@ -78,9 +78,9 @@ pub(crate) struct Sessions {
     warned: Arc<LogPause>,
 }
 
-/// Why there is no session.
+/// Why there is no session that this node can use.
 #[derive(Debug, thiserror::Error)]
-enum NoSession {
+pub(crate) enum NoSession {
     #[error(transparent)]
     Client(#[from] Error),
     #[error("{0} cannot be created: {1}")]
@@ -157,8 +157,7 @@ impl Sessions {
             drop(kept);
         });
         if is_new {
-            self.check_cluster(&client).await?;
-            self.create_folders(&client).await?;
+            self.prepare(&client, &self.chroot).await?;
         }
         relay.confirm();
         if !self.chroot.is_empty() {
@@ -168,9 +167,20 @@ impl Sessions {
         Ok(client)
     }
 
-    async fn check_cluster(&self, root: &Client) -> Result<(), NoSession> {
+    /// Creates the folders again that were deleted during a session, if ZooKeeper still has the id of this cluster.
+    pub(crate) async fn restore_folders(&self, client: &Client) -> Result<(), NoSession> {
+        self.prepare(client, "").await
+    }
+
+    /// `chroot` is the path of the cluster as `client` sees it.
+    async fn prepare(&self, client: &Client, chroot: &str) -> Result<(), NoSession> {
+        self.check_cluster(client, chroot).await?;
+        create_folders(client, chroot).await
+    }
+
+    async fn check_cluster(&self, client: &Client, chroot: &str) -> Result<(), NoSession> {
         let Some(expected) = self.cluster_id.get() else { return Ok(()) };
-        let found = match root.get_data(&format!("{}{}", self.chroot, ClusterIdZnode::PATH)).await {
+        let found = match client.get_data(&format!("{chroot}{}", ClusterIdZnode::PATH)).await {
             Ok((data, _)) => match ClusterIdZnode::decode(&data) {
                 Ok(ClusterIdZnode(id)) if id == *expected => return Ok(()),
                 Ok(ClusterIdZnode(id)) => format!("the cluster id {id}"),
@@ -181,18 +191,18 @@ impl Sessions {
         };
         Err(NoSession::OtherCluster { expected: expected.clone(), found })
     }
+}
 
-    /// Creates what is missing of the chroot and the folders. ZooKeeper checks the right to create a znode before it looks
-    /// whether there is one, and `mkdir` goes up only as far as parents are missing.
-    async fn create_folders(&self, root: &Client) -> Result<(), NoSession> {
-        for folder in FOLDERS {
-            let path = format!("{}{folder}", self.chroot);
-            if root.check_stat(&path).await?.is_none() {
-                root.mkdir(&path, &PERSISTENT).await.map_err(|error| NoSession::Folder(path, error))?;
-            }
+/// Creates what is missing of the chroot and the folders. ZooKeeper checks the right to create a znode before it looks
+/// whether there is one, and `mkdir` goes up only as far as parents are missing.
+async fn create_folders(client: &Client, chroot: &str) -> Result<(), NoSession> {
+    for folder in FOLDERS {
+        let path = format!("{chroot}{folder}");
+        if client.check_stat(&path).await?.is_none() {
+            client.mkdir(&path, &PERSISTENT).await.map_err(|error| NoSession::Folder(path, error))?;
         }
-        Ok(())
     }
+    Ok(())
 }
 
 /// Completes when a client has closed its session, or has given it up.

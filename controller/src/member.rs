@@ -286,7 +286,7 @@ impl Member {
                 }
                 Ok(None) => {
                     self.shared.standing.set_registered(false);
-                    match register(&client, &own, None).await {
+                    match self.register_again(&client, &own).await {
                         Ok(epoch) => {
                             tracing::warn!(
                                 "The registration of broker {id} in ZooKeeper was gone. It has registered again: epoch {epoch}"
@@ -297,13 +297,19 @@ impl Member {
                         Err(error) => error,
                     }
                 }
-                Err(error) => error.into(),
+                Err(error) => error.to_string(),
             };
             if warned.is_over(Instant::now()) {
                 tracing::warn!("Broker {id} may not be registered in ZooKeeper, and goes on trying: {error}");
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// The folder may have gone with the znode. If the id of the cluster has gone too, nothing is written.
+    async fn register_again(&self, client: &Client, own: &Registered) -> Result<i64, String> {
+        self.shared.sessions.restore_folders(client).await.map_err(|error| error.to_string())?;
+        register(client, own, None).await.map_err(|error| error.to_string())
     }
 
     fn is_registered(&self, epoch: i64) {

@@ -77,6 +77,32 @@ fn a_broker_whose_znode_is_deleted_registers_again() {
     }
 }
 
+/// As with `deleteall`. The relay keeps the broker from registering between the deletions, and the session lives on.
+#[test]
+fn a_deleted_folder_of_registrations_comes_back_while_the_cluster_id_is_there() {
+    let mut cluster = prepared(1, &[LONG_SESSION]);
+    let relay = behind_relay(&mut cluster, 1);
+    cluster.start_all();
+    cluster.create_assigned(1, "t", &[&[1]]);
+    let mut znodes = cluster.znodes();
+    let id = znodes.json("/cluster/id").expect("the cluster has an id");
+    let delete = |paths: &[&str]| {
+        relay.cut();
+        paths.iter().for_each(|path| assert!(cluster.znodes().delete(path), "{path}"));
+        relay.mend();
+    };
+    delete(&["/brokers/ids/1", "/brokers/ids"]);
+    znodes.wait("/brokers/ids/1", |znode| znode.map(drop));
+    assert_eq!(cluster.produce("t", 0, "x"), 0);
+
+    delete(&["/cluster/id", "/brokers/ids/1", "/brokers/ids"]);
+    wait_for_line(cluster.node(1), "it has no cluster id");
+    assert_eq!(znodes.get("/brokers/ids"), None, "nothing is written there");
+    znodes.create("/cluster/id", &id.to_string());
+    znodes.wait("/brokers/ids/1", |znode| znode.map(drop));
+    assert_eq!(cluster.produce("t", 0, "x"), 1);
+}
+
 #[test]
 fn health_and_metrics_show_the_session() {
     let address = format!("{LOOPBACK}:{}", free_port());
