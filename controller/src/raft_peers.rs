@@ -30,7 +30,7 @@ const RECONNECT_MIN: Duration = Duration::from_millis(20);
 const RECONNECT_MAX: Duration = Duration::from_millis(200);
 /// A peer hears of a new leader within this time.
 const APART: Duration = Duration::from_secs(5);
-/// The pause after a line about another quorum.
+/// The time between two lines about another quorum.
 const APART_REPEAT: Duration = Duration::from_secs(60);
 /// Capacity of the queue of answers. In practice one answer for each peer waits for the Raft node.
 const ANSWERS: usize = 64;
@@ -118,8 +118,26 @@ struct Link {
     not_before: Option<Instant>,
     /// The top-level error of the last answer to a vote or a fetch.
     refusal: ErrorCode,
-    /// Since when the answers of the peer show another quorum. After a line in the log, this is in the future.
-    apart_since: Option<Instant>,
+    apart: Apart,
+}
+
+/// Decides when the log says that a peer is in another quorum.
+#[derive(Default)]
+struct Apart {
+    /// The time for the next line, as long as all answers of the peer show another quorum.
+    due: Option<Instant>,
+}
+
+impl Apart {
+    /// Notes whether an answer shows another quorum. Returns whether it is time to say so.
+    fn note(&mut self, is_apart: bool, now: Instant) -> bool {
+        self.due = is_apart.then(|| self.due.unwrap_or(now + APART));
+        let is_due = self.due.is_some_and(|due| now >= due);
+        if is_due {
+            self.due = Some(now + APART_REPEAT);
+        }
+        is_due
+    }
 }
 
 impl Link {
@@ -134,7 +152,7 @@ impl Link {
             backoff,
             not_before: None,
             refusal: ErrorCode::NONE,
-            apart_since: None,
+            apart: Apart::default(),
         }
     }
 
@@ -193,13 +211,10 @@ impl Link {
             }
             _ => None,
         };
-        let Some((id, epoch)) = leader.and_then(|leader| Some((leader.id?, leader.epoch))) else {
-            self.apart_since = None;
-            return;
-        };
-        let now = Instant::now();
-        if now.duration_since(*self.apart_since.get_or_insert(now)) >= APART {
-            self.apart_since = Some(now + APART_REPEAT);
+        let leader = leader.and_then(|leader| Some((leader.id?, leader.epoch)));
+        if self.apart.note(leader.is_some(), Instant::now())
+            && let Some((id, epoch)) = leader
+        {
             let Address { host, port } = &outgoing.address;
             tracing::error!(
                 "The controller at {host}:{port} has node {id} as its leader in epoch {epoch}, which does not fit the \
@@ -284,4 +299,23 @@ async fn exchange(
         connection.close();
         ClientError::Disconnected
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The seconds with a line, if the peer answers once a second, and only the answer at `fitting` fits this quorum.
+    fn lines(fitting: Option<u64>) -> Vec<u64> {
+        let (mut apart, start) = (Apart::default(), Instant::now());
+        (0..150)
+            .filter(|second| apart.note(Some(*second) != fitting, start + Duration::from_secs(*second)))
+            .collect()
+    }
+
+    #[test]
+    fn another_quorum_is_named_each_minute_while_it_lasts() {
+        assert_eq!(lines(None), [5, 65, 125]);
+        assert_eq!(lines(Some(4)), [10, 70, 130], "a peer may need a moment to hear of a new leader");
+    }
 }

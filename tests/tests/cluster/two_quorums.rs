@@ -98,3 +98,58 @@ fn a_broker_ends_if_its_controller_has_lost_the_log() {
     ends(&mut cluster, 2, from);
     assert!(cluster.node(2).data().join("t-0").exists());
 }
+
+/// Waits until the node `id` has logged an error about the quorum that the node `other` leads.
+fn names_the_other(cluster: &Cluster, id: usize, other: usize, epoch: i32) {
+    let port = cluster.node(other).controller_port();
+    let text = format!(":{port} has node {other} as its leader in epoch {epoch}, which does not fit");
+    let says_so =
+        |line: &str| [&text, "ERROR", "Two quorums"].iter().all(|part| line.contains(part)).then_some(());
+    cluster.node(id).output().wait(0, PATIENCE, says_so).expect("it logs an error");
+}
+
+/// Node 1 still takes itself for the only voter. Neither leader follows the other, so no log is compared.
+#[test]
+fn a_leader_names_another_leader_of_its_epoch() {
+    let timers =
+        [("controller.quorum.election.timeout.ms", "300"), ("controller.quorum.fetch.timeout.ms", "4000")];
+    let mut cluster = Cluster::prepared(&[Target::Ours; 3], &[Role::Combined; 3], Mode::KRAFT, &timers);
+    cluster.node(1).set(VOTERS, Some(&format!("1@127.0.0.1:{}", cluster.node(1).controller_port())));
+    cluster.format();
+    start(&mut cluster, &[2, 3]);
+    let state = |id: usize| cluster.node(id).data().join("__cluster_metadata-0/quorum-state");
+    let text = fs::read_to_string(state(2)).expect("node 2 has a leader");
+    let mut quorum: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
+    let number = |key: &str| quorum[key].as_i64().expect("it is a number");
+    let (leader, epoch) = (number("leaderId") as usize, number("leaderEpoch") as i32);
+    // The election may have taken several epochs. A sole voter leads the one after that in its file.
+    quorum["leaderEpoch"] = (epoch - 1).into();
+    quorum["leaderId"] = (-1).into();
+    quorum["votedId"] = (-1).into();
+    fs::create_dir_all(cluster.node(1).data().join("__cluster_metadata-0")).expect("it can be created");
+    fs::write(state(1), quorum.to_string()).expect("it can be written");
+    cluster.node_mut(1).start();
+    names_the_other(&cluster, leader, 1, epoch);
+    for id in [1, leader] {
+        assert_eq!(create_topic(&mut cluster.wire(id), "t", 1, 1).expect("an answer"), ErrorCode::NONE);
+    }
+}
+
+/// The leader refuses each Fetch of a later epoch, so no log is compared.
+#[test]
+fn a_broker_names_a_leader_of_an_older_epoch() {
+    let mut cluster =
+        Cluster::prepared(&[Target::Ours; 2], &[Role::Controller, Role::Broker], Mode::KRAFT, &[]);
+    cluster.format();
+    cluster.node_mut(1).start();
+    cluster.node_mut(1).restart();
+    cluster.node_mut(2).start();
+    [2, 1].into_iter().for_each(|id| cluster.node_mut(id).stop());
+    let before = cluster.log_bytes(2, "__cluster_metadata", 0);
+    fs::remove_dir_all(cluster.node(1).data()).expect("the directory can be removed");
+    cluster.format_node(1);
+    cluster.node_mut(1).start();
+    cluster.node_mut(2).spawn();
+    names_the_other(&cluster, 2, 1, 1);
+    assert!(cluster.log_bytes(2, "__cluster_metadata", 0) == before);
+}
