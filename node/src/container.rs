@@ -25,7 +25,9 @@ use std::process::{Command, ExitCode};
 use std::{fs, io};
 
 use metadata::config::StaticConfig;
+use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
+use security::jaas;
 use storage::properties;
 
 use self::translate::{Surroundings, Translation, translate};
@@ -145,7 +147,10 @@ fn surroundings(environment: &Pairs) -> Result<Surroundings, ContainerError> {
     let file =
         user_file()?.map(|(path, text)| properties::read(&text).map_err(|e| ContainerError::file(&path, &e)));
     let mounts = data_dir::mounts();
+    let java_options = environment.get("KAFKA_OPTS").map_or("", String::as_str);
     Ok(Surroundings {
+        // The start reads the file again, and says what is wrong with it. A script may also write it after this step.
+        jaas: jaas::named_file(java_options, |path| fs::read_to_string(path)).unwrap_or_default(),
         file: file.transpose()?,
         edits: edits()?,
         data_dir: data_dir::choose(&mounts, &data_dir::own_folders(environment), data_dir::has_data),
@@ -161,15 +166,39 @@ fn translated(environment: &Pairs) -> Result<Pairs, ContainerError> {
     }
     let evaluated = variables::evaluate(environment, shell);
     let evaluated = secrets::mounted(evaluated, |path| fs::read_to_string(path));
-    let evaluated =
-        evaluated.and_then(|variables| bitnami::mounted(variables, |path| fs::read_to_string(path)));
     let evaluated = evaluated.map_err(StartError::Unsupported)?;
-    let translated = translate(&evaluated, &around).map_err(StartError::from)?;
-    let Translation { properties, without_effect } = translated;
+    let Translation { properties, without_effect } =
+        translate_with_mounts(&evaluated, &around, |path| fs::read_to_string(path))?;
     if !without_effect.is_empty() {
         tracing::warn!(target: "minikafka", "Variables that have no effect here: {}", without_effect.join(", "));
     }
     Ok(properties)
+}
+
+/// Translates the variables with the files in the places of Bitnami's image. As there, the key stores count only for a node that
+/// uses TLS. They go together with their default for `ssl.client.auth`, so a listener that is added later cannot have TLS without it.
+fn translate_with_mounts(
+    own: &Pairs,
+    around: &Surroundings,
+    read: impl Fn(&str) -> io::Result<String>,
+) -> Result<Translation, StartError> {
+    let mut variables = bitnami::mounted(own.clone(), read).map_err(StartError::Unsupported)?;
+    let with_stores = translate(&variables, around)?;
+    let is_of_stores = |name: &String| name.starts_with("KAFKA_SSL_") && !own.contains_key(name);
+    let is_idle = || config(with_stores.properties.clone()).is_ok_and(|config| !uses_tls(&config));
+    if !variables.keys().any(is_of_stores) || !is_idle() {
+        return Ok(with_stores);
+    }
+    variables.retain(|name, _| !is_of_stores(name));
+    Ok(translate(&variables, around)?)
+}
+
+/// Whether a listener of the node has TLS, or the one at which it reaches the controllers or other brokers.
+fn uses_tls(config: &NodeConfig) -> bool {
+    let of_peers = config.controller_listener_names.iter().chain([&config.inter_broker_listener_name]);
+    let of_peers = of_peers.filter_map(|name| config.protocols.get(name).copied());
+    let mut all = config.listeners.iter().map(|listener| listener.protocol).chain(of_peers);
+    all.any(|protocol| matches!(protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
 }
 
 /// The properties file that the user has put into the container, if there is one.

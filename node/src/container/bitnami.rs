@@ -9,6 +9,9 @@ mod stores;
 use std::collections::HashSet;
 use std::io;
 
+use security::jaas::JaasFile;
+use security::sasl::Mechanism;
+
 use super::variables::{Family, Meaning, Pairs, Rank, meaning};
 
 /// The variables whose value can also be in a file, which the variable `…_FILE` names.
@@ -38,7 +41,7 @@ const JAAS_OPTION: &str = "java.security.auth.login.config";
 const DEFAULT_PASSWORD: &str = "bitnami";
 
 /// The mechanisms of the image, if `sasl.enabled.mechanisms` names none.
-const MECHANISMS: &str = "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512";
+const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
 
 /// Replaces variables that stand for files by those that they mean. What the user has set directly wins.
 ///
@@ -217,14 +220,41 @@ pub(super) fn check_trust(properties: &Pairs) -> Result<(), String> {
     Ok(())
 }
 
-/// The mechanisms of the image count beside a JAAS file too. Kafka's own default is Kerberos.
-pub(super) fn add_mechanisms(properties: &mut Pairs) {
-    if !listeners_with("SASL_", properties).is_empty() {
-        properties.entry("sasl.enabled.mechanisms".to_owned()).or_insert(MECHANISMS.to_owned());
+/// Sets the mechanisms of the image, unless the user has named some: Kafka's own default is Kerberos. A listener with a block in
+/// the JAAS file gets only those for which it has a login module.
+pub(super) fn add_mechanisms(jaas: &JaasFile, properties: &mut Pairs) {
+    const KEY: &str = "sasl.enabled.mechanisms";
+    if properties.contains_key(KEY) {
+        return;
+    }
+    let of_listener = |name: String| {
+        let block = jaas.get(&format!("{name}.KafkaServer")).or_else(|| jaas.get("KafkaServer"));
+        let has_module = |mechanism: &&str| {
+            let module = Mechanism::from_name(mechanism).map(Mechanism::login_module);
+            block.into_iter().flatten().any(|entry| Some(entry.module.as_str()) == module)
+                || properties.contains_key(&format!(
+                    "listener.name.{name}.{}.sasl.jaas.config",
+                    mechanism.to_lowercase()
+                ))
+        };
+        let found: Vec<&str> = MECHANISMS.into_iter().filter(has_module).collect();
+        // If a module is missing then, the start names it.
+        let own = if block.is_none() || found.is_empty() { MECHANISMS.to_vec() } else { found };
+        (name, own)
+    };
+    let listeners: Vec<_> =
+        listeners_with("SASL_", properties).iter().map(|name| of_listener(name.to_lowercase())).collect();
+    let is_used = |mechanism: &&str| listeners.iter().any(|(_, own)| own.contains(mechanism));
+    let all: Vec<&str> = MECHANISMS.into_iter().filter(is_used).collect();
+    for (name, own) in listeners.iter().filter(|(_, own)| *own != all) {
+        properties.entry(format!("listener.name.{name}.{KEY}")).or_insert_with(|| own.join(","));
+    }
+    if !all.is_empty() {
+        properties.insert(KEY.to_owned(), all.join(","));
     }
 }
 
-/// Gives each listener with SASL its users, unless it has some.
+/// Gives each listener with SASL its users, unless it has some. Comes after [`add_mechanisms`].
 ///
 /// # Errors
 ///
@@ -239,8 +269,7 @@ pub(super) fn add_users(users: &Users, properties: &mut Pairs) -> Result<(), Str
              Bitnami's default login is only for a container that has nothing but Bitnami's variables"
         ));
     }
-    let mechanisms =
-        properties.entry("sasl.enabled.mechanisms".to_owned()).or_insert(MECHANISMS.to_owned()).clone();
+    let mechanisms = properties.get("sasl.enabled.mechanisms").cloned().unwrap_or_default();
     let between = properties.get("inter.broker.listener.name").map_or("INTERNAL", |name| name).to_owned();
     let of_controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
     for name in names.iter().map(String::as_str) {
@@ -392,6 +421,7 @@ mod tests {
                 ("listener.security.protocol.map", "CONTROLLER:SASL_PLAINTEXT"),
                 ("controller.listener.names", "CONTROLLER"),
                 ("controller.quorum.voters", voters),
+                ("sasl.enabled.mechanisms", "PLAIN"),
             ])
         };
         assert!(add_users(&users, &mut properties("1@a:9093")).is_ok());

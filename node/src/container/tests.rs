@@ -4,7 +4,9 @@
 use std::path::Path;
 
 use super::translate::{Surroundings, Translation, translate};
+use super::translate_with_mounts;
 use super::variables::Pairs;
+use crate::protection::{NodeSecurity, unheeded};
 use crate::start::check;
 
 fn pairs(pairs: &[(&str, &str)]) -> Pairs {
@@ -234,4 +236,76 @@ fn only_what_is_clearly_bitnamis_gets_the_default_login() {
         );
         assert!(!has_default(with(named, file).unwrap()), "{lines}");
     }
+}
+
+/// The mechanisms of the listeners `ONE` and `TWO` beside a JAAS file with this text, or why the node does not start.
+fn mechanisms_beside(text: &str, more: &[(&str, &str)]) -> Result<[String; 2], String> {
+    let package = "org.apache.kafka.common.security";
+    let text = text.replace("PLAIN", &format!("{package}.plain.PlainLoginModule required user_a=\"b\";"));
+    let text = text.replace("SCRAM", &format!("{package}.scram.ScramLoginModule required;"));
+    let text = text.replace("BEARER", &format!("{package}.oauthbearer.OAuthBearerLoginModule required;"));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), &text).unwrap();
+    let options = format!("-Djava.security.auth.login.config={}", file.path().display());
+    let variables = [
+        ("KAFKA_OPTS", options.as_str()),
+        ("KAFKA_CFG_ZOOKEEPER_CONNECT", "z:1"),
+        ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:1,ONE://:2,TWO://:3"),
+        (
+            "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP",
+            "PLAINTEXT:PLAINTEXT,ONE:SASL_PLAINTEXT,TWO:SASL_PLAINTEXT",
+        ),
+    ];
+    let jaas = security::jaas::parse_file(&text, &|_| None).unwrap();
+    let around = Surroundings { jaas, data_dir: "/data".to_owned(), ..Surroundings::default() };
+    let properties = translate(&pairs(&[&variables, more].concat()), &around).unwrap().properties;
+    NodeSecurity::read(&check(properties.clone()).unwrap(), &options)?;
+    let own = |name| properties.get(&format!("listener.name.{name}.sasl.enabled.mechanisms"));
+    Ok(["one", "two"].map(|name| own(name).unwrap_or(&properties["sasl.enabled.mechanisms"]).clone()))
+}
+
+#[test]
+fn bitnamis_mechanisms_are_those_of_the_jaas_file() {
+    let (scram, all) = ("SCRAM-SHA-256,SCRAM-SHA-512", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
+    for (text, expected) in [
+        ("KafkaServer { PLAIN };", ["PLAIN", "PLAIN"]),
+        ("KafkaServer { SCRAM }; KafkaClient { PLAIN };", [scram, scram]),
+        ("KafkaServer { PLAIN SCRAM BEARER };", [all, all]),
+        ("KafkaServer { PLAIN }; two.KafkaServer { SCRAM };", ["PLAIN", scram]),
+    ] {
+        assert_eq!(mechanisms_beside(text, &[]).unwrap(), expected, "{text}");
+    }
+    let named = [("KAFKA_CFG_SASL_ENABLED_MECHANISMS", "PLAIN")];
+    assert_eq!(mechanisms_beside("KafkaServer { PLAIN SCRAM };", &named).unwrap(), ["PLAIN", "PLAIN"]);
+    assert!(mechanisms_beside("KafkaServer { SCRAM };", &named).unwrap_err().contains("Could not find"));
+    // Everybody can make an unsecured token, so OAUTHBEARER is never a default.
+    assert!(mechanisms_beside("KafkaServer { BEARER };", &[]).unwrap_err().contains("Could not find"));
+}
+
+#[test]
+fn mounted_certificates_count_only_with_tls() {
+    let with = |lines: &str| {
+        let variables: Vec<_> = lines.split_whitespace().filter_map(|line| line.split_once('=')).collect();
+        let read = |path: &str| match path.ends_with(".jks") {
+            true => Err(std::io::ErrorKind::InvalidData.into()),
+            false => Err(std::io::ErrorKind::NotFound.into()),
+        };
+        let around = Surroundings { data_dir: "/data".to_owned(), ..Surroundings::default() };
+        translate_with_mounts(&pairs(&variables), &around, read).unwrap().properties
+    };
+    let warnings = |properties: Pairs| unheeded::check(&check(properties).unwrap()).unwrap();
+    let base = "KAFKA_CFG_ZOOKEEPER_CONNECT=z:1 KAFKA_CFG_LISTENERS=PLAINTEXT://:9092";
+    assert!(!with(base).keys().any(|key| key.starts_with("ssl.")));
+    assert_eq!(warnings(with(base)), [""; 0]);
+    for own in ["KAFKA_TLS_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH", "KAFKA_CFG_SSL_CLIENT_AUTH"] {
+        assert!(warnings(with(&format!("{base} {own}=required")))[0].contains("has no effect"), "{own}");
+    }
+    for listener in ["SSL", "ssl"] {
+        assert_eq!(with(&format!("{base},{listener}://:9093"))["ssl.client.auth"], "required");
+    }
+    let broker = with(
+        "KAFKA_CFG_PROCESS_ROLES=broker KAFKA_CFG_NODE_ID=1 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=2@c:1 \
+         KAFKA_CFG_LISTENERS=PLAINTEXT://:9092 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL",
+    );
+    assert!(broker.contains_key("ssl.keystore.location"), "it reaches the controllers with TLS");
 }

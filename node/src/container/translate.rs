@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use metadata::config::{ConfigError, StaticConfig};
+use security::jaas::JaasFile;
 
 use super::bitnami;
 use super::variables::{Family, Meaning, Pairs, Rank, meaning};
@@ -23,6 +24,8 @@ pub(crate) struct Surroundings {
     pub(crate) file: Option<Pairs>,
     /// What the user has changed in the files of the image. It counts if the user has no file.
     pub(crate) edits: Pairs,
+    /// The JAAS file that `KAFKA_OPTS` names.
+    pub(crate) jaas: JaasFile,
     /// The folder for the data if nobody names one.
     pub(crate) data_dir: String,
     /// The address where `minikafka health` asks.
@@ -93,13 +96,12 @@ pub(crate) fn translate(variables: &Pairs, around: &Surroundings) -> Result<Tran
     if is_alone || (keeps_file && around.file.is_none()) {
         FACTORS.into_iter().for_each(|key| add(&mut properties, key, "1"));
     }
-    if let Some(users) =
-        bitnami::Users::of(variables, around.may_have_logins()).map_err(ConfigError::Invalid)?
-    {
-        bitnami::add_users(&users, &mut properties).map_err(ConfigError::Invalid)?;
-    }
     if family.has_users {
-        bitnami::add_mechanisms(&mut properties);
+        bitnami::add_mechanisms(&around.jaas, &mut properties);
+        let users = bitnami::Users::of(variables, around.may_have_logins()).map_err(ConfigError::Invalid)?;
+        if let Some(users) = users {
+            bitnami::add_users(&users, &mut properties).map_err(ConfigError::Invalid)?;
+        }
         bitnami::check_trust(&properties).map_err(ConfigError::Invalid)?;
     }
     if properties.contains_key("process.roles") {

@@ -226,7 +226,8 @@ mod tests {
             ("authorizer.class=kafka.security.authorizer.AclAuthorizer", "has to be authorizer.class.name"),
             ("allow.everyone.if.no.acl.found=false", "everybody may do everything"),
             ("security.providers=a.Fips", "no Java classes"),
-            ("zookeeper.protocol=SASL_SSL", "not supported yet"),
+            ("zookeeper.protocol=SASL_SSL", "not supported yet. Set KAFKA_ZOOKEEPER_PROTOCOL=PLAINTEXT"),
+            ("ssl.provider=BCJSSE", "only its own TLS"),
         ] {
             let refusal = check(&config(line)).unwrap_err();
             assert!(
@@ -260,5 +261,21 @@ mod tests {
             warnings.len() == 2 && warnings[1].contains("listener.name.sasl_ssl.ssl.client.auth"),
             "{warnings:?}"
         );
+    }
+
+    #[test]
+    fn another_provider_of_tls_matters_only_with_tls() {
+        assert_eq!(check(&config("ssl.provider=SunJSSE")), Ok(Vec::new()));
+        assert_eq!(check(&config("listeners=PLAINTEXT://:1 ssl.provider=BCJSSE")), Ok(Vec::new()));
+    }
+
+    #[test]
+    fn the_key_of_one_listener_is_no_misspelt_key_of_another() {
+        let lines = "listeners=PLAINTEXT://:1,SASL://:2,SASL_PLAIN://:3 \
+                     listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,SASL_PLAIN:SASL_PLAINTEXT";
+        let with =
+            |key: &str| check(&config(&format!("{lines} listener.name.{key}.sasl.enabled.mechanisms=PLAIN")));
+        assert_eq!(with("sasl_plain"), Ok(Vec::new()));
+        assert!(with("SASL_PLAIN").unwrap_err().contains("its name has to be"));
     }
 }
