@@ -136,9 +136,13 @@ impl<'a> BatchScan<'a> {
     fn refuse(&self, left: u64, reason: &'static str) -> io::Result<Step> {
         let bytes = self.buffered();
         if self.depth == Depth::Checked
-            && let Some(unknown) = Unknown::magic(bytes, self.file.base_offset(), left)
+            && let Some((unknown, size)) = Unknown::magic(bytes, self.file.base_offset(), left)
         {
-            return Err(unknown.at(self.position));
+            let mut whole = vec![0; size];
+            self.file.read_at(&mut whole, self.position)?;
+            if !unknown::has_flipped_magic(&mut whole) {
+                return Err(unknown.at(self.position));
+            }
         }
         let is_whole = matches!(batch::batch_size(bytes), Ok(Some(size)) if size as u64 <= left);
         let is_old = is_whole && RawBatch { position: 0, bytes }.magic() < batch::MAGIC;

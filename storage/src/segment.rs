@@ -7,6 +7,7 @@
 
 mod cleaned;
 mod cold;
+pub(crate) mod joined;
 mod lookup;
 mod tail;
 mod trust;

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use protocol::batch::{BatchHeader, RawBatch};
+use protocol::batch::{BatchBuilder, BatchHeader, RawBatch};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 
 use super::filter::{CleanedBatch, LastOfProducer, Rules};
@@ -19,7 +19,7 @@ use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step, is_unknown_format};
-use crate::segment::CleanedSegment;
+use crate::segment::{CleanedSegment, joined};
 use crate::segment_file::SegmentFile;
 use crate::txn_index::AbortedTxn;
 
@@ -29,6 +29,8 @@ pub(crate) struct Source {
     pub(crate) base_offset: i64,
     /// Base offset of the segment after it.
     pub(crate) next_base_offset: i64,
+    /// The leader epoch of the offset before that.
+    pub(crate) last_epoch: Option<i32>,
     pub(crate) size: u64,
 }
 
@@ -203,7 +205,10 @@ impl Cleaning<'_> {
     /// Writes the cleaned segment; `None` if nothing has changed.
     fn clean_group(&mut self, sources: Vec<Source>) -> Result<Option<CleanedGroup>, CleanError> {
         let Cleaning { job, args, map, transactions, scratch, .. } = self;
+        let last = &sources[sources.len() - 1];
+        let limit = last.next_base_offset;
         let rules = Rules {
+            limit,
             map,
             producers: &job.producers,
             upper_bound: job.upper_bound,
@@ -242,11 +247,15 @@ impl Cleaning<'_> {
             }
             modified = source.modified(&job.dir).or(modified);
         }
+        changed |= last.close_gap(&mut out, sources[0].base_offset)?;
         if !changed {
+            if out.next_offset() == limit {
+                joined::mark(&job.dir.join(FileKind::Index.name(last.base_offset)));
+            }
             return Ok(None);
         }
         let size = out.size();
-        let has_txn_index = out.finish(modified)?;
+        let has_txn_index = out.finish(modified, limit)?;
         let (dir, generation) = (job.dir.clone(), job.generation);
         Ok(Some(CleanedGroup { dir, generation, sources, size, has_txn_index, last_removed_marker }))
     }
@@ -256,6 +265,23 @@ impl Source {
     /// Whether all offsets of the segment fit into an index that counts from `base_offset`.
     fn is_in_reach(&self, base_offset: i64) -> bool {
         self.size == 0 || self.next_base_offset - 1 - base_offset <= i64::from(i32::MAX)
+    }
+
+    /// Lets the cleaned segment at `base_offset` end where this source ends, with a batch without records. Then a start can
+    /// tell a lost segment from removed records. Returns whether it has added the batch.
+    fn close_gap(&self, out: &mut CleanedSegment, base_offset: i64) -> Result<bool, CleanError> {
+        let offset = self.next_base_offset - 1;
+        let fits = out.next_offset() <= offset && offset - base_offset <= i64::from(i32::MAX);
+        let Some(epoch) = self.last_epoch.filter(|_| fits) else { return Ok(false) };
+        let bytes =
+            BatchBuilder::new(offset).last_offset(offset).leader_epoch(epoch).max_timestamp(-1).build();
+        let header = BatchHeader::parse(&bytes).map_err(|e| CleanError::Corrupt {
+            base_offset,
+            position: out.size(),
+            reason: e.to_string(),
+        })?;
+        out.append(&header, &bytes)?;
+        Ok(true)
     }
 
     fn modified(&self, dir: &Path) -> Option<SystemTime> {

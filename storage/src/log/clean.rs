@@ -96,10 +96,10 @@ impl Log {
         self.clean_offset = offset;
     }
 
-    /// What can be cleaned; `None` if `cleanup.policy` does not contain `compact`. Reads
-    /// little or nothing from the disk.
+    /// What can be cleaned; `None` if `cleanup.policy` does not contain `compact`, or while the log has a hole, which a
+    /// cleaning would hide. Reads little or nothing from the disk.
     pub fn cleanable(&mut self, now_ms: i64) -> Result<Option<Cleanable>, StorageError> {
-        if !self.config.cleanup_compact {
+        if !self.config.cleanup_compact || !self.gaps.holes.is_empty() {
             return Ok(None);
         }
         let in_log = self.log_start_offset..=self.log_end_offset;
@@ -156,6 +156,7 @@ impl Log {
             .map(|(segment, next)| Source {
                 base_offset: segment.base_offset(),
                 next_base_offset: next.base_offset(),
+                last_epoch: self.epoch_for_offset(next.base_offset() - 1),
                 size: segment.size(),
             })
             .collect();

@@ -1,13 +1,14 @@
 //! Finds records that are missing between two segments, without reading the records.
 //!
-//! A segment ends where the next one begins. Only compaction leaves a gap there. So the open reads the headers after the
-//! last index entry of each segment. A gap is a loss for sure if an index still knows of offsets in it. Any other gap is a
-//! hole unless compaction explains it, and that depends on the topic ([`Log::find_hole`]).
+//! A segment ends where the next one begins. So the open reads the headers after the last index entry of each segment. A gap
+//! is a loss for sure if an index still knows of offsets in it. Our cleaner leaves no gap, and says so ([`joined`]). Those of
+//! Apache Kafka and of earlier releases do. So any other gap is a hole unless they explain it ([`Log::find_hole`]).
 //!
 //! A gap that is no loss, or whose records no replica has, gets an empty segment. Then no later start stops at it.
 
 use std::fs;
 use std::ops::Range;
+use std::path::Path;
 use std::time::SystemTime;
 
 use super::Log;
@@ -15,7 +16,7 @@ use crate::error::StorageError;
 use crate::index::{OffsetIndex, TimeIndex};
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step};
-use crate::segment::Segment;
+use crate::segment::{Segment, joined};
 
 /// The end of a segment.
 #[derive(Debug, Clone, Copy)]
@@ -26,13 +27,25 @@ pub(super) struct End {
     pub(super) epoch: i32,
 }
 
-/// The offsets between the end of a segment and the base of the next one, as the open has found them.
+/// The offsets between the end of a segment and the base of the next one, with signs that the open goes on to remove.
+#[derive(Debug)]
+pub(super) struct Gap {
+    offsets: Range<i64>,
+    /// The segment once ended where the next one began.
+    was_closed: bool,
+    /// The first producer snapshot in the gap.
+    snapshot: Option<i64>,
+}
+
+/// What the open has found between the segments.
 #[derive(Debug, Default)]
 pub(super) struct Gaps {
     /// Compaction may be the reason for these.
-    pub(super) unexplained: Vec<Range<i64>>,
+    pub(super) unexplained: Vec<Gap>,
     /// These had records.
     pub(super) holes: Vec<Range<i64>>,
+    /// Base offsets of the segments that end where the next one begins.
+    pub(super) without_gap: Vec<i64>,
 }
 
 /// Finds the end of a segment. `None` if its last bytes are no whole batches. Without a usable index, all headers are read.
@@ -98,10 +111,27 @@ fn is_thinned(segment: &Segment, from: i64) -> Result<bool, StorageError> {
     Ok(false)
 }
 
-/// A cleaning gives its new file the time of the old one. So that time is before the file's creation, as after a copy.
-fn may_be_cleaned(segment: &Segment) -> Result<bool, StorageError> {
-    let file = fs::metadata(segment.path(FileKind::Log)).map_err(segment.failed("stat", FileKind::Log))?;
-    Ok(file.created().ok().zip(file.modified().ok()).is_none_or(|(created, modified)| modified < created))
+/// Whether a file has a time before its creation. A cleaning gives its new `.log` file the time of the old one. A copy may
+/// do that too. `None` if the file system does not tell.
+fn is_backdated(file: &fs::Metadata) -> Option<bool> {
+    Some(file.modified().ok()? < file.created().ok()?)
+}
+
+/// Whether the file was replaced by a cleaning in this folder. The records of a copy are older than its folder.
+fn was_cleaned_in(dir: &Path, file: &fs::Metadata) -> bool {
+    let begun = fs::metadata(dir).and_then(|dir| dir.created());
+    is_backdated(file) == Some(true)
+        && begun.is_ok_and(|begun| file.modified().is_ok_and(|time| time >= begun))
+}
+
+impl Gap {
+    /// The gap at `offsets` after a segment. `snapshots` are the offsets of the producer snapshots, in order.
+    pub(super) fn after(segment: &Segment, offsets: Range<i64>, dir: &Path, snapshots: &[i64]) -> Self {
+        let was_closed = segment.size() > 0 && joined::is_marked(dir, segment.base_offset());
+        let snapshot = snapshots.get(snapshots.partition_point(|offset| *offset < offsets.start));
+        let snapshot = snapshot.copied().filter(|offset| *offset < offsets.end);
+        Gap { offsets, was_closed, snapshot }
+    }
 }
 
 impl Log {
@@ -111,32 +141,44 @@ impl Log {
         let mut first = None;
         for gap in std::mem::take(&mut self.gaps.unexplained) {
             if !self.is_explained(&gap)? {
-                first.get_or_insert(gap.start.max(self.log_start_offset)..gap.end);
-                self.gaps.holes.push(gap);
+                first.get_or_insert(gap.offsets.start.max(self.log_start_offset)..gap.offsets.end);
+                self.gaps.holes.push(gap.offsets);
             }
+        }
+        let without_gap = std::mem::take(&mut self.gaps.without_gap);
+        if self.config.cleanup_compact || self.clean_offset > 0 {
+            // Another program may have cleaned them, and our next cleaning may be far away.
+            without_gap.into_iter().for_each(|base| joined::mark(&self.dir.join(FileKind::Index.name(base))));
         }
         Ok(first)
     }
 
-    /// The clean offset is not enough: a cleaning may have been interrupted, a follower copies what its leader has cleaned,
-    /// and the topic may have had another `cleanup.policy`.
-    fn is_explained(&mut self, gap: &Range<i64>) -> Result<bool, StorageError> {
-        let clean_offset = if self.clean_offset <= self.log_end_offset { self.clean_offset } else { 0 };
-        let Some(next) = self.segment_after(gap).filter(|_| gap.end > clean_offset) else { return Ok(true) };
-        let before = self.opened(next - 1);
-        if before.size() == 0 {
-            let modified = fs::metadata(before.path(FileKind::Log)).and_then(|file| file.modified());
-            let is_filler = modified.map_err(before.failed("stat", FileKind::Log))? == SystemTime::UNIX_EPOCH;
-            if is_filler || self.config.cleanup_compact {
-                return Ok(true);
-            }
+    /// Whether a cleaner that leaves gaps may have made this one. The clean offset is not enough: a cleaning may have been
+    /// interrupted, a follower copies what its leader has cleaned, and the topic may have had another `cleanup.policy`.
+    fn is_explained(&mut self, gap: &Gap) -> Result<bool, StorageError> {
+        let Gap { offsets, was_closed, snapshot } = gap;
+        let Some(next) = self.segment_after(offsets) else { return Ok(true) };
+        if *was_closed {
+            return Ok(false);
         }
-        // An interrupted cleaning may have removed only the end of a segment. A segment that began in the gap had a snapshot.
-        let had_segment = self.snapshots_up_to(gap.end - 1).last().is_some_and(|offset| *offset >= gap.start);
-        if self.config.cleanup_compact && !had_segment && may_be_cleaned(before)? {
+        let is_compacted = self.config.cleanup_compact;
+        let clean_offset = if self.clean_offset <= self.log_end_offset { self.clean_offset } else { 0 };
+        let before = self.opened(next - 1);
+        let file = fs::metadata(before.path(FileKind::Log)).map_err(before.failed("stat", FileKind::Log))?;
+        let is_filler = file.modified().is_ok_and(|time| time == SystemTime::UNIX_EPOCH);
+        if before.size() == 0 && (is_filler || is_compacted) {
             return Ok(true);
         }
-        Ok(gap.start > clean_offset && is_thinned(before, clean_offset)?
+        let may_be_cleaned = is_backdated(&file).unwrap_or(true);
+        if offsets.end <= clean_offset {
+            // A segment that began in the gap had a snapshot. But a stop leaves one too, among records that may be removed.
+            return Ok(may_be_cleaned || *snapshot != Some(offsets.start) || is_thinned(before, 0)?);
+        }
+        // A cleaning that no checkpoint shows may have removed only the end of a segment.
+        if snapshot.is_none() && (is_compacted && may_be_cleaned || was_cleaned_in(&self.dir, &file)) {
+            return Ok(true);
+        }
+        Ok(offsets.start > clean_offset && is_thinned(before, clean_offset)?
             || is_thinned(self.opened(next), clean_offset)?)
     }
 
@@ -178,7 +220,7 @@ impl Log {
 
     /// Forgets the gaps above the log end after a truncation. New records may come there.
     pub(super) fn forget_gaps_above(&mut self, end: i64) {
-        self.gaps.unexplained.retain(|gap| gap.end < end);
+        self.gaps.unexplained.retain(|gap| gap.offsets.end < end);
         self.gaps.holes.retain(|gap| gap.end < end);
     }
 }

@@ -13,7 +13,7 @@ use super::Log;
 use super::api::{OnDamage, OpenArgs, Quarantined, RecoveryReport};
 use super::epochs::{Epochs, Kind};
 use super::error::OpenError;
-use super::holes::{self, End, Gaps};
+use super::holes::{self, End, Gap, Gaps};
 use super::inventory::{Inventory, remove};
 use super::missing;
 use super::producers::Producers;
@@ -40,7 +40,9 @@ impl Log {
         let inventory = Inventory::take(&dir, epoch_start.filter(|_| !args.clean_shutdown))?;
         let mut opening = Opening::new(dir, config, args, &inventory);
         let mut found_epochs = Vec::new();
-        opening.check_start(epoch_start.filter(|_| !inventory.was_trimming))?;
+        // Without the file of leader epochs, an index that has lost its segment still tells where the log began.
+        let had_from = if epochs.is_some() { epoch_start } else { inventory.orphans.iter().copied().min() };
+        opening.check_start(had_from.filter(|_| !inventory.was_trimming))?;
         let mut log_end_offset = opening.find_end(&mut found_epochs)?;
         opening.check_end(log_end_offset)?;
         if log_end_offset < args.log_start_offset && !opening.segments.is_empty() {
@@ -108,6 +110,8 @@ struct Opening {
     scanned_from: Option<i64>,
     /// See [`Inventory::orphans`].
     orphans: Vec<i64>,
+    /// See [`Inventory::snapshots`].
+    snapshots: Vec<i64>,
     gaps: Gaps,
     /// The ends of the sealed segments that look whole.
     ends: Vec<End>,
@@ -120,7 +124,8 @@ impl Opening {
         let (removed_files, missing_from) = (inventory.removed, inventory.missing_from);
         let report = RecoveryReport { removed_files, missing_from, ..RecoveryReport::default() };
         let (orphans, gaps, ends) = (inventory.orphans.clone(), Gaps::default(), Vec::new());
-        Opening { dir, config, args, report, segments, scanned_from: None, orphans, gaps, ends }
+        let snapshots = inventory.snapshots.clone();
+        Opening { dir, config, args, report, segments, scanned_from: None, orphans, snapshots, gaps, ends }
     }
 
     /// Looks for segments that are missing before the first one. The log had the records from `had_from` on: whoever deletes
@@ -152,8 +157,11 @@ impl Opening {
                     self.report_hole(gap.start.max(self.args.log_start_offset)..limit)?;
                     self.gaps.holes.push(gap);
                 } else {
+                    let gap = Gap::after(&self.segments[at], gap, &self.dir, &self.snapshots);
                     self.gaps.unexplained.push(gap);
                 }
+            } else if end.is_some() {
+                self.gaps.without_gap.push(base_offset);
             }
             if at < checked_from && (end.is_none() || is_cut) {
                 let next_offset = self.recover_segment(at, &mut Vec::new())?;

@@ -172,3 +172,19 @@ fn an_unknown_codec_with_a_wrong_checksum_is_damage() {
     let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
     assert_eq!((report.quarantined.len(), log.log_end_offset()), (1, 3));
 }
+
+#[test]
+fn one_flipped_bit_in_a_magic_is_damage_if_the_checksum_shows_format_2() {
+    for (magic, has_checksum, is_damage) in
+        [(6, true, true), (10, true, true), (6, false, false), (3, true, false), (4, true, false)]
+    {
+        let mut odd = batch(1);
+        odd[16] = magic;
+        odd[17] ^= u8::from(!has_checksum);
+        let dir = folder(&[batch(0), odd, batch(2)].concat());
+        let opened = Log::open(dir.path(), config(), args(false));
+        let found = opened.map(|(log, report)| (report.missing_from, log.log_end_offset()));
+        let expected = if is_damage { Ok((Some(1), 3)) } else { Err(true) };
+        assert_eq!(found.map_err(|error| is_unknown_format(&error)), expected, "magic {magic}");
+    }
+}

@@ -6,11 +6,21 @@ use std::error::Error;
 use std::io;
 use std::ops::RangeInclusive;
 
-use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, PREFIX_SIZE, RawBatch};
+use protocol::batch::{BatchHeader, LENGTH_OVERHEAD, MAGIC, PREFIX_SIZE, RawBatch, verify_crc};
 use protocol::control::ControlRecord;
 
 /// Formats that Kafka may have one day. Any other magic is damage.
 const LATER_MAGICS: RangeInclusive<u8> = 3..=15;
+
+/// Whether a batch with a later magic is one of format 2 in which one bit of the magic has flipped. No checksum covers the
+/// magic. So the next format may well pass the checksum of this one, and a magic of 3 is never taken for damage.
+pub(super) fn has_flipped_magic(batch: &mut [u8]) -> bool {
+    let Some(magic) = batch.get_mut(PREFIX_SIZE - 1) else { return false };
+    let found = std::mem::replace(magic, MAGIC.cast_unsigned());
+    found != *LATER_MAGICS.start()
+        && (found ^ MAGIC.cast_unsigned()).is_power_of_two()
+        && verify_crc(batch).is_ok()
+}
 
 /// What is unknown about an intact batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -37,8 +47,9 @@ struct UnknownFormat {
 
 impl Unknown {
     /// The format of the batch at the front of `bytes`, if it is a later one. Its checksum is unknown too. So it counts
-    /// as intact if its offset is possible in the segment, and its length fits into the `left` bytes of the segment.
-    pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<Unknown> {
+    /// as intact if its offset is possible in the segment, and its length fits into the `left` bytes of the segment. Also
+    /// returns its size.
+    pub(super) fn magic(bytes: &[u8], segment_base_offset: i64, left: u64) -> Option<(Unknown, usize)> {
         let (offset, rest) = bytes.split_first_chunk()?;
         let (length, _) = rest.split_first_chunk()?;
         let magic = *bytes.get(PREFIX_SIZE - 1)?;
@@ -46,7 +57,7 @@ impl Unknown {
         let size = LENGTH_OVERHEAD as u64 + u64::from(u32::from_be_bytes(*length));
         let is_whole =
             (0..=i64::from(i32::MAX)).contains(&relative) && (PREFIX_SIZE as u64..=left).contains(&size);
-        (is_whole && LATER_MAGICS.contains(&magic)).then_some(Unknown::Magic(magic))
+        (is_whole && LATER_MAGICS.contains(&magic)).then_some((Unknown::Magic(magic), size as usize))
     }
 
     /// What is unknown in a batch whose checksum is right.

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use protocol::batch::BatchHeader;
 
-use super::{Indexes, Largest};
+use super::{Indexes, Largest, joined};
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
@@ -27,6 +27,8 @@ pub(crate) struct CleanedSegment {
     base_offset: i64,
     out: BufWriter<File>,
     size: u64,
+    /// The offset after the last batch.
+    next_offset: i64,
     /// The bytes that are on the disk for sure.
     synced: u64,
     interval: u32,
@@ -56,6 +58,7 @@ impl CleanedSegment {
             base_offset,
             out: BufWriter::with_capacity(WRITE_CHUNK, file),
             size: 0,
+            next_offset: base_offset,
             synced: 0,
             interval,
             indexes: Indexes::create(path)?,
@@ -83,12 +86,18 @@ impl CleanedSegment {
         self.size
     }
 
+    /// The offset after the last batch.
+    pub(crate) fn next_offset(&self) -> i64 {
+        self.next_offset
+    }
+
     /// Appends a batch. Its offsets must be above those of the batches before it.
     pub(crate) fn append(&mut self, header: &BatchHeader, bytes: &[u8]) -> Result<(), StorageError> {
         let path = Self::path(&self.dir, FileKind::Log, self.base_offset);
         self.out.write_all(bytes).map_err(StorageError::of("write", path))?;
         self.indexes.note(self.base_offset, self.interval, header, self.size, &mut self.largest);
         self.size += bytes.len() as u64;
+        self.next_offset = header.next_offset();
         if self.size - self.synced >= SYNC_CHUNK {
             let synced = self.out.flush().and_then(|()| self.out.get_ref().sync_data());
             synced
@@ -104,11 +113,15 @@ impl CleanedSegment {
     }
 
     /// Completes the files and makes them durable. `modified` becomes the modification time of the `.log` file:
-    /// retention needs it for segments without timestamps. Returns whether there is a transaction index.
-    pub(crate) fn finish(mut self, modified: Option<SystemTime>) -> Result<bool, StorageError> {
+    /// retention needs it for segments without timestamps. The next segment begins at `limit`. Returns whether there is a
+    /// transaction index.
+    pub(crate) fn finish(mut self, modified: Option<SystemTime>, limit: i64) -> Result<bool, StorageError> {
         let path = |kind| Self::path(&self.dir, kind, self.base_offset);
         self.indexes.complete(self.base_offset, self.largest)?;
         self.txns.flush()?;
+        if self.next_offset == limit {
+            joined::mark(&path(FileKind::Index));
+        }
         for kind in [FileKind::Index, FileKind::TimeIndex] {
             let synced = File::open(path(kind)).and_then(|file| file.sync_all());
             synced.map_err(StorageError::of("sync", path(kind)))?;

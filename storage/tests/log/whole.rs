@@ -1,14 +1,18 @@
 //! An open finds what a log has lost at rest, and takes nothing else for a loss.
 
+use std::cell::RefCell;
 use std::fs;
+use std::hash::RandomState;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
+use minikafka_storage::compaction::CleanArgs;
 use minikafka_storage::leader_epochs::LEADER_EPOCH_FILE;
+use minikafka_storage::log::clean;
 use minikafka_storage::names::FileKind;
 use minikafka_storage::txn_index::TXN_ENTRY_SIZE;
-use minikafka_storage::{AppendArgs, AppendOrigin, Log, LogConfig, OpenArgs, RecoveryReport};
+use minikafka_storage::{AppendArgs, AppendOrigin, DoomedFiles, Log, LogConfig, OpenArgs, RecoveryReport};
 use protocol::batch::{BatchBuilder, patch_base_offset, patch_leader_epoch};
 
 use super::{LEADER, NOW, batch, open, read_all, temp_dir};
@@ -64,6 +68,11 @@ fn remove_segment(dir: &Path, base_offset: i64) {
     }
 }
 
+fn remove_without_a_trace(dir: &Path, base_offset: i64) {
+    remove_segment(dir, base_offset);
+    fs::remove_file(path(dir, FileKind::Snapshot, base_offset)).unwrap();
+}
+
 #[track_caller]
 fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Log {
     let (mut log, report) = open(dir, config, args);
@@ -74,13 +83,21 @@ fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Log {
 #[test]
 fn a_loss_that_the_files_prove_is_found_and_can_be_settled() {
     type Harm = fn(&Path);
-    let harms: [(Harm, i64); 6] = [
+    let harms: [(Harm, i64); 7] = [
         (|dir| cut(&path(dir, FileKind::Log, 10), 6 * size()), 16),
         (|dir| cut(&path(dir, FileKind::Log, 10), 6 * size() + 70), 16),
         (|dir| cut(&path(dir, FileKind::Log, 20), 9 * size()), 29),
         (|dir| cut(&path(dir, FileKind::Log, 0), 0), 0),
         (|dir| fs::remove_file(path(dir, FileKind::Log, 10)).unwrap(), 10),
         (|dir| remove_segment(dir, 0), 0),
+        (
+            |dir| {
+                [path(dir, FileKind::Log, 0), dir.join(LEADER_EPOCH_FILE)]
+                    .iter()
+                    .for_each(|file| fs::remove_file(file).unwrap())
+            },
+            0,
+        ),
     ];
     for (harm, first) in harms {
         for (config, is_clean) in [(config(), true), (config(), false), (compacted(), true)] {
@@ -107,7 +124,7 @@ fn a_segment_that_is_gone_without_a_trace_is_a_hole_unless_it_was_compacted() {
     let found = |config: LogConfig, clean_offset| {
         let temp = temp_dir();
         let dir = written(temp.path());
-        remove_segment(&dir, 10);
+        remove_without_a_trace(&dir, 10);
         let (mut log, report) = open(&dir, &config, stopped(true));
         assert_eq!(report, RecoveryReport::default());
         log.set_clean_offset(clean_offset);
@@ -184,6 +201,136 @@ fn a_cleaning_that_no_checkpoint_shows_is_no_loss() {
             assert_eq!(read_all(&log, 0, 1 << 20).len() / size(), 20 + kept.len());
         }
     }
+}
+
+fn hole(dir: &Path, config: &LogConfig, clean_offset: i64) -> Option<Range<i64>> {
+    let (mut log, report) = open(dir, config, stopped(true));
+    assert_eq!(report.missing_from, None, "nothing proves the loss");
+    log.set_clean_offset(clean_offset);
+    log.find_hole().unwrap()
+}
+
+/// Cleans everything below the active segment, and joins no segments. Returns the bytes that were written.
+fn clean_all(log: &RefCell<Log>) -> u64 {
+    log.borrow_mut().set_config(LogConfig { segment_bytes: 1, ..compacted() });
+    log.borrow_mut().set_clean_offset(0);
+    let cleanable = log.borrow_mut().cleanable(NOW).unwrap().unwrap();
+    let args = CleanArgs {
+        now_ms: NOW,
+        replicated_offset: i64::MAX,
+        memory_bytes: 1 << 20,
+        load_factor: 0.9,
+        hashers: [RandomState::new(), RandomState::new()],
+        stop: &|_| false,
+    };
+    let mut doomed = DoomedFiles::default();
+    let cleaned = clean(|| log.borrow_mut(), &cleanable, args, &mut doomed).unwrap();
+    doomed.remove().unwrap();
+    cleaned.bytes_after
+}
+
+#[test]
+fn a_segment_that_is_lost_from_the_cleaned_part_is_a_hole() {
+    // The cleaning removes nothing, the start of each segment, its end, or all of it.
+    for replaced in [0..0, 0..3, 7..10, 0..10] {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        let (mut log, _) =
+            open(&dir, &LogConfig { segment_bytes: 1 << 20, ..compacted() }, OpenArgs::new_log(NOW));
+        for offset in 0..40 {
+            let key = if replaced.contains(&(offset % 10)) { -1 } else { offset };
+            let mut builder = BatchBuilder::new(offset).leader_epoch(offset as i32 / 8);
+            builder.push_pair(NOW, Some(&key.to_be_bytes()), Some(b"value"));
+            log.append_as_follower(&builder.build(), NOW).unwrap();
+            if offset % 10 == 9 {
+                log.roll(NOW).unwrap();
+            }
+        }
+        log.set_high_watermark(40);
+        let log = RefCell::new(log);
+        clean_all(&log);
+        assert_eq!(clean_all(&log), 0, "a second cleaning changes nothing");
+        let bytes = read_all(&log.borrow(), 0, 1 << 20);
+        log.borrow_mut().close().unwrap();
+        let (mut follower, _) = open(&temp.path().join("t-1"), &compacted(), OpenArgs::new_log(NOW));
+        follower.append_as_follower(&bytes, NOW).unwrap();
+        assert_eq!(follower.log_end_offset(), 40);
+        let (_, report) = open(&dir, &compacted(), stopped(true));
+        assert_eq!(report, RecoveryReport::default());
+        remove_without_a_trace(&dir, 10);
+        for _ in 0..2 {
+            assert_eq!(hole(&dir, &compacted(), 40), Some(10..20), "{replaced:?}");
+        }
+        let (mut log, _) = open(&dir, &compacted(), stopped(true));
+        log.find_hole().unwrap();
+        assert_eq!(log.cleanable(NOW).unwrap(), None, "a cleaning would hide the hole");
+        log.forget_missing().unwrap();
+        log.close().unwrap();
+        assert_eq!(hole(&dir, &compacted(), 40), None);
+    }
+}
+
+/// Removes the last batch of the first segment as a cleaner that leaves gaps does. The new file gets the time `modified`.
+fn clean_with_a_gap(dir: &Path, modified: SystemTime) {
+    let segment = path(dir, FileKind::Log, 0);
+    let bytes = fs::read(&segment).unwrap();
+    // The clock of the file system is coarse.
+    while fs::metadata(&segment).unwrap().created().is_ok_and(|created| created <= modified) {
+        fs::remove_file(&segment).unwrap();
+        fs::write(&segment, []).unwrap();
+    }
+    fs::write(&segment, &bytes[..9 * size()]).unwrap();
+    fs::File::open(&segment).unwrap().set_modified(modified).unwrap();
+    for kind in [FileKind::Index, FileKind::TimeIndex] {
+        fs::write(path(dir, kind, 0), []).unwrap();
+    }
+}
+
+fn modified(dir: &Path) -> SystemTime {
+    fs::metadata(path(dir, FileKind::Log, 0)).unwrap().modified().unwrap()
+}
+
+#[test]
+fn the_gap_of_an_interrupted_cleaning_is_no_hole() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    assert_whole(&dir, &compacted(), stopped(true));
+    clean_with_a_gap(&dir, modified(&dir));
+    assert_eq!(hole(&dir, &compacted(), 0), None);
+    if fs::metadata(&dir).unwrap().created().is_ok() {
+        assert_eq!(hole(&dir, &config(), 0), None, "the topic is no longer compacted");
+    }
+    remove_segment(&dir, 10);
+    assert_eq!(hole(&dir, &compacted(), 0), Some(9..20), "the snapshot shows that a segment began there");
+}
+
+#[test]
+fn the_times_of_a_copy_do_not_explain_a_gap() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    clean_with_a_gap(&dir, modified(&dir) - Duration::from_secs(60));
+    assert_eq!(hole(&dir, &config(), 0), Some(9..10));
+}
+
+#[test]
+fn a_log_that_another_program_has_cleaned_is_watched_from_its_first_start() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    clean_with_a_gap(&dir, modified(&dir));
+    // A stop has left this snapshot.
+    fs::copy(path(&dir, FileKind::Snapshot, 10), path(&dir, FileKind::Snapshot, 9)).unwrap();
+    assert_eq!(hole(&dir, &compacted(), 30), None);
+    remove_without_a_trace(&dir, 20);
+    assert_eq!(hole(&dir, &compacted(), 30), Some(20..30));
+}
+
+#[test]
+fn a_snapshot_after_a_segment_that_no_cleaning_has_changed_shows_a_hole() {
+    let temp = temp_dir();
+    let dir = written(temp.path());
+    remove_segment(&dir, 10);
+    let has_times = fs::metadata(&dir).unwrap().created().is_ok();
+    assert_eq!(hole(&dir, &compacted(), 30), has_times.then_some(10..20));
 }
 
 fn epochs(log: &Log) -> Vec<(i32, i64)> {
