@@ -134,7 +134,9 @@ impl<L: ReplicaLog> Partition<L> {
         let waited_ms = now_ms - recovery.began_ms;
         let lost_from = match state.loss {
             Loss::From(offset) | Loss::Suspected(offset) => Some(offset),
-            _ => None,
+            // It was fetching them again, so its log ends before records that another replica has.
+            Loss::Outstanding => Some(state.log.log_end_offset()),
+            Loss::None | Loss::Possible => None,
         };
         let mut high_watermark = self.high_watermark();
         if matches!(state.loss, Loss::Suspected(_)) {
@@ -149,7 +151,7 @@ impl<L: ReplicaLog> Partition<L> {
         let isr = match course(&peers, own.lack(), waited_ms) {
             Course::Wait => return Ok(RecoveryStep::Wait),
             Course::Lead => {
-                if matches!(state.loss, Loss::From(_)) {
+                if matches!(state.loss, Loss::From(_) | Loss::Outstanding) {
                     tracing::warn!(
                         "{}: leads without the missing records: no other replica has them",
                         self.name
@@ -235,8 +237,11 @@ impl<L: ReplicaLog> Partition<L> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::partition;
+    use protocol::batch::BatchBuilder;
+
+    use super::super::tests::{partition, settings_source};
     use super::*;
+    use crate::metadata_cache::MetadataCache;
 
     fn registration(replicas: &[i32], isr: &[i32], leader_epoch: i32) -> PartitionRegistration {
         PartitionRegistration {
@@ -290,6 +295,53 @@ mod tests {
             let registration = registration(&[2, 1], &[2, 1], leader_epoch);
             partition.apply(&registration).unwrap();
             assert!(partition.is_trusted_too_much(&registration));
+        }
+    }
+
+    /// A compacted log with five records that has lost everything from `lost_from` on, and follows broker 2.
+    fn following_after_loss(dir: &std::path::Path, lost_from: i64) -> Arc<Partition> {
+        let mut partition = partition(&dir.join("t-0"), i64::MAX);
+        let (_, controller) = tokio::sync::watch::channel(None);
+        partition.home.metadata = Arc::new(MetadataCache::new(1, "", "").naming(Some(controller)));
+        let mut settings = settings_source().default_topic();
+        settings.log.cleanup_compact = true;
+        partition.set_settings(&Arc::new(settings));
+        let mut state = partition.lock();
+        for offset in 0..5 {
+            let mut batch = BatchBuilder::new(offset).leader_epoch(0);
+            batch.push_pair(0, Some(b"key"), Some(b"value"));
+            state.log.append_as_follower(&batch.build(), 0).unwrap();
+        }
+        (state.role, state.loss) = (Role::None, Loss::From(lost_from));
+        drop(state);
+        partition.apply(&registration(&[2, 1], &[2], 1)).unwrap();
+        Arc::new(partition)
+    }
+
+    /// The leader may be dead. Then this log is the best that there is.
+    #[test]
+    fn a_compacted_log_keeps_what_it_has_not_lost_until_its_leader_answers() {
+        for lost_from in [5, 3] {
+            let dir = tempfile::tempdir().unwrap();
+            let partition = following_after_loss(dir.path(), lost_from);
+            let state = partition.lock();
+            assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (0, lost_from));
+            assert!(state.may_lack_markers);
+        }
+    }
+
+    #[test]
+    fn a_replica_that_is_elected_while_it_fetches_lost_records_waits_for_the_others() {
+        for (lost_from, waited_ms, leads) in [(3, 10_000, false), (3, 60_000, true), (0, 60_000, false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let partition = following_after_loss(dir.path(), lost_from);
+            partition.apply(&PartitionRegistration { leader: 1, ..registration(&[2, 1], &[1], 2) }).unwrap();
+            match &mut partition.lock().role {
+                Role::Recovering(recovery) => recovery.began_ms -= waited_ms,
+                _ => panic!("the replica does not recover"),
+            }
+            let step = partition.recover().unwrap();
+            assert_eq!(matches!(step, RecoveryStep::Lead), leads, "from {lost_from}, after {waited_ms} ms");
         }
     }
 }
