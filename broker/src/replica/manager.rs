@@ -355,13 +355,16 @@ impl ReplicaManager {
                 return Vec::new();
             }
             self.held_back.lock().remove_replica(mine.topic_id, mine.partition);
+            let _visit = self.begin_visit(mine, turn);
             match self.apply_partition(mine, &mut settings) {
                 Err(ReplicaError::HeldBack) => {
                     self.held_back.lock().add_replica(mine.topic_id, mine.partition)
                 }
                 Ok(change) => {
                     self.unavailable.lock().remove(mine.topic_id, mine.partition);
-                    self.changes.lock().extend(change);
+                    // After a visit that hung, a later turn may have deleted the replica.
+                    let mut changes = self.changes.lock();
+                    changes.extend(change.filter(|change| !change.partition.is_deleted()));
                 }
                 Err(error) => {
                     // After a failure of a directory or a shortage of files or memory, the log already has a message.
@@ -371,6 +374,9 @@ impl ReplicaManager {
                     self.unavailable.lock().insert(mine.topic_id, mine.partition, &error);
                 }
             }
+        }
+        if turn.is_over() {
+            return Vec::new();
         }
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
@@ -792,13 +798,17 @@ impl ReplicaManager {
 
     /// Completes some time after a directory that hangs was given up. If work on files began before this
     /// call and has not ended by then, it hangs in this directory, and another thread must take over.
+    /// Completes much sooner if the applier hangs in the change of a replica's role ([`held_back`]).
     pub(crate) fn hangs(&self) -> impl Future<Output = ()> + '_ {
         let mut failures = self.dir_failures();
         async move {
             let hangs = |at: usize| self.dirs[at].is_offline() && self.pulses().hangs_for(at) >= LEFT_ALONE;
             loop {
-                // The sender lives as long as `self`.
-                let _ = failures.changed().await;
+                tokio::select! {
+                    // The sender lives as long as `self`.
+                    _ = failures.changed() => {}
+                    () = self.visit_hangs() => return,
+                }
                 tokio::time::sleep(LEFT_ALONE).await;
                 if (0..self.dirs.len()).any(hangs) {
                     return;

@@ -2,6 +2,8 @@
 //! until it continues, and after a long time it counts as failed. These tests need a file system that can be frozen;
 //! without one they check nothing.
 
+use std::fs;
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
@@ -326,4 +328,34 @@ fn an_idle_disk_that_hangs_does_not_delay_the_fail_over_on_the_other() {
     disk.go_on();
     hanging.iter().for_each(|at| assert_eq!(cluster.produce("t", *at, "value"), 0));
     assert!(!has_old(), "the deletion has waited for the disk");
+}
+
+/// A pipe takes the place of the file that a new leader writes first. So the directory responds, and then the change hangs.
+#[test]
+fn a_disk_that_hangs_within_a_change_does_not_delay_the_fail_over_on_the_other() {
+    let settings = [("replica.lag.time.max.ms", "600000"), ("auto.leader.rebalance.enable", "false")];
+    let mut cluster =
+        Cluster::prepared(&[Target::Ours; 2], &[Role::Combined, Role::Broker], Mode::KRAFT, &settings);
+    let data = cluster.node(1).data();
+    let other = data.with_file_name("other");
+    cluster.node(1).set("log.dirs", Some(&format!("{},{}", data.display(), other.display())));
+    cluster.format();
+    cluster.start_all();
+    cluster.create_assigned(1, "t", &[&[2, 1][..]; 4]);
+    (0..4).for_each(|at| drop(cluster.wait_partition(1, "t", at, |view| view.isr == [1, 2])));
+    let (hanging, healthy): (Vec<i32>, Vec<i32>) =
+        (0..4).partition(|at| other.join(format!("t-{at}")).is_dir());
+    assert_eq!(hanging.len(), 2);
+    let pipe = other.join(format!("t-{}/leader-epoch-checkpoint.tmp", hanging[0]));
+    assert!(Command::new("mkfifo").arg(&pipe).status().expect("mkfifo runs").success());
+    cluster.node_mut(2).kill();
+    healthy.iter().for_each(|at| assert_eq!(cluster.produce("t", *at, "value"), 0));
+    cluster.create_assigned(1, "new", &[&[1][..]; 2]);
+    (0..2).for_each(|at| assert_eq!(cluster.produce("new", at, "value"), 0));
+    // The writer goes on to rename the file, which must be a plain one by then.
+    let aside = data.with_file_name("pipe");
+    fs::rename(&pipe, &aside).expect("the pipe is there");
+    fs::write(&pipe, "0\n0\n").expect("the file can be written");
+    assert!(!fs::read(&aside).expect("the node writes into the pipe").is_empty());
+    hanging.iter().for_each(|at| assert_eq!(cluster.produce("t", *at, "value"), 0));
 }

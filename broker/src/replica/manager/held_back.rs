@@ -4,11 +4,16 @@
 //! the fail-over of replicas on other disks. So if there are several directories, another thread first touches each one that a
 //! change concerns. While that thread does not come back, the replicas there keep their old roles, and new logs go elsewhere.
 //! The whole metadata is applied again until the directory responds or is given up ([`ReplicaManager::lacks_logs`]).
+//!
+//! A disk can also begin to hang after the touch. If the applier then hangs in the change of a replica's role, its turn ends, and
+//! another thread goes on. The directory is held back until the first thread has finished with that replica, so no later change of
+//! the role can overtake it. The creation and deletion of logs cannot be taken over: both threads would work on the same folders.
 
 use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
 use std::path::Path;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::{Duration, Instant};
 
 use metadata::local::{LocalChanges, LocalPartition};
@@ -16,7 +21,7 @@ use rustix::fs::{Timespec, Timestamps, UTIME_NOW, futimens};
 use storage::{StorageError, TopicPartition};
 use uuid::Uuid;
 
-use crate::replica::manager::ReplicaManager;
+use crate::replica::manager::{ReplicaManager, Turn};
 
 /// How long a change of the metadata waits for a directory. Only the first change after the disk began to hang waits.
 const PATIENCE: Duration = Duration::from_millis(500);
@@ -24,11 +29,34 @@ const PATIENCE: Duration = Duration::from_millis(500);
 /// The result of a touch.
 type Touch = Receiver<Result<(), StorageError>>;
 
+/// The applier changes the role of a replica.
+struct Visit {
+    log_dir: usize,
+    turn: u64,
+    began: Instant,
+    /// Disconnected when the visit ends.
+    end: Touch,
+}
+
+/// Ends a [`Visit`] when it is dropped.
+pub(super) struct Visiting<'a> {
+    manager: &'a ReplicaManager,
+    turn: u64,
+    _end: Sender<Result<(), StorageError>>,
+}
+
+impl Drop for Visiting<'_> {
+    fn drop(&mut self) {
+        self.manager.held_back.lock().visit.take_if(|visit| visit.turn == self.turn);
+    }
+}
+
 /// The directories that do not respond, and the work that waits for them.
 #[derive(Default)]
 pub(super) struct HeldBack {
     /// The directories, each with the touch that has not ended.
     dirs: Vec<(usize, Touch)>,
+    visit: Option<Visit>,
     /// Replicas whose newest state is not applied.
     replicas: HashSet<(Uuid, i32)>,
     /// Folders of deleted replicas, with their directory and their `file.delete.delay.ms`.
@@ -77,10 +105,7 @@ impl ReplicaManager {
         begun.retain(|(at, touch)| {
             !self.has_ended(*at, touch, deadline.saturating_duration_since(Instant::now()))
         });
-        for (at, _) in &begun {
-            let path = self.dirs[*at].absolute_path();
-            tracing::warn!("{path} does not respond: changes of its partitions wait, and the others go on");
-        }
+        begun.iter().for_each(|(at, _)| self.tell_held_back(*at));
         touches.append(&mut begun);
         let mut held_back = self.held_back.lock();
         held_back.dirs = touches;
@@ -94,6 +119,40 @@ impl ReplicaManager {
             self.doom_folder(&name, at, self.dirs[at].dir.partition_path(&name), delay_ms);
             self.deleted_in.lock().insert(at);
         }
+    }
+
+    /// Notes that the applier enters the directory of a replica that has its log already.
+    pub(super) fn begin_visit(&self, mine: &LocalPartition, turn: &Turn<'_>) -> Option<Visiting<'_>> {
+        if self.dirs.len() < 2 {
+            return None;
+        }
+        let log_dir = self.hosted(mine)?.log_dir();
+        let (sender, end) = mpsc::channel();
+        self.held_back.lock().visit = Some(Visit { log_dir, turn: turn.mine, began: Instant::now(), end });
+        Some(Visiting { manager: self, turn: turn.mine, _end: sender })
+    }
+
+    /// Completes when a visit has lasted too long. Its turn is over then, and its directory is held back.
+    pub(super) async fn visit_hangs(&self) {
+        loop {
+            tokio::time::sleep(PATIENCE / 4).await;
+            let mut held_back = self.held_back.lock();
+            let current = self.turn.load(Ordering::Acquire);
+            let hangs = |visit: &mut Visit| visit.turn == current && visit.began.elapsed() >= PATIENCE;
+            if let Some(Visit { log_dir, end, .. }) = held_back.visit.take_if(hangs) {
+                // Under the lock, so that the thread finds its turn over when its visit ends.
+                self.begin_turn();
+                held_back.dirs.push((log_dir, end));
+                drop(held_back);
+                self.tell_held_back(log_dir);
+                return;
+            }
+        }
+    }
+
+    fn tell_held_back(&self, log_dir: usize) {
+        let path = self.dirs[log_dir].absolute_path();
+        tracing::warn!("{path} does not respond: changes of its partitions wait, and the others go on");
     }
 
     /// `None` if no thread can be started. The applier then enters the directory itself.
