@@ -135,3 +135,41 @@ fn a_member_pays_for_what_it_has_told_before_and_not_after_it_has_left() {
     assert!(beat(&mut world, &first.with_member_epoch(-1)));
     assert!(world.shard.charges.is_empty());
 }
+
+#[test]
+fn a_group_that_admits_nobody_more_still_gets_its_assignment() {
+    let mut world = world();
+    assert!((0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count() < 50);
+    world.pass(9_000);
+    // As large as a member that was refused.
+    let assignments = HashMap::from([("0".into(), vec![0; 40_000].into())]);
+    let (request, token) = (SyncRequest { assignments, ..sync_of("0", 1) }, world.token());
+    world.run(|shard, cx| shard.charge_and_sync(("g", client(0)), request, token, cx));
+    let answer = &world.answers[&token];
+    assert!(matches!(answer, ShardResponse::Sync(reply) if reply.error == ErrorCode::NONE), "{answer:?}");
+}
+
+#[test]
+fn a_static_member_that_is_replaced_gives_its_memory_back_at_once() {
+    let mut world = world();
+    // The group has room for a few of these members, and no session ends meanwhile.
+    for life in 0..30 {
+        let join = consumer("g", &format!("m{life}"), "x".repeat(100_000)).with_instance_id(Some("i".into()));
+        for request in [join.clone(), join.with_member_epoch(-2)] {
+            let token = world.token();
+            let beat = world.run(|shard, cx| shard.consumer_heartbeat(&request, client(0), token, cx));
+            assert_eq!(beat.err().map(|refused| refused.error), None, "life {life}");
+        }
+    }
+}
+
+#[test]
+fn parked_joins_of_peers_that_have_gone_keep_their_memory_for_one_session() {
+    let mut world = world();
+    let parked = (0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count();
+    assert_eq!(world.answers.len(), 50 - parked, "only the refused joins have a response");
+    world.pass(9_000);
+    assert_eq!((world.answers.len(), world.shard.charges.is_empty()), (50, false));
+    world.pass(10_000);
+    assert!(world.shard.charges.is_empty() && world.shard.groups["g"].members.is_empty());
+}
