@@ -17,7 +17,6 @@ use crate::internal_topic::ShardLoad;
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::replica::manager::LeadershipChange;
 use crate::replica::partition::Partition;
-use crate::told_metadata::ToldMetadata;
 
 /// Applies one change on another thread. If that thread hangs in a log directory, it is abandoned
 /// when the directory is given up. Another thread then starts again without the directory.
@@ -47,8 +46,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let turn = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
-    let znodes = ctx.told.as_ref().map(ToldMetadata::znodes);
-    Handle::current().block_on(ctx.groups.metadata_coming(delta, image.clone(), znodes));
+    Handle::current().block_on(ctx.groups.metadata_coming(delta, image.clone()));
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));

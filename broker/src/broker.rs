@@ -207,7 +207,7 @@ impl Broker {
         node: Surroundings,
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
-        let opened = tokio::task::block_in_place(|| open(&config, dirs, node.told.as_ref()))?;
+        let opened = tokio::task::block_in_place(|| open(&config, dirs, &node))?;
         let (metadata, replicas) = (opened.metadata.clone(), opened.replicas.clone());
         let (begun, cancel) = (Begun::default(), node.cancel.clone());
         let started = tokio::select! {
@@ -323,11 +323,8 @@ impl Broker {
 }
 
 /// Opens all logs. This blocks on file operations.
-fn open(
-    config: &BrokerConfig,
-    dirs: Vec<LockedDir>,
-    told: Option<&ToldMetadata>,
-) -> Result<Opened, StartError> {
+fn open(config: &BrokerConfig, dirs: Vec<LockedDir>, node: &Surroundings) -> Result<Opened, StartError> {
+    let told = node.told.as_ref();
     let dirs: Vec<_> = dirs.into_iter().map(|d| DirState::new(d.dir, d.id)).collect();
     let settings_source = Arc::new(SettingsSource::new(config));
     let loaded = load_logs(&dirs, &settings_source.default_topic().log);
@@ -342,7 +339,8 @@ fn open(
         return Err(StartError::DuplicateLogs { name, paths });
     }
     let metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);
-    let metadata = Arc::new(metadata.naming(told.map(ToldMetadata::controller)));
+    let metadata =
+        Arc::new(metadata.naming(told.map(ToldMetadata::controller)).with_rules(node.metadata.rules()));
     let (outlets, inlets) = channels();
     let previous_epoch = loaded.previous_broker_epoch;
     let replicas =

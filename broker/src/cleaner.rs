@@ -40,7 +40,7 @@ use crate::replica::partition::{LockedLog, Partition};
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 /// Shorter pauses are added up.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
-/// After this time without ZooKeeper, a cleaning goes on and keeps all tombstones and markers.
+/// After this time without a confirmation of the ISR, a cleaning goes on and keeps all tombstones and markers.
 const ISR_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Keeps the configured number of workers until the tasks are
@@ -201,16 +201,17 @@ impl Cleaner {
         }
     }
 
-    /// In ZooKeeper mode, no heartbeat shows that a follower still hears from the controller. So it reads the ISR itself.
+    /// A follower knows the ISR only from its metadata, which may be old. The source of the metadata must confirm it.
     fn is_confirmed(&self, claim: &Claim) -> bool {
-        let Some(told) = self.ctx.told.as_ref().filter(|_| claim.replicated_offset > 0) else { return true };
+        if claim.replicated_offset == 0 {
+            return true;
+        }
         let Some(state) = claim.partition.try_enter() else { return false };
         let (is_leader, replicas) = (state.is_leader(), state.replicas.clone());
         drop(state);
         is_leader || {
-            let read = async { timeout(ISR_PATIENCE, told.stored_isr(&claim.partition.name)).await };
-            let isr = Handle::current().block_on(read).ok().flatten();
-            isr.is_some_and(|isr| replicas.iter().all(|id| isr.contains(id)))
+            let confirmed = self.ctx.metadata.rules.confirms_isr(&claim.partition.name, replicas.to_vec());
+            Handle::current().block_on(async { timeout(ISR_PATIENCE, confirmed).await }).unwrap_or(false)
         }
     }
 

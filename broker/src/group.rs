@@ -47,6 +47,7 @@ use protocol::StrBytes;
 use protocol::compress::Codec;
 
 pub use crate::coordinator::{Appended, Load, LoadError, Now, Reply, TopicLog, TransactionWriter};
+use crate::metadata_source::{LogRules, SourceRules};
 use cluster_view::ClusterView;
 pub(crate) use consumer::Partitions;
 pub use consumer::{Assignor, Refused, Settings as ConsumerSettings};
@@ -191,9 +192,9 @@ pub trait TopicLookup: Send + Sync + 'static {
     /// All metadata of the cluster.
     fn metadata(&self) -> Arc<MetadataImage>;
 
-    /// Whether the controller tells this broker of the metadata, as in ZooKeeper mode. The records then have the formats of Apache Kafka 3.9.
-    fn is_told(&self) -> bool {
-        false
+    /// What holds for the source of this metadata.
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        Arc::new(LogRules)
     }
 }
 

@@ -76,7 +76,7 @@ pub use controller_channel::{
 };
 pub use disk_wait::DiskWait;
 pub use lifecycle::RegistrationError;
-pub use metadata_source::MetadataSource;
+pub use metadata_source::{Absence, LogRules, MetadataSource, SourceRules};
 pub use metrics::{
     ApiSnapshot, BUCKETS_MS, CleaningCounts, ConnectionCounts, Flow, FlowCounts, SharePartitionSnapshot,
     ShareSnapshot, TransactionSnapshot, VerificationCounts,

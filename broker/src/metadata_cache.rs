@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::group::TopicLookup;
+use crate::metadata_source::{LogRules, SourceRules};
 use crate::told_metadata::ControllerNode;
 use crate::wire::{LeaderHint, Leaders, NodeEndpoint};
 
@@ -41,6 +42,8 @@ pub(crate) struct MetadataCache {
     applied: watch::Sender<i64>,
     /// The controller, if its brokers serve clients too. `None` in KRaft mode.
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
+    /// What holds for the source of the images.
+    pub(crate) rules: Arc<dyn SourceRules>,
 }
 
 impl MetadataCache {
@@ -54,12 +57,18 @@ impl MetadataCache {
             coming: ArcSwap::from_pointee(MetadataImage::empty()),
             applied: watch::Sender::new(-1),
             controller: None,
+            rules: Arc::new(LogRules),
         }
     }
 
     /// Names this controller to clients.
     pub(crate) fn naming(self, controller: Option<watch::Receiver<Option<ControllerNode>>>) -> Self {
         Self { controller, ..self }
+    }
+
+    /// Takes its images from a source with these rules.
+    pub(crate) fn with_rules(self, rules: Arc<dyn SourceRules>) -> Self {
+        Self { rules, ..self }
     }
 
     /// The current image.
@@ -221,8 +230,8 @@ impl TopicLookup for MetadataCache {
         self.image()
     }
 
-    fn is_told(&self) -> bool {
-        self.is_told()
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        self.rules.clone()
     }
 }
 

@@ -11,6 +11,7 @@
 
 mod fencing;
 mod knowledge;
+mod rules;
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -19,22 +20,21 @@ use std::time::Duration;
 use metadata::image::ConfigResource;
 use metadata::local::LocalChanges;
 use metadata::zookeeper::Znode;
-use metadata::zookeeper::znode::PartitionStateZnode;
 use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::messages::{
     LeaderAndIsrRequest, LeaderAndIsrResponse, StopReplicaRequest, StopReplicaResponse, UpdateMetadataRequest,
 };
-use storage::TopicPartition;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use self::fencing::Stamp;
 use self::knowledge::{Knowledge, Logs};
+use self::rules::ZnodeRules;
 use crate::clock;
-use crate::metadata_source::MetadataSource;
+use crate::metadata_source::{MetadataSource, SourceRules};
 
 pub(crate) use self::fencing::LogState;
 
@@ -107,7 +107,10 @@ impl ToldMetadata {
 
     /// The source for [`crate::Surroundings`]. Only the first one gets the changes.
     pub fn source(&self) -> Box<dyn MetadataSource> {
-        Box::new(Source(self.shared.told.lock().unread.take()))
+        Box::new(Source {
+            changes: self.shared.told.lock().unread.take(),
+            znodes: self.shared.znodes.clone(),
+        })
     }
 
     /// The lock to hold from a read in ZooKeeper until [`ToldMetadata::observe`] has its result.
@@ -209,18 +212,6 @@ impl ToldMetadata {
         self.learn(Stamp::from(request), own_epoch, |knowledge| knowledge.stop_replica(request, logs))
     }
 
-    /// The way to read in ZooKeeper.
-    pub(crate) fn znodes(&self) -> Arc<dyn ZnodeReader> {
-        self.shared.znodes.clone()
-    }
-
-    /// The ISR of a partition as ZooKeeper has it, whatever this broker was told.
-    pub(crate) async fn stored_isr(&self, name: &TopicPartition) -> Option<Vec<i32>> {
-        let path = PartitionStateZnode::path(&name.topic, name.partition);
-        let znode = self.shared.znodes.read(vec![path]).await.pop()?.1?;
-        PartitionStateZnode::decode(&znode.data).ok().map(|state| state.isr)
-    }
-
     /// The roles of all replicas here.
     pub(crate) fn roles(&self) -> LocalChanges {
         self.shared.told.lock().knowledge.roles()
@@ -265,12 +256,19 @@ fn controller_in(request: &UpdateMetadataRequest, listener: &str) -> Option<Cont
     })
 }
 
-struct Source(Option<mpsc::UnboundedReceiver<Arc<MetadataDelta>>>);
+struct Source {
+    changes: Option<mpsc::UnboundedReceiver<Arc<MetadataDelta>>>,
+    znodes: Arc<dyn ZnodeReader>,
+}
 
 impl MetadataSource for Source {
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        Arc::new(ZnodeRules(self.znodes.clone()))
+    }
+
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {
         Box::pin(async {
-            match &mut self.0 {
+            match &mut self.changes {
                 Some(changes) => changes.recv().await,
                 None => None,
             }

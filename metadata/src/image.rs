@@ -5,6 +5,7 @@
 
 mod cluster;
 mod configs;
+mod deletions;
 mod features;
 mod security;
 mod topics;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 pub use cluster::{BrokerRegistration, ClusterImage, Endpoint, FeatureRange};
 pub use configs::{ConfigResource, ConfigsImage, resource_type};
+pub use deletions::Deletions;
 pub use features::FeaturesImage;
 use imbl::OrdMap;
 use protocol::records::{AccessControlEntryRecord, DelegationTokenRecord, UserScramCredentialRecord};
@@ -47,6 +49,8 @@ pub struct MetadataImage {
     pub cluster: ClusterImage,
     /// Topics and their partitions.
     pub topics: TopicsImage,
+    /// When topics were deleted, as far as the replayed records tell.
+    pub deletions: Deletions,
     /// Dynamic configurations.
     pub configs: ConfigsImage,
     /// Client quotas: for each entity, the values by quota key.
@@ -69,6 +73,7 @@ impl MetadataImage {
             features: FeaturesImage::default(),
             cluster: ClusterImage::default(),
             topics: TopicsImage::default(),
+            deletions: Deletions::default(),
             configs: ConfigsImage::default(),
             quotas: OrdMap::new(),
             next_producer_id: 0,

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{
-    ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, ListenerStores,
-    MetadataSource, Origin,
+    ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, ListenerStores, LogRules,
+    MetadataSource, Origin, SourceRules,
 };
 use bytes::Bytes;
 use controller::{ActiveController, BrokerConnection, ControllerHandle, Subscription};
@@ -188,6 +188,10 @@ pub(crate) async fn renew_certificates(
 pub(crate) struct LocalMetadata(pub(crate) Subscription);
 
 impl MetadataSource for LocalMetadata {
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        Arc::new(LogRules)
+    }
+
     fn next(&mut self) -> std::pin::Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {
         Box::pin(self.0.next())
     }

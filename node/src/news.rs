@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use broker::MetadataSource;
+use broker::{MetadataSource, SourceRules};
 use metadata::delta::MetadataDelta;
 use page::Page;
 
@@ -21,6 +21,10 @@ pub(crate) fn tell(page: Arc<Page>, source: Box<dyn MetadataSource>) -> Box<dyn 
 }
 
 impl MetadataSource for News {
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        self.source.rules()
+    }
+
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {
         Box::pin(async {
             let delta = self.source.next().await?;

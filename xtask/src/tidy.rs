@@ -57,8 +57,6 @@ const IMPURE: &[&str] = &["tokio", "tokio-util", "getrandom", "rand", "mio"];
 const BOTH_MODES: &[&str] = &["broker/src/", "controller/src/", "net/src/", "raft/src/", "storage/src/"];
 /// The only places in these crates that know ZooKeeper mode: the store, the source of metadata, and what connects them.
 const ZOOKEEPER_MODE: &[&str] = &[
-    "broker/src/group/coordinator/topics",
-    "broker/src/group/shard/tests/deleted_topics",
     "broker/src/simulation/told",
     "broker/src/told_metadata",
     "controller/src/candidate",

@@ -8,6 +8,8 @@ use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use parking_lot::RwLock;
 use tokio::sync::mpsc;
 
+use crate::metadata_source::SourceRules;
+
 use super::consumer::Settings;
 use super::newer::View;
 use super::topic_identity::KnownTopics;
@@ -16,8 +18,9 @@ use super::{Now, TopicLookup, share, streams};
 /// The metadata, and the offsets of its last changes that concern groups.
 pub(crate) struct ClusterView {
     pub(super) topics: Arc<dyn TopicLookup>,
+    pub(super) rules: Arc<dyn SourceRules>,
     pub(super) known: RwLock<KnownTopics>,
-    /// In ZooKeeper mode: takes the names of topics that have offsets and are not in the metadata.
+    /// Takes the names of topics that have offsets, and whose deletion the source of the metadata must confirm.
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
     topics_changed: AtomicI64,
     topics_created: AtomicI64,
@@ -32,8 +35,10 @@ pub(super) struct Seen {
 
 impl ClusterView {
     pub(super) fn new(topics: Arc<dyn TopicLookup>) -> Self {
+        let rules = topics.rules();
         Self {
-            known: RwLock::new(KnownTopics::new(topics.is_told())),
+            known: RwLock::new(KnownTopics::new(rules.absence())),
+            rules,
             missing: OnceLock::new(),
             topics,
             topics_changed: AtomicI64::new(-1),

@@ -13,28 +13,35 @@ use crate::coordinator::Entry;
 use super::classic::{StoredGroup, StoredMember};
 use super::offsets::CommittedOffset;
 
-/// The newest version of an offset's value that Apache Kafka 3.9 writes. It has no topic id.
-const OFFSET_VERSION_OF_3_9: i16 = 3;
+/// The oldest version of an offset's value that has the id of its topic.
+pub(super) const VERSION_WITH_TOPIC_ID: i16 = 4;
 
-/// The record of a committed offset.
+/// Adds the records of a committed offset, in versions up to `newest`.
+///
+/// No version has both a time of expiry and a topic id. So such an offset gets two records: the first has the id, and the
+/// second is the one that counts for every reader, and that compaction keeps.
 pub(super) fn offset(
-    group: &str,
-    topic: &str,
-    partition: i32,
+    (group, topic, partition): (&str, &str, i32),
     committed: &CommittedOffset,
-    is_told: bool,
-) -> Result<Entry, ErrorCode> {
-    let value = OffsetCommitValue {
-        offset: committed.offset,
-        leader_epoch: committed.leader_epoch,
-        metadata: committed.metadata.to_string(),
-        commit_timestamp: committed.commit_ms,
-        expire_timestamp: committed.expire_ms.unwrap_or(-1),
-        topic_id: committed.topic_id,
+    newest: i16,
+    entries: &mut Vec<Entry>,
+) -> Result<(), ErrorCode> {
+    let mut add = |expire_ms: Option<i64>| {
+        let value = OffsetCommitValue {
+            offset: committed.offset,
+            leader_epoch: committed.leader_epoch,
+            metadata: committed.metadata.to_string(),
+            commit_timestamp: committed.commit_ms,
+            expire_timestamp: expire_ms.unwrap_or(-1),
+            topic_id: committed.topic_id,
+        };
+        let record = OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value));
+        entry_in(record.value_version().min(newest), &record).map(|entry| entries.push(entry))
     };
-    let record = OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value));
-    let newest = if is_told { OFFSET_VERSION_OF_3_9 } else { i16::MAX };
-    entry_in(record.value_version().min(newest), &record)
+    if committed.expire_ms.is_some() && newest >= VERSION_WITH_TOPIC_ID && !committed.topic_id.is_nil() {
+        add(None)?;
+    }
+    add(committed.expire_ms)
 }
 
 /// The tombstone of a committed offset.
@@ -70,8 +77,18 @@ pub(super) fn group_tombstone(group: &str) -> Result<Entry, ErrorCode> {
     entry(&OffsetsRecord::Group(GroupMetadataKey { group: group.to_owned() }, None))
 }
 
-/// Reads the committed offset from its record.
-pub(super) fn read_offset(value: OffsetCommitValue, record_offset: i64) -> CommittedOffset {
+/// Reads the committed offset from its record. `before` is the offset that it replaces, which may be the first of its
+/// two records ([`offset`]).
+pub(super) fn read_offset(
+    value: OffsetCommitValue,
+    record_offset: i64,
+    before: Option<&CommittedOffset>,
+) -> CommittedOffset {
+    let first = before.filter(|before| {
+        value.topic_id.is_nil()
+            && (before.record_offset + 1, before.offset, before.commit_ms)
+                == (record_offset, value.offset, value.commit_timestamp)
+    });
     CommittedOffset {
         offset: value.offset,
         leader_epoch: value.leader_epoch,
@@ -79,7 +96,7 @@ pub(super) fn read_offset(value: OffsetCommitValue, record_offset: i64) -> Commi
         commit_ms: value.commit_timestamp,
         expire_ms: (value.expire_timestamp != -1).then_some(value.expire_timestamp),
         record_offset,
-        topic_id: value.topic_id,
+        topic_id: first.map_or(value.topic_id, |first| first.topic_id),
     }
 }
 

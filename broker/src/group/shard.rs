@@ -20,6 +20,7 @@ mod shares;
 mod streams;
 #[cfg(test)]
 pub(super) mod tests;
+mod topic_ids;
 mod transactions;
 mod view;
 
@@ -51,6 +52,7 @@ use super::share::ShareGroup;
 use super::streams::StreamsGroup;
 use super::uncommitted::{Uncommitted, Written};
 use super::{GroupConfig, Groups};
+use topic_ids::WithoutId;
 use transactions::Ending;
 
 /// The response to a parked request.
@@ -111,6 +113,7 @@ pub struct Shard {
     streams: ServedGroups<StreamsGroup>,
     charges: Charges,
     offsets: Offsets,
+    without_id: WithoutId,
     /// The changes in `offsets` that can still be lost.
     uncommitted: Uncommitted,
     /// Transactions whose markers are written and not committed yet.
@@ -139,7 +142,8 @@ impl coordinator::Shard for Shard {
         match OffsetsRecord::decode(key, value)? {
             OffsetsRecord::OffsetCommit(key, Some(value)) => {
                 let group_id = self.existing_or_simple(&key.group);
-                let offset = records::read_offset(value, record_offset);
+                let before = self.offsets.get(&group_id, &key.topic, key.partition);
+                let offset = records::read_offset(value, record_offset, before);
                 match producer_id {
                     None => drop(self.offsets.commit(&group_id, &key.topic, key.partition, offset)),
                     Some(id) => self.offsets.commit_pending(id, &group_id, &key.topic, key.partition, offset),
@@ -171,7 +175,8 @@ impl coordinator::Shard for Shard {
     }
 
     fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        self.drop_lost_offsets(cx)
+        self.drop_lost_offsets(cx)?;
+        self.write_topic_ids(cx)
     }
 
     fn unload(mut self, error: ErrorCode, answers: &mut Vec<(Token, ShardResponse)>) {
@@ -236,6 +241,7 @@ impl Shard {
             streams: ServedGroups::default(),
             charges: Charges::new(memory),
             offsets: Offsets::default(),
+            without_id: WithoutId::new(),
             uncommitted: Uncommitted::default(),
             ending: VecDeque::new(),
             timers: Timers::new(),

@@ -1,8 +1,8 @@
 //! Whether a committed offset belongs to the topic that has its name now, or to a deleted one.
 //!
-//! The key of an offset has only the name. In memory each offset also has the id of its topic, and in KRaft mode its record
-//! has it too. A record without an id (ZooKeeper mode, earlier releases, a commit with its own retention time) is of a deleted
-//! topic if it is older than the topic of its name.
+//! The key of an offset has only the name. In memory each offset also has the id of its topic, and its record has it too if
+//! the source of the metadata allows that format. A record without an id is of a deleted topic if it is older than the topic
+//! of its name.
 //!
 //! Invariants:
 //! - In doubt an offset stays.
@@ -13,22 +13,22 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use metadata::delta::MetadataDelta;
-use metadata::image::MetadataImage;
+use metadata::image::{MetadataImage, TopicImage};
 use uuid::Uuid;
+
+use crate::metadata_source::Absence;
 
 use super::OFFSETS_TOPIC;
 use super::offsets::CommittedOffset;
 
 /// The topics in the newest metadata. A shard may be loaded before the API handlers see that metadata.
-#[derive(Default)]
 pub(super) struct KnownTopics {
     /// `None` before the first metadata.
     image: Option<Arc<MetadataImage>>,
-    /// In ZooKeeper mode, a new controller may name a leader before it has told of all topics.
-    may_lack_topics: bool,
-    /// A time at or before the creation of each topic, if one is known, in ms since 1970.
+    absence: Absence,
+    /// A time at or before the creation of each topic, in ms since 1970, once the source has told it.
     created_ms: HashMap<Uuid, i64>,
-    /// Topics that the image lacks, and that are deleted in ZooKeeper too.
+    /// Topics that the image lacks, and whose deletion the source has confirmed.
     deleted: HashSet<Arc<str>>,
 }
 
@@ -39,7 +39,7 @@ pub(super) enum Named {
     Exists { id: Uuid, earlier: Option<Range<i64>> },
     /// No topic has the name.
     Deleted,
-    /// The metadata lacks the topic. Only ZooKeeper can tell whether it exists.
+    /// The metadata lacks the topic. Only its source can tell whether it exists.
     Missing,
     /// There is no metadata yet.
     Unknown,
@@ -68,46 +68,37 @@ impl Named {
 }
 
 impl KnownTopics {
-    pub(super) fn new(is_told: bool) -> Self {
-        Self { may_lack_topics: is_told, ..Self::default() }
+    pub(super) fn new(absence: Absence) -> Self {
+        Self { image: None, absence, created_ms: HashMap::new(), deleted: HashSet::new() }
     }
 
-    /// Takes the next metadata. Returns the new topics of which ZooKeeper must tell when they were created.
-    pub(super) fn follow(
+    /// Takes the next metadata. Returns the new topics of which the source must tell when they were created.
+    pub(super) fn follow<'a>(
         &mut self,
-        delta: &MetadataDelta,
+        delta: &'a MetadataDelta,
         image: Arc<MetadataImage>,
-        now_ms: i64,
-    ) -> Vec<Arc<str>> {
+    ) -> Vec<&'a TopicImage> {
         for id in delta.changes.topics_deleted.keys() {
             self.created_ms.remove(id);
         }
-        // The record before a creation is older than the topic. The controller's clock may be ahead of that of the brokers.
-        let before_ms = delta.before().provenance.last_timestamp_ms.min(now_ms);
         let mut undated = Vec::new();
-        for topic in delta.changes.topics_created.iter().filter_map(|id| image.topics.by_id(*id)) {
+        for topic in delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id)) {
             self.deleted.remove(topic.name.as_str());
-            if self.created_ms.contains_key(&topic.id) {
-                continue;
-            }
-            if self.may_lack_topics {
-                undated.push(topic.name.as_str().into());
-            } else if before_ms >= 0 {
-                self.created_ms.insert(topic.id, before_ms);
+            if !self.created_ms.contains_key(&topic.id) {
+                undated.push(&**topic);
             }
         }
         self.image = Some(image);
         undated
     }
 
-    /// ZooKeeper has a topic since this time. The znode of an old topic has no id.
-    pub(super) fn created(&mut self, name: &str, id: Option<Uuid>, at_ms: i64) {
-        if let Some(known) = self.id_of(name).filter(|known| id.is_none_or(|id| id == *known)) {
-            self.created_ms.insert(known, at_ms);
-        }
+    /// The source has told when topics were created. They may be deleted by now.
+    pub(super) fn created(&mut self, times: Vec<(Uuid, i64)>) {
+        let Some(image) = &self.image else { return };
+        self.created_ms.extend(times.into_iter().filter(|(id, _)| image.topics.by_id(*id).is_some()));
     }
 
-    /// ZooKeeper lacks a topic, or has the order to delete it. Returns whether this is news.
+    /// The source has confirmed that a topic is deleted. Returns whether this is news.
     pub(super) fn confirm_deleted(&mut self, name: &Arc<str>) -> bool {
         self.id_of(name).is_none() && self.deleted.insert(name.clone())
     }
@@ -117,7 +108,7 @@ impl KnownTopics {
         match self.id_of(name) {
             Some(id) => Named::Exists { id, earlier: self.earlier(id) },
             None if self.image.is_none() => Named::Unknown,
-            None if self.may_lack_topics && !self.deleted.contains(name) => Named::Missing,
+            None if self.absence == Absence::Unconfirmed && !self.deleted.contains(name) => Named::Missing,
             None => Named::Deleted,
         }
     }
@@ -131,8 +122,7 @@ impl KnownTopics {
     /// The times of commits that came before a topic. No commit is older than the topic of the offsets. If one seems to be, the
     /// znodes were copied to another ensemble, and their times say nothing about it.
     fn earlier(&self, topic: Uuid) -> Option<Range<i64>> {
-        let or_unknown = |at: Option<i64>| at.or((!self.may_lack_topics).then_some(i64::MIN));
-        Some(or_unknown(self.first_commit_ms())?..or_unknown(self.created_ms.get(&topic).copied())?)
+        Some(self.first_commit_ms()?..*self.created_ms.get(&topic)?)
     }
 
     fn first_commit_ms(&self) -> Option<i64> {

@@ -182,6 +182,10 @@ impl ControllerChannel for Channel {
 struct Source(mpsc::UnboundedReceiver<Arc<MetadataDelta>>);
 
 impl MetadataSource for Source {
+    fn rules(&self) -> Arc<dyn broker::SourceRules> {
+        Arc::new(broker::LogRules)
+    }
+
     fn next(&mut self) -> std::pin::Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {
         Box::pin(self.0.recv())
     }

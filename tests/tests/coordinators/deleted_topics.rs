@@ -14,11 +14,20 @@ const OFFSETS: &str = "__consumer_offsets";
 const OFFSET: i64 = 0x4711_4712_4713;
 
 fn commit(wire: &mut Wire, topic: &str) {
+    commit_for(wire, topic, -1);
+}
+
+/// Only old versions of the request have a retention time.
+fn commit_for(wire: &mut Wire, topic: &str, retention_ms: i64) {
+    let version = if retention_ms < 0 { 8 } else { 4 };
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(OFFSET);
     let topic = OffsetCommitRequestTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
-    let request = OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(GroupId(text("g")))
+        .with_topics(vec![topic])
+        .with_retention_time_ms(retention_ms);
     until("a commit", || {
-        (wire.call(8, &request).ok()?.topics[0].partitions[0].error_code == 0).then_some(())
+        (wire.call(version, &request).ok()?.topics[0].partitions[0].error_code == 0).then_some(())
     });
 }
 
@@ -33,19 +42,26 @@ fn offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran(mode: Mode)
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], mode, &[]);
     cluster.create_assigned(1, OFFSETS, &[&[2]]);
     let mut wire = coordinator(&cluster.node(2).bootstrap());
-    for topic in ["again", "gone", "stays"] {
+    for (topic, retention_ms) in [("again", -1), ("timed", 86_400_000), ("gone", -1), ("stays", 86_400_000)] {
         cluster.create_assigned(1, topic, &[&[1]]);
-        commit(&mut wire, topic);
+        commit_for(&mut wire, topic, retention_ms);
     }
     cluster.node_mut(2).stop();
-    for topic in ["again", "gone"] {
+    for topic in ["again", "timed", "gone"] {
         let is_done = |error| [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&error);
         until("a deletion", || is_done(cluster.wire(1).delete_topic(topic).ok()?).then_some(()));
     }
-    until("a creation", || (cluster.wire(1).create_topic("again", 1).ok()? == ErrorCode::NONE).then_some(()));
+    for topic in ["again", "timed"] {
+        until("a creation", || {
+            (cluster.wire(1).create_topic(topic, 1).ok()? == ErrorCode::NONE).then_some(())
+        });
+    }
     cluster.start_all();
     let mut wire = coordinator(&cluster.node(2).bootstrap());
-    assert!(!topics(&mut wire).contains(&"again".to_owned()), "a consumer would skip records");
+    assert!(
+        topics(&mut wire).iter().all(|topic| topic != "again" && topic != "timed"),
+        "a consumer would skip records"
+    );
     until("only one topic has offsets", || (topics(&mut wire) == ["stays"]).then_some(()));
 
     commit(&mut wire, "again");

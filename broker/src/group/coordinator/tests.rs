@@ -195,7 +195,7 @@ async fn what_was_loaded_is_shown_when_it_is_known_to_be_committed() {
 /// The coordinator gets metadata without topics.
 async fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
     let delta = MetadataDelta::new(MetadataImage::empty());
-    coordinator.metadata_coming(&delta, Arc::default(), None).await;
+    coordinator.metadata_coming(&delta, Arc::default()).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -133,8 +133,7 @@ impl Shard {
     ) -> Result<Wait, ErrorCode> {
         self.check_committer(group_id, &request, cx)?;
         let mut committed = Vec::with_capacity(request.offsets.len());
-        let mut entries = Vec::with_capacity(request.offsets.len());
-        let (image, is_told) = (self.cluster.topics.metadata(), self.cluster.topics.is_told());
+        let image = self.cluster.topics.metadata();
         for of_topic in request.offsets.chunk_by(|a, b| a.topic == b.topic) {
             let topic_id = match image.topics.by_name(of_topic[0].topic) {
                 Some(topic) => topic.id,
@@ -155,22 +154,24 @@ impl Shard {
                     record_offset: 0,
                     topic_id,
                 };
-                entries.push(records::offset(group_id, topic, partition, &value, is_told)?);
                 committed.push((topic, partition, value));
             }
         }
-        if entries.is_empty() {
+        if committed.is_empty() {
             return Ok(Wait::No);
         }
-        let appended = match request.transaction {
-            None => self.append(&entries, cx)?,
-            Some(writer) => self.append_transactional(TransactionalBatch::Records(writer, &entries), cx)?,
-        };
+        let newest = self.cluster.rules.offset_version();
+        let mut append =
+            |version| self.append_offsets(group_id, &mut committed, version, request.transaction, cx);
+        match append(newest) {
+            // The second records of these offsets must not make a commit fail.
+            Err(ErrorCode::MESSAGE_TOO_LARGE) if request.retention_ms.is_some() => {
+                append(newest.min(records::VERSION_WITH_TOPIC_ID - 1))?
+            }
+            appended => appended?,
+        }
         let id = self.existing_or_simple(group_id);
-        for ((topic, partition, mut value), record_offset) in
-            committed.into_iter().zip(appended.base_offset..)
-        {
-            value.record_offset = record_offset;
+        for (topic, partition, value) in committed {
             match request.transaction {
                 None => self.change(&id, (topic, partition), Some(value), cx.now),
                 Some(by) => self.offsets.commit_pending(by.producer_id, &id, topic, partition, value),
@@ -178,6 +179,28 @@ impl Shard {
         }
         self.arm_retention(cx.now);
         Ok(self.wait_committed(token, cx))
+    }
+
+    /// Writes offsets in one batch, and sets their places in the log.
+    fn append_offsets(
+        &mut self,
+        group_id: &str,
+        offsets: &mut [(&str, i32, CommittedOffset)],
+        newest_version: i16,
+        transaction: Option<TransactionWriter>,
+        cx: &Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let mut entries = Vec::with_capacity(offsets.len());
+        for (topic, partition, value) in offsets.iter_mut() {
+            records::offset((group_id, topic, *partition), value, newest_version, &mut entries)?;
+            value.record_offset = entries.len() as i64 - 1;
+        }
+        let appended = match transaction {
+            None => self.append(&entries, cx)?,
+            Some(writer) => self.append_transactional(TransactionalBatch::Records(writer, &entries), cx)?,
+        };
+        offsets.iter_mut().for_each(|(_, _, value)| value.record_offset += appended.base_offset);
+        Ok(())
     }
 
     /// Checks whether the sender may commit. For a classic member, a commit counts as a heartbeat.

@@ -7,6 +7,7 @@ use protocol::ErrorCode;
 
 use super::super::classic::{ClassicGroup, State};
 use super::super::offsets::CommittedOffset;
+use super::super::records::VERSION_WITH_TOPIC_ID;
 use super::super::topic_identity::Named;
 use super::{Cx, Shard};
 
@@ -81,6 +82,7 @@ impl Shard {
     /// Deletes the offsets of topics that no longer exist. The other offsets learn the ids of their topics.
     pub(super) fn drop_lost_offsets(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let known = self.cluster.known.read();
+        let stores_ids = self.cluster.rules.offset_version() >= VERSION_WITH_TOPIC_ID;
         let (mut lost, mut missing) = (BTreeSet::new(), BTreeSet::new());
         for (group, topic, offsets) in self.offsets.by_topic() {
             let named = known.named(topic);
@@ -88,7 +90,9 @@ impl Shard {
                 if named.has_lost(offset) {
                     lost.insert((group.clone(), topic.clone(), *partition));
                 } else if let Some(id) = named.certain_id() {
-                    offset.topic_id = id;
+                    if std::mem::replace(&mut offset.topic_id, id).is_nil() && stores_ids {
+                        self.without_id.entry(group.clone()).or_default().push((topic.clone(), *partition));
+                    }
                 } else if named == Named::Missing {
                     missing.insert(topic.clone());
                 }

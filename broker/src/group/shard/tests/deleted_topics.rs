@@ -1,14 +1,43 @@
-//! The offsets of deleted topics: in both modes, with and without a coordinator at the time of the deletion.
+//! The offsets of deleted topics: with both kinds of sources of metadata, with and without a coordinator at the time of the deletion.
 
 use arc_swap::ArcSwap;
 use metadata::delta::MetadataDelta;
+use metadata::image::TopicImage;
+use metadata::loader::Loader;
 use protocol::records::{Record, RemoveTopicRecord, TopicRecord};
+use storage::TopicPartition;
 use uuid::Uuid;
 
 use super::*;
-use crate::coordinator::TransactionWriter;
+use crate::coordinator::{Reply, TransactionWriter};
 use crate::group::OFFSETS_TOPIC;
+use crate::metadata_source::{Absence, LogRules, SourceRules};
 use crate::transaction_marker::TransactionMarker;
+
+/// A source whose images may lack topics, and whose offsets have no topic id. The tests answer in its place.
+struct Told;
+
+impl SourceRules for Told {
+    fn offset_version(&self) -> i16 {
+        3
+    }
+
+    fn absence(&self) -> Absence {
+        Absence::Unconfirmed
+    }
+
+    fn creations(&self, _: &MetadataDelta, _: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
+        unreachable!("a shard does not wait")
+    }
+
+    fn deleted(&self, _: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {
+        unreachable!("a shard does not wait")
+    }
+
+    fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> Reply<bool> {
+        unreachable!("a shard does not wait")
+    }
+}
 
 /// Topics that come and go.
 struct Changing {
@@ -25,9 +54,16 @@ impl TopicLookup for Changing {
         self.image.load_full()
     }
 
-    fn is_told(&self) -> bool {
-        self.is_told
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        if self.is_told { Arc::new(Told) } else { Arc::new(LogRules) }
     }
+}
+
+/// Where a broker that starts reads the last changes of topics.
+#[derive(Clone, Copy, PartialEq)]
+enum Start {
+    Log,
+    Snapshot,
 }
 
 /// A shard and its cluster.
@@ -56,15 +92,41 @@ impl Broker {
     /// Changes the metadata, and does not tell the shard.
     fn change(&mut self, record: &Record) {
         self.world.now += 10;
-        let mut delta = MetadataDelta::new(MetadataImage::clone(&self.topics.metadata()));
-        delta.replay(record).unwrap();
-        delta.set_provenance(self.world.now, 0, self.wall_ms() + self.skew_ms);
+        let mut loader = Loader::new(MetadataImage::clone(&self.topics.metadata()));
+        loader.replay(self.world.now, 0, self.wall_ms() + self.skew_ms, record).unwrap();
+        self.follow(&loader.publish()[0]);
+    }
+
+    fn follow(&mut self, delta: &MetadataDelta) {
         let image = Arc::new(delta.after().clone());
+        let date = |topic: &TopicImage| match self.topics.is_told {
+            true => (topic.id, self.wall_ms() + self.skew_ms),
+            false => (topic.id, LogRules::created_ms(delta, &topic.name, self.wall_ms())),
+        };
         let mut known = self.world.shard.cluster.known.write();
-        for name in known.follow(&delta, image.clone(), self.wall_ms()) {
-            known.created(&name, None, self.wall_ms() + self.skew_ms);
-        }
+        let undated = known.follow(delta, image.clone());
+        known.created(undated.into_iter().map(date).collect());
         self.topics.image.store(image);
+    }
+
+    /// A broker that follows the log starts, and gets all metadata in one delta. It does not load the shard yet.
+    fn restart(&mut self, from: Start) {
+        let mut image = MetadataImage::clone(&self.topics.metadata());
+        if from == Start::Snapshot {
+            image.deletions = Default::default();
+        }
+        self.topics = Arc::new(Changing { image: ArcSwap::default(), is_told: false });
+        self.world.shard.cluster = Arc::new(ClusterView::new(self.topics.clone()));
+        self.follow(&MetadataDelta::between(MetadataImage::empty(), image));
+    }
+
+    fn commit_for_a_minute(&mut self, offset: i64) {
+        let request = CommitRequest { retention_ms: Some(60_000), ..commit_of("t", offset) };
+        self.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+    }
+
+    fn versions(&self) -> Vec<u8> {
+        self.world.log.records.borrow().iter().filter_map(|entry| Some(entry.value.as_ref()?[1])).collect()
     }
 
     fn create(&mut self, name: &'static str) {
@@ -116,7 +178,7 @@ fn both_modes() -> [Broker; 2] {
 }
 
 #[test]
-fn records_have_the_topic_id_except_in_zookeeper_mode() {
+fn records_have_the_topic_id_if_the_source_allows_it() {
     for (broker, version) in both_modes().into_iter().zip([4, 3]) {
         let Entry { key, value } = broker.world.log.records.borrow()[0].clone();
         assert_eq!(value.as_ref().unwrap()[..2], [0, version]);
@@ -165,19 +227,19 @@ fn a_new_coordinator_finds_a_deletion_that_nobody_has_seen() {
 }
 
 #[test]
-fn only_zookeeper_can_confirm_that_a_missing_topic_is_deleted() {
-    let [mut kraft, mut zookeeper] = both_modes();
+fn only_the_source_can_confirm_that_a_missing_topic_is_deleted() {
+    let [mut kraft, mut told] = both_modes();
     kraft.delete("t");
     kraft.load();
     assert_eq!(kraft.stored(), [-1, 6]);
     let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
-    zookeeper.world.shard.cluster.missing.set(sender).unwrap();
-    zookeeper.delete("t");
-    zookeeper.load();
-    assert_eq!((zookeeper.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
-    assert!(zookeeper.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
-    zookeeper.tell().unwrap();
-    assert_eq!(zookeeper.stored(), [-1, 6]);
+    told.world.shard.cluster.missing.set(sender).unwrap();
+    told.delete("t");
+    told.load();
+    assert_eq!((told.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
+    assert!(told.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
+    told.tell().unwrap();
+    assert_eq!(told.stored(), [-1, 6]);
 }
 
 #[test]
@@ -197,7 +259,8 @@ fn clocks_that_differ_cost_no_offset() {
 fn znodes_that_were_copied_cost_no_offset() {
     let mut broker = Broker::new(true, 0).with_offsets();
     for (name, later_ms) in [(OFFSETS_TOPIC, 1_000), ("t", 1_001), ("u", 999)] {
-        broker.world.shard.cluster.known.write().created(name, None, broker.wall_ms() + later_ms);
+        let id = broker.topics.metadata().topics.by_name(name).unwrap().id;
+        broker.world.shard.cluster.known.write().created(vec![(id, broker.wall_ms() + later_ms)]);
     }
     broker.load();
     assert_eq!(broker.shown(), [5, 6]);
@@ -241,4 +304,93 @@ fn a_transaction_keeps_only_its_offset_for_the_new_topic() {
             assert_eq!((broker.shown(), broker.stored()), ([shown, 6], [shown, 6]));
         }
     }
+}
+
+/// Offsets in records without a topic id, as an earlier release has left them.
+fn with_old_records(skew_ms: i64) -> Broker {
+    let mut broker = Broker::new(true, 0).with_offsets();
+    broker.skew_ms = skew_ms;
+    broker
+}
+
+#[test]
+fn the_log_tells_a_broker_that_was_down_which_old_offsets_are_lost() {
+    for skew_ms in [0, 60_000] {
+        let mut broker = with_old_records(skew_ms);
+        broker.delete("t");
+        broker.create("t");
+        broker.restart(Start::Log);
+        broker.load();
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+    }
+}
+
+#[test]
+fn old_offsets_stay_and_get_the_id_of_their_topic_once() {
+    for from in [Start::Log, Start::Snapshot] {
+        let mut broker = with_old_records(0);
+        broker.restart(from);
+        broker.world.shard = broker.world.replayed();
+        broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
+        assert!(broker.tell().is_err());
+        broker.world.log.fail.replace(None);
+        broker.tell().unwrap();
+        assert_eq!(broker.versions(), [3, 3, 4, 4]);
+        broker.load();
+        assert_eq!((broker.shown(), broker.versions().len()), ([5, 6], 4));
+        broker.delete("t");
+        broker.create("t");
+        broker.restart(Start::Snapshot);
+        broker.load();
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+    }
+}
+
+#[test]
+fn an_old_offset_for_the_second_topic_of_a_name_stays() {
+    let mut broker = with_old_records(0);
+    broker.delete("t");
+    broker.create("t");
+    broker.world.commit("g", "t", 1).unwrap();
+    broker.restart(Start::Log);
+    broker.load();
+    assert_eq!(broker.shown(), [1, 6]);
+}
+
+#[test]
+fn an_offset_with_its_own_retention_time_keeps_that_and_its_topic() {
+    for is_compacted in [false, true] {
+        let mut broker = Broker::new(false, 0);
+        broker.commit_for_a_minute(7);
+        let expire_ms = Some(broker.wall_ms() + 60_000);
+        if is_compacted {
+            broker.world.log.records.borrow_mut().remove(0);
+        }
+        broker.restart(Start::Snapshot);
+        broker.load();
+        assert_eq!(broker.versions(), if is_compacted { &[1, 4, 1][..] } else { &[4, 1] });
+        assert_eq!(broker.world.replayed().offsets.get("g", "t", 0).unwrap().expire_ms, expire_ms);
+        broker.delete("t");
+        broker.create("t");
+        broker.restart(Start::Snapshot);
+        broker.load();
+        assert_eq!((broker.shown(), broker.stored()), ([-1, -1], [-1, -1]));
+    }
+    let mut broker = Broker::new(true, 0).with_offsets();
+    broker.commit_for_a_minute(7);
+    broker.load();
+    assert_eq!(broker.versions(), [3, 3, 1], "a format without ids gets no further record");
+}
+
+#[test]
+fn an_old_offset_is_not_written_over_that_of_an_open_transaction() {
+    let mut broker = with_old_records(0);
+    let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
+    let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
+    broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+    broker.restart(Start::Log);
+    broker.load();
+    let mut shard = broker.world.replayed();
+    shard.replay_marker(1, true);
+    assert_eq!(shard.offsets.get("g", "t", 0).unwrap().offset, 8);
 }
