@@ -26,7 +26,7 @@ pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) 
         let (this, change) = (ctx.clone(), delta.clone());
         tokio::select! {
             () = blocking(move || apply(&this, &change)) => return,
-            () = hangs => tracing::warn!("metadata is applied again, without the failed log directory"),
+            () = hangs => tracing::warn!("metadata is applied again, without the log directory that hangs"),
         }
     }
 }
