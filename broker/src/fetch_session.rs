@@ -7,16 +7,22 @@
 //! - A session uses either topic ids or topic names, never both.
 //! - A partition that has returned data goes to the end of the order.
 //!   So every partition gets its turn when the response is full.
+//! - A partition is either due or idle. A request visits only those that are due, so idle ones cost nothing. An idle one is due
+//!   again when a request names it, when it changes, or when the session gets another reader.
+
+mod commit_pace;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
-use protocol::ErrorCode;
+use metadata::authorizer::AccessId;
+use parking_lot::{Mutex, MutexGuard};
+use protocol::{ErrorCode, StrBytes};
 
-use crate::replica::waiters::Wait;
-use crate::wire::TopicKey;
+use self::commit_pace::CommitPace;
+use crate::replica::waiters::{IdlePartitions, IdlePlace, Wait};
+use crate::wire::PartitionKey;
 
 /// The session id of a request without a session.
 pub(crate) const NO_SESSION: i32 = 0;
@@ -26,9 +32,6 @@ const INITIAL_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
 /// After this idle time, a session may be evicted for a new one. `FetchSessionCache` has the same constant.
 const EVICT_AFTER_MS: i64 = 120_000;
-
-/// A partition in a request.
-pub(crate) type PartitionKey = (TopicKey, i32);
 
 /// The data for one partition in a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,9 +52,16 @@ struct Cached {
     /// The high watermark and the log start in the last response.
     /// If this is `None`, the next response must include the partition.
     sent_offsets: Option<(i64, i64)>,
+    /// `None` while the partition is due.
+    idle: Option<IdlePlace>,
 }
 
 impl Cached {
+    /// Returns whether the partition was idle.
+    fn make_due(&mut self, due: &mut BTreeMap<u64, PartitionKey>) -> bool {
+        self.idle.take().is_some() && due.insert(self.order, self.request.key.clone()).is_none()
+    }
+
     fn is_news(&self, found: FoundInPartition) -> bool {
         found.is_noteworthy || self.sent_offsets != Some((found.high_watermark, found.log_start))
     }
@@ -70,29 +80,61 @@ pub(crate) struct FoundInPartition {
     pub(crate) is_void: bool,
 }
 
+/// A partition that a response has left out, because it had no news. It may be idle.
+pub(crate) struct Quiet {
+    pub(crate) request: PartitionRequest,
+    /// The high watermark and the log start that the client knows.
+    pub(crate) sent_offsets: (i64, i64),
+}
+
+/// Who reads. All of it can change the response for a partition that has not changed.
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct SessionReader {
+    /// The id of a follower, and the epoch of its broker.
+    pub(crate) follower: Option<(i32, i64)>,
+    pub(crate) version: i16,
+    pub(crate) isolation_level: i8,
+    pub(crate) rack: Option<StrBytes>,
+    pub(crate) access: Option<AccessId>,
+}
+
 /// The fetch session of one client.
 pub(crate) struct FetchSession {
-    id: i32,
+    state: Mutex<SessionState>,
+    pub(crate) idle: Arc<IdlePartitions>,
+    /// For the leader of a partition that is idle: the follower is still there.
+    pub(crate) last_fetch_ms: Arc<AtomicI64>,
+}
+
+impl FetchSession {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, SessionState> {
+        self.state.lock()
+    }
+}
+
+/// What a session remembers from one request to the next.
+pub(crate) struct SessionState {
     epoch: i32,
     uses_ids: bool,
-    last_used_ms: i64,
+    reader: SessionReader,
     partitions: HashMap<PartitionKey, Cached>,
-    order: BTreeMap<u64, PartitionKey>,
+    /// The partitions that are not idle, by their place in the order.
+    due: BTreeMap<u64, PartitionKey>,
     next_order: u64,
-    /// The parked request of a follower. The follower may send another
-    /// request, for a partition that cannot wait. That request ends this wait.
+    /// The parked request. A follower may send another one, for a partition that cannot wait. That request ends this wait.
     parked: Option<Arc<Wait>>,
+    pub(crate) commit_pace: CommitPace,
     /// The number of partitions in all sessions.
     total: Arc<AtomicUsize>,
 }
 
-impl Drop for FetchSession {
+impl Drop for SessionState {
     fn drop(&mut self) {
         self.total.fetch_sub(self.partitions.len(), Ordering::Relaxed);
     }
 }
 
-impl FetchSession {
+impl SessionState {
     fn upsert(&mut self, request: PartitionRequest) {
         match self.partitions.get_mut(&request.key) {
             Some(cached) => {
@@ -102,13 +144,15 @@ impl FetchSession {
                     cached.sent_offsets = None;
                 }
                 cached.request = request;
+                cached.make_due(&mut self.due);
             }
             None => {
                 let order = self.next_order;
                 self.next_order += 1;
-                self.order.insert(order, request.key.clone());
+                self.due.insert(order, request.key.clone());
                 self.total.fetch_add(1, Ordering::Relaxed);
-                self.partitions.insert(request.key.clone(), Cached { request, order, sent_offsets: None });
+                let key = request.key.clone();
+                self.partitions.insert(key, Cached { request, order, sent_offsets: None, idle: None });
             }
         }
     }
@@ -120,13 +164,31 @@ impl FetchSession {
 
     fn remove(&mut self, key: &PartitionKey) {
         if let Some(cached) = self.partitions.remove(key) {
-            self.order.remove(&cached.order);
+            self.due.remove(&cached.order);
             self.total.fetch_sub(1, Ordering::Relaxed);
         }
     }
 
-    fn in_order(&self) -> Vec<PartitionRequest> {
-        self.order.values().filter_map(|key| self.partitions.get(key)).map(|c| c.request.clone()).collect()
+    /// The partitions that a request of `reader` must visit, in order.
+    fn due_for(&mut self, reader: SessionReader, changed: &[PartitionKey]) -> Vec<PartitionRequest> {
+        if reader != self.reader {
+            self.reader = reader;
+            self.partitions.values_mut().for_each(|cached| _ = cached.make_due(&mut self.due));
+        }
+        changed.iter().for_each(|key| _ = self.make_due(key));
+        self.due.values().filter_map(|key| self.partitions.get(key)).map(|c| c.request.clone()).collect()
+    }
+
+    /// `None` if the partition was not idle.
+    fn make_due(&mut self, key: &PartitionKey) -> Option<&PartitionRequest> {
+        let cached = self.partitions.get_mut(key)?;
+        cached.make_due(&mut self.due).then_some(&cached.request)
+    }
+
+    /// The client's position in a partition without news.
+    pub(crate) fn quiet(&self, key: &PartitionKey) -> Option<Quiet> {
+        let cached = self.partitions.get(key)?;
+        Some(Quiet { request: cached.request.clone(), sent_offsets: cached.sent_offsets? })
     }
 
     /// Whether an incremental response would include the partition.
@@ -142,10 +204,14 @@ impl FetchSession {
         let is_included = cached.is_news(found);
         // After an error, the next good response must include the partition.
         cached.sent_offsets = if found.is_void { None } else { Some(offsets) };
+        if is_included {
+            // A later request of the session may have been answered first.
+            cached.make_due(&mut self.due);
+        }
         if found.has_records {
-            self.order.remove(&cached.order);
+            self.due.remove(&cached.order);
             cached.order = next_order;
-            self.order.insert(next_order, key.clone());
+            self.due.insert(next_order, key.clone());
             self.next_order += 1;
         }
         is_included
@@ -154,14 +220,48 @@ impl FetchSession {
 
 /// The partitions that a fetch request reads, and the form of its response.
 pub(crate) struct FetchContext {
-    /// The partitions to read, in order.
+    /// The partitions to read, in order. Those that are idle in the session are not among them.
     pub(crate) partitions: Vec<PartitionRequest>,
     /// The session id for the response. 0 means no session.
     pub(crate) session_id: i32,
     /// The session, if it must remember the response.
-    pub(crate) session: Option<Arc<Mutex<FetchSession>>>,
+    pub(crate) session: Option<Arc<FetchSession>>,
     /// Whether the response has only partitions with changes.
     pub(crate) incremental: bool,
+    /// Whether the session has idle partitions.
+    pub(crate) has_idle: bool,
+    /// The epoch of the session until its next request.
+    epoch: i32,
+}
+
+impl FetchContext {
+    /// The session, unless a later request has come. The idle partitions then belong to that request.
+    fn lock_if_last(&self) -> Option<MutexGuard<'_, SessionState>> {
+        Some(self.session.as_ref()?.lock()).filter(|state| state.epoch == self.epoch)
+    }
+
+    /// Adds the idle partitions that have changed. The next change wakes `wait`.
+    pub(crate) fn add_changed(&mut self, wait: &Arc<Wait>) {
+        let Some(session) = self.session.as_ref().filter(|_| self.has_idle) else { return };
+        let mut state = session.lock();
+        if state.epoch == self.epoch {
+            for key in session.idle.take_changed(Some(wait)) {
+                self.partitions.extend(state.make_due(&key).cloned());
+            }
+        }
+    }
+
+    /// Later requests leave out these partitions.
+    pub(crate) fn set_idle(&self, places: Vec<(&PartitionKey, IdlePlace)>) {
+        let Some(mut state) = self.lock_if_last() else { return };
+        let state = &mut *state;
+        for (key, place) in places {
+            if let Some(cached) = state.partitions.get_mut(key) {
+                state.due.remove(&cached.order);
+                cached.idle = Some(place);
+            }
+        }
+    }
 }
 
 /// All fetch sessions of a broker.
@@ -172,7 +272,7 @@ pub(crate) struct FetchSessions {
     total: Arc<AtomicUsize>,
     /// Sessions that were evicted for new ones.
     evictions: AtomicU64,
-    cache: Mutex<HashMap<i32, Arc<Mutex<FetchSession>>>>,
+    cache: Mutex<HashMap<i32, Arc<FetchSession>>>,
 }
 
 /// The part of a fetch request that concerns its session.
@@ -181,6 +281,7 @@ pub(crate) struct SessionRequest {
     pub(crate) epoch: i32,
     /// True from version 13.
     pub(crate) uses_ids: bool,
+    pub(crate) reader: SessionReader,
     pub(crate) partitions: Vec<PartitionRequest>,
     pub(crate) forgotten: Vec<PartitionKey>,
 }
@@ -246,7 +347,7 @@ impl FetchSessions {
             self.cache.lock().remove(&request.id);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        locked.last_used_ms = now_ms;
+        session.last_fetch_ms.store(now_ms, Ordering::Relaxed);
         if let Some(parked) = locked.parked.take() {
             parked.end();
         }
@@ -264,9 +365,11 @@ impl FetchSessions {
             return Ok(sessionless(Vec::new()));
         }
         locked.epoch = if locked.epoch == i32::MAX { 1 } else { locked.epoch + 1 };
-        let partitions = locked.in_order();
+        let partitions = locked.due_for(request.reader, &session.idle.take_changed(None));
+        let (has_idle, epoch) = (partitions.len() < locked.partitions.len(), locked.epoch);
         drop(locked);
-        Ok(FetchContext { partitions, session_id: request.id, session: Some(session), incremental: true })
+        let (session_id, session) = (request.id, Some(session));
+        Ok(FetchContext { partitions, session_id, session, incremental: true, has_idle, epoch })
     }
 
     /// Ends a session.
@@ -295,40 +398,36 @@ impl FetchSessions {
                 break id;
             }
         };
-        let mut session = FetchSession {
-            id,
+        let mut state = SessionState {
             epoch: 1,
             uses_ids: request.uses_ids,
-            last_used_ms: now_ms,
+            reader: request.reader,
             partitions: HashMap::new(),
-            order: BTreeMap::new(),
+            due: BTreeMap::new(),
             next_order: 0,
             parked: None,
+            commit_pace: CommitPace::default(),
             total: self.total.clone(),
         };
         for partition in &request.partitions {
-            session.upsert(partition.clone());
+            state.upsert(partition.clone());
         }
-        let session_id = session.id;
-        let session = Arc::new(Mutex::new(session));
+        let (state, last_fetch_ms) = (Mutex::new(state), Arc::new(AtomicI64::new(now_ms)));
+        let session = Arc::new(FetchSession { state, idle: Arc::default(), last_fetch_ms });
         cache.insert(id, session.clone());
-        FetchContext {
-            partitions: request.partitions,
-            session_id,
-            session: Some(session),
-            incremental: false,
-        }
+        FetchContext { session_id: id, session: Some(session), epoch: 1, ..sessionless(request.partitions) }
     }
 }
 
 fn sessionless(partitions: Vec<PartitionRequest>) -> FetchContext {
-    FetchContext { partitions, session_id: NO_SESSION, session: None, incremental: false }
+    let (session_id, epoch) = (NO_SESSION, FINAL_EPOCH);
+    FetchContext { partitions, session_id, session: None, incremental: false, has_idle: false, epoch }
 }
 
 /// Makes room for a session with `size` partitions. Evicts the session with the longest idle time if it
 /// exceeds the limit. Otherwise evicts the smallest session if it has fewer partitions than the new one.
-fn evict(cache: &mut HashMap<i32, Arc<Mutex<FetchSession>>>, size: usize, now_ms: i64) -> bool {
-    let oldest = cache.iter().map(|(id, s)| (s.lock().last_used_ms, *id)).min();
+fn evict(cache: &mut HashMap<i32, Arc<FetchSession>>, size: usize, now_ms: i64) -> bool {
+    let oldest = cache.iter().map(|(id, s)| (s.last_fetch_ms.load(Ordering::Relaxed), *id)).min();
     if let Some((used_ms, id)) = oldest
         && now_ms - used_ms > EVICT_AFTER_MS
     {
@@ -356,6 +455,8 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::replica::waiters::{Waiters, WaitsFor};
+    use crate::wire::TopicKey;
 
     fn partition(index: i32) -> PartitionRequest {
         PartitionRequest {
@@ -379,7 +480,8 @@ mod tests {
     }
 
     fn request(id: i32, epoch: i32, partitions: Vec<PartitionRequest>) -> SessionRequest {
-        SessionRequest { id, epoch, uses_ids: true, partitions, forgotten: vec![] }
+        let reader = SessionReader::default();
+        SessionRequest { id, epoch, uses_ids: true, reader, partitions, forgotten: vec![] }
     }
 
     #[test]
@@ -458,6 +560,42 @@ mod tests {
         assert!(!wait.is_ended(), "a request with a wrong epoch does not end the wait");
         assert!(sessions.resolve(request(opened.session_id, 1, vec![partition(1)]), 0).is_ok());
         assert!(wait.is_ended());
+    }
+
+    #[test]
+    fn an_idle_partition_is_visited_when_it_changes_is_named_or_has_another_reader() {
+        let sessions = FetchSessions::new(10, 100);
+        let opened = sessions.resolve(request(0, 0, (0..4).map(partition).collect()), 0).ok().unwrap();
+        let waiters: Vec<Arc<Waiters>> = (0..4).map(|_| Arc::default()).collect();
+        let set_idle = |fetch: &FetchContext| {
+            let idle = &fetch.session.as_ref().unwrap().idle;
+            let keys = fetch.partitions.iter().map(|partition| &partition.key);
+            let place =
+                |key: &PartitionKey| waiters[key.1 as usize].add_idle(idle, key.clone(), WaitsFor::Commits);
+            fetch.set_idle(keys.map(|key| (key, place(key))).collect());
+        };
+        let visited = |fetch: &FetchContext| fetch.partitions.iter().map(|p| p.key.1).collect::<Vec<_>>();
+        let next = |epoch, named| sessions.resolve(request(opened.session_id, epoch, named), 0).ok().unwrap();
+        set_idle(&opened);
+        waiters[2].readable(1);
+        let (mut first, wait) = (next(1, vec![partition(1)]), Wait::for_bytes(0));
+        waiters[0].readable(1);
+        first.add_changed(&wait);
+        assert_eq!(visited(&first), [1, 2, 0]);
+
+        let second = next(2, vec![]);
+        waiters[3].readable(1);
+        first.add_changed(&wait);
+        set_idle(&first);
+        assert_eq!(visited(&first), [1, 2, 0], "the second request has taken over");
+        let third = next(3, vec![]);
+        assert_eq!((visited(&second), visited(&third)), (vec![0, 1, 2], vec![0, 1, 2, 3]));
+
+        set_idle(&third);
+        assert_eq!(visited(&next(4, vec![])), [0; 0]);
+        let reader = SessionReader { isolation_level: 1, ..SessionReader::default() };
+        let other = sessions.resolve(SessionRequest { reader, ..request(opened.session_id, 5, vec![]) }, 0);
+        assert_eq!(visited(&other.ok().unwrap()), [0, 1, 2, 3]);
     }
 
     #[test]

@@ -199,11 +199,14 @@ pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partitio
     }
     let files = partition.files.try_lock();
     let Some(mut state) = partition.try_enter() else { return };
-    let delay_ms = state.settings.log.file_delete_delay_ms;
+    let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
     let removed = state.log.release_idle().and_then(|()| match files {
         Some(_) => state.log.apply_retention(clock::now_ms()),
         None => Ok(DoomedFiles::default()),
     });
+    if state.log.log_start_offset() != log_start {
+        partition.waiters.wake_all();
+    }
     drop((state, files));
     match removed {
         Ok(doomed) => doomed.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms)),

@@ -15,6 +15,9 @@ pub(crate) enum TopicKey {
     Id(Uuid),
 }
 
+/// A partition in a request.
+pub(crate) type PartitionKey = (TopicKey, i32);
+
 /// The leader of a partition, as a hint in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LeaderHint {

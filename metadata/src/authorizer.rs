@@ -19,7 +19,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-pub use access::{Access, NodeAuthorizer, Requester};
+pub use access::{Access, AccessId, NodeAuthorizer, Requester};
 pub use audit::{Action, java_address};
 pub use checks::{Checked, Completion, split_off};
 use foldhash::fast::RandomState;

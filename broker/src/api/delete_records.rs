@@ -143,7 +143,6 @@ fn delete(
     let target = target(&state, offset, partition.high_watermark())?;
     state.log.advance_log_start(target);
     drop(state);
-    partition.waiters.wake_all();
     partition.waiters.tell_followers();
     Ok((partition, target))
 }

@@ -3,6 +3,7 @@
 //! The response is written field by field into the outbox. Small parts of a segment are copied
 //! between the fields. Larger parts are sent by `sendfile`. If a fetch finds too little data, it
 //! registers with its partitions. An append or a new high watermark wakes it, and it reads again.
+//! It does not visit the partitions that are idle in its session ([`idle`]).
 //!
 //! - The first partition with records returns at least one whole batch, even if the
 //!   batch is larger than the limits. The other partitions stay within the limits.
@@ -12,6 +13,7 @@
 //!   The fetch offset of a follower shows which records it has.
 
 pub(crate) mod answer;
+mod idle;
 pub(crate) mod read;
 mod rights;
 
@@ -32,7 +34,9 @@ use crate::api::fetch::answer::{FetchAnswer, encode};
 use crate::api::fetch::read::{FollowerId, Limits, ReadPass, ReadResult, read_all, read_loaded};
 use crate::client_quotas::{Consumer, Limited};
 use crate::context::Context;
-use crate::fetch_session::{FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionRequest};
+use crate::fetch_session::{
+    FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionReader, SessionRequest,
+};
 use crate::metrics::{Flow, codes};
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
@@ -62,6 +66,8 @@ struct Fetch {
     min_bytes: usize,
     /// The consumer, if there are client quotas.
     limited: Option<(Arc<Principal>, String)>,
+    /// Whether the reader is a follower from which consumers may read. A new high watermark then ends the wait.
+    awaits_commits: bool,
 }
 
 /// Handles a Fetch request. The response comes at once, or when there is enough data.
@@ -99,7 +105,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let min_bytes = bytes(request.min_bytes).min(max_bytes);
     let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
-    let asked = session_request(version, &request);
+    let asked = session_request(&request, &limits, access.as_ref());
     let (session, forbidden) = match rights::session(ctx, access.as_ref(), limits.follower.is_some(), asked) {
         Ok(resolved) => resolved,
         Err(error) => {
@@ -108,7 +114,9 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
             return RequestOutcome::Answered;
         }
     };
-    let mut fetch = Fetch {
+    // Without a session, nobody knows which high watermark the follower has.
+    let awaits_commits = follower.is_some() && session.session.is_some() && has_selector(ctx);
+    let fetch = Fetch {
         ctx: ctx.clone(),
         version,
         correlation_id: header.correlation_id,
@@ -117,29 +125,18 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         limits,
         min_bytes,
         limited,
+        awaits_commits,
     };
     let results = read_all(&fetch.ctx, &fetch.session.partitions, &fetch.limits, ReadPass::First);
     let is_cold = results.iter().any(|result| result.cold.is_some());
-    let may_wait = !max_wait.is_zero() && !fetch.session.partitions.is_empty();
+    let may_wait = !max_wait.is_zero() && (fetch.session.has_idle || !fetch.session.partitions.is_empty());
     if !is_cold && (!may_wait || is_enough(&results, min_bytes)) {
         fetch.answer(results, out);
         return RequestOutcome::Answered;
     }
-    let deadline = Instant::now() + max_wait;
     let wait = Wait::for_bytes(0);
-    if let Some(session) = fetch.session.session.as_ref().filter(|_| fetch.limits.follower.is_some()) {
-        session.lock().park(&wait);
-    }
     connection.kept.wait = Some(wait.clone());
-    RequestOutcome::Pending(Box::pin(async move {
-        let mut results = fetch.wait(&wait, deadline).await;
-        if let Some(access) = access.and_then(|access| fetch.ctx.changed_access(&access)) {
-            fetch.check_again(&access, &mut results);
-        }
-        let mut out = Outbox::new();
-        fetch.answer(results, &mut out);
-        Some(out)
-    }))
+    fetch.park(wait, Instant::now() + max_wait, access)
 }
 
 /// Whether the response can be sent now: there are enough bytes, or the client must know something at once.
@@ -149,18 +146,40 @@ fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
 }
 
 impl Fetch {
+    fn park(mut self, wait: Arc<Wait>, deadline: Instant, access: Option<Access>) -> RequestOutcome {
+        if let Some(session) = &self.session.session {
+            session.lock().park(&wait);
+        }
+        RequestOutcome::Pending(Box::pin(async move {
+            let mut results = self.wait(&wait, deadline).await;
+            if let Some(access) = access.and_then(|access| self.ctx.changed_access(&access)) {
+                self.check_again(&access, &mut results);
+            }
+            let mut out = Outbox::new();
+            self.answer(results, &mut out);
+            Some(out)
+        }))
+    }
+
     /// Reads again whenever the partitions change. Ends when there
     /// is enough data, at the deadline, or when the wait is ended.
-    async fn wait(&self, wait: &Arc<Wait>, deadline: Instant) -> Vec<ReadResult> {
-        let partitions = self.session.partitions.iter();
-        let waits_for = if self.limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
-        let _places: Vec<_> = partitions
-            .filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok())
-            .map(|partition| partition.waiters.add(wait, waits_for))
-            .collect();
+    async fn wait(&mut self, wait: &Arc<Wait>, mut deadline: Instant) -> Vec<ReadResult> {
+        let events: &[WaitsFor] = match self.limits.follower {
+            Some(_) if self.awaits_commits => &[WaitsFor::Appends, WaitsFor::Commits],
+            Some(_) => &[WaitsFor::Appends],
+            None => &[WaitsFor::Commits],
+        };
+        let _turn = self.limits.follower.map(|_| wait.turn());
+        let (mut places, mut registered) = (Vec::new(), 0);
         loop {
             // From here on, every new byte wakes this fetch. So nothing is missed between the read and the sleep.
             wait.expect(0);
+            self.session.add_changed(wait);
+            let new = self.session.partitions[registered..].iter();
+            for partition in new.filter_map(|p| self.ctx.replicas.find(&p.key.0, p.key.1).ok()) {
+                places.extend(events.iter().map(|event| partition.waiters.add(wait, *event)));
+            }
+            registered = self.session.partitions.len();
             let mut results = read_loaded(&self.ctx, &self.session.partitions, &self.limits).await;
             if wait.is_abandoned() {
                 // Records would count for the client's quota, and in the metrics.
@@ -168,6 +187,11 @@ impl Fetch {
             }
             if is_enough(&results, self.min_bytes) || wait.is_ended() {
                 return results;
+            }
+            match self.commit_linger(&results) {
+                Some(Duration::ZERO) => return results,
+                Some(linger) => deadline = deadline.min(Instant::now() + linger),
+                None => {}
             }
             if self.limits.bound != ReadBound::LastStableOffset {
                 let have: usize = results.iter().map(ReadResult::len).sum();
@@ -177,6 +201,17 @@ impl Fetch {
                 wait.end();
             }
         }
+    }
+
+    /// How long the response may still wait. `None` unless a follower needs a new high watermark for its consumers.
+    fn commit_linger(&self, results: &[ReadResult]) -> Option<Duration> {
+        let session = self.session.session.as_ref().filter(|_| self.awaits_commits)?.lock();
+        // Records alone do not count: `replica.fetch.min.bytes` says how long they wait.
+        let offsets = |result| FoundInPartition { is_noteworthy: false, ..found(result) };
+        let mut known = results.iter().filter(|result| !result.is_left_out);
+        known
+            .any(|result| session.is_news(&result.key, offsets(result)))
+            .then(|| session.commit_pace.linger())
     }
 
     /// Drops the results of partitions whose right was taken away during the wait.
@@ -201,16 +236,7 @@ impl Fetch {
             let answer = FetchAnswer { error: ErrorCode::NONE, session_id, throttle_ms, results: Vec::new() };
             return encode(&*self.ctx.metadata, self.version, self.correlation_id, &answer, out);
         }
-        if let Some(session) = &self.session.session {
-            let mut session = session.lock();
-            results.retain(|result| {
-                if result.is_left_out {
-                    return !self.session.incremental;
-                }
-                let is_included = session.include(&result.key, found(result));
-                is_included || !self.session.incremental
-            });
-        }
+        self.keep_news(&mut results);
         let (error, session_id) = (ErrorCode::NONE, self.session.session_id);
         let answer = FetchAnswer { error, session_id, throttle_ms: 0, results };
         answer.results.iter().for_each(|result| count(&self.ctx, result));
@@ -219,6 +245,26 @@ impl Fetch {
 }
 
 impl Fetch {
+    /// Notes in the session what the response tells. An incremental response leaves out the rest.
+    fn keep_news(&self, results: &mut Vec<ReadResult>) {
+        let Some(mut session) = self.session.session.as_ref().map(|session| session.lock()) else { return };
+        let mut quiet = Vec::new();
+        results.retain(|result| {
+            let is_news = !result.is_left_out && session.include(&result.key, found(result));
+            if !is_news && !result.is_left_out {
+                quiet.extend(session.quiet(&result.key));
+            }
+            is_news || !self.session.incremental
+        });
+        if self.awaits_commits && !results.is_empty() {
+            session.commit_pace.answered(results.iter().any(|result| result.len() > 0), Instant::now());
+        }
+        drop(session);
+        if !quiet.is_empty() {
+            idle::set_aside(&self.ctx, &self.session, &self.limits, &quiet);
+        }
+    }
+
     /// The time that the consumer must wait, if it has fetched too much. It then gets no records now.
     fn throttle_ms(&self, results: &[ReadResult]) -> Option<i32> {
         let client = self.limited.as_ref()?;
@@ -275,9 +321,12 @@ pub(super) fn count(ctx: &Context, result: &ReadResult) {
 
 /// The rack of a consumer that wants to read from a replica nearby. `None` if this broker has no replica selector.
 fn rack(ctx: &Context, request: &FetchRequest) -> Option<StrBytes> {
-    let is_wanted = !request.rack_id.is_empty()
-        && ctx.settings().replica_selector_class.as_deref() == Some(RACK_AWARE_SELECTOR);
-    is_wanted.then(|| request.rack_id.clone())
+    (!request.rack_id.is_empty() && has_selector(ctx)).then(|| request.rack_id.clone())
+}
+
+/// Whether consumers are sent to followers.
+fn has_selector(ctx: &Context) -> bool {
+    ctx.settings().replica_selector_class.as_deref() == Some(RACK_AWARE_SELECTOR)
 }
 
 /// The follower that sent the request. `None` for a consumer.
@@ -306,8 +355,8 @@ fn keep_last_of_each(partitions: &mut Vec<PartitionRequest>) {
     *partitions = kept;
 }
 
-fn session_request(version: i16, request: &FetchRequest) -> SessionRequest {
-    let uses_ids = version >= 13;
+fn session_request(request: &FetchRequest, limits: &Limits, access: Option<&Access>) -> SessionRequest {
+    let uses_ids = limits.version >= 13;
     let key = |name: &str, id| if uses_ids { TopicKey::Id(id) } else { TopicKey::Name(Arc::from(name)) };
     let mut partitions = Vec::new();
     for topic in &request.topics {
@@ -332,6 +381,15 @@ fn session_request(version: i16, request: &FetchRequest) -> SessionRequest {
             t.partitions.iter().map(move |p| (topic_key.clone(), *p))
         })
         .collect();
+    let reader = SessionReader {
+        follower: limits.follower.map(|follower| (follower.id, follower.broker_epoch)),
+        version: limits.version,
+        isolation_level: request.isolation_level,
+        // The session must not keep the bytes of the whole request.
+        rack: limits.rack.as_ref().map(|rack| StrBytes::from_string(rack.to_string())),
+        access: access.and_then(Access::id),
+    };
     // Versions before 7 have no sessions. Their fields then have the defaults 0 and -1.
-    SessionRequest { id: request.session_id, epoch: request.session_epoch, uses_ids, partitions, forgotten }
+    let (id, epoch) = (request.session_id, request.session_epoch);
+    SessionRequest { id, epoch, uses_ids, reader, partitions, forgotten }
 }

@@ -3,8 +3,9 @@
 //! It sends a second request before the first response only for a partition that was just followed, or that was
 //! left out for a while. An example is a partition whose leader did not know yet that it leads. The leader then
 //! ends the wait of the first request. So the partition does not have to wait for the long poll of the others.
+//!
+//! Before a request, it looks only at the partitions that are due: those in the last response, and those that something else has changed.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -24,9 +25,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::Key;
 use super::answer::{self, FetcherStep};
-use super::request::{FollowerSession, Position, SentPositions, Terms};
+use super::request::{FollowerSession, Position, Terms};
 use crate::context::Context;
 use crate::replica::partition::Partition;
+use crate::replica::waiters::{IdlePartitions, IdlePlace, WaitsFor};
+use crate::wire::TopicKey;
 
 /// The versions of Fetch that a follower supports: with topic ids and diverging epochs.
 const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 13..=17;
@@ -54,6 +57,20 @@ struct Followed {
     leader_epoch: i32,
     backoff: Backoff,
     paused_until: Option<Instant>,
+    /// Tells of a change that does not come from this fetcher, such as retention.
+    idle: Option<IdlePlace>,
+}
+
+/// What the next request says about a partition.
+enum Look {
+    /// This position, until the partition is due again.
+    At(Position),
+    /// This position. It may change without notice.
+    AtForNow(Position),
+    /// Nothing before this time.
+    Paused(Instant),
+    /// The replica does not follow any more.
+    Gone,
 }
 
 /// Copies the logs that one broker leads.
@@ -61,6 +78,9 @@ pub(super) struct Fetcher {
     ctx: Arc<Context>,
     leader: i32,
     followed: BTreeMap<Key, Followed>,
+    /// The partitions whose position may differ from that in the session.
+    due: BTreeSet<Key>,
+    idle: Arc<IdlePartitions>,
     session: FollowerSession,
     /// Whether a partition was followed that no request has named yet.
     has_new: bool,
@@ -72,11 +92,10 @@ pub(super) struct Fetcher {
 
 type Answered = Result<FetchResponse, ClientError>;
 
-/// A request in progress, with the positions that it has sent.
+/// A request in progress.
 struct InFlight {
     answer: Pin<Box<dyn Future<Output = Answered> + Send>>,
     answered: Option<Answered>,
-    asked: SentPositions,
 }
 
 impl Fetcher {
@@ -85,6 +104,8 @@ impl Fetcher {
             ctx,
             leader,
             followed: BTreeMap::new(),
+            due: BTreeSet::new(),
+            idle: Arc::default(),
             session: FollowerSession::default(),
             has_new: false,
             resume: None,
@@ -129,10 +150,15 @@ impl Fetcher {
             Order::Follow { partition, leader_epoch } => {
                 let key = (partition.topic_id, partition.name.partition);
                 let backoff = Backoff::new(RETRY_MIN, self.backoff_max());
-                self.followed.insert(key, Followed { partition, leader_epoch, backoff, paused_until: None });
+                let followed = Followed { partition, leader_epoch, backoff, paused_until: None, idle: None };
+                self.followed.insert(key, followed);
+                self.due.insert(key);
                 self.has_new = true;
             }
-            Order::Drop(key) => drop(self.followed.remove(&key)),
+            Order::Drop(key) => {
+                self.followed.remove(&key);
+                self.due.insert(key);
+            }
         }
     }
 
@@ -146,22 +172,24 @@ impl Fetcher {
         let version = connection.versions().best(ApiKey::FETCH, FETCH_VERSIONS);
         let version = version.ok_or(ClientError::UnsupportedVersion { key: ApiKey::FETCH })?;
         self.session.reset();
+        self.due = self.followed.keys().copied().collect();
         let mut in_flight: VecDeque<InFlight> = VecDeque::new();
         while !self.followed.is_empty() {
             while orders.try_recv().map(|order| self.obey(order)).is_ok() {}
             let is_due = self.resume.is_some_and(|at| at <= Instant::now());
             if in_flight.is_empty() || ((self.has_new || is_due) && self.may_overtake(&in_flight)) {
-                let positions = self.positions();
-                if !positions.is_empty() {
-                    in_flight.push_back(self.send(&connection, version, positions));
+                self.update_positions();
+                if !self.session.is_empty() {
+                    in_flight.push_back(self.send(&connection, version));
                 }
             }
             let may_send = in_flight.is_empty() || self.may_overtake(&in_flight);
             let next_try = self.resume.filter(|_| may_send);
             tokio::select! {
                 answer = front(&mut in_flight) => {
-                    let Some(InFlight { asked, .. }) = in_flight.pop_front() else { continue };
-                    self.take(&connection, answer?, &asked).await?;
+                    in_flight.pop_front();
+                    self.take(&connection, answer?).await?;
+                    self.session.answered();
                     backoff.reset();
                 }
                 Some(order) = orders.recv() => self.obey(order),
@@ -193,52 +221,37 @@ impl Fetcher {
         Connection::open_to_peer(peer, &endpoint.host, endpoint.port, Arc::new(limits)).await
     }
 
-    /// The positions for the next request. If partitions are paused, also notes when the first one continues.
-    fn positions(&mut self) -> BTreeMap<Key, Position> {
-        let now = Instant::now();
-        let (me, ctx) = (self.ctx.config.node_id, self.ctx.clone());
-        let over_the_rate = LazyCell::new(|| {
-            let rate = ctx.settings().follower_replication_throttled_rate;
-            ctx.throttles.follower.is_exceeded(rate, net::steady_ms())
-        });
-        let mut positions = BTreeMap::new();
-        let mut resume: Option<Instant> = None;
-        self.followed.retain(|key, followed| {
-            if let Some(until) = followed.paused_until.filter(|until| *until > now) {
-                resume = sooner(resume, until);
-                return true;
+    /// Gives the session the positions of the partitions that are due. If some are paused, also notes when the first one continues.
+    fn update_positions(&mut self) {
+        for (topic, index) in self.idle.take_changed(None) {
+            if let TopicKey::Id(id) = topic
+                && let Some(followed) = self.followed.get_mut(&(id, index))
+            {
+                followed.idle = None;
+                self.due.insert((id, index));
             }
-            followed.paused_until = None;
-            let Some(state) = followed.partition.try_enter() else {
-                // The directory does not respond, or has failed.
-                resume = sooner(resume, now + STALL_PAUSE);
-                return !followed.partition.is_offline();
+        }
+        (self.has_new, self.resume) = (false, None);
+        self.due.retain(|key| {
+            let look = self.followed.get_mut(key).map(|followed| followed.look(&self.ctx, &self.idle));
+            let (position, stays_due) = match look.unwrap_or(Look::Gone) {
+                Look::At(position) => (Some(position), false),
+                Look::AtForNow(position) => (Some(position), true),
+                Look::Paused(until) => {
+                    self.resume = sooner(self.resume, until);
+                    (None, true)
+                }
+                Look::Gone => {
+                    self.followed.remove(key);
+                    (None, false)
+                }
             };
-            if !answer::is_followed(&state, followed.leader_epoch) || followed.partition.is_offline() {
-                return false;
-            }
-            let is_throttled = state.settings.follower_throttled.has(key.1, me) && !state.isr.contains(&me);
-            if is_throttled && *over_the_rate {
-                let until = now + THROTTLE_PAUSE;
-                resume = sooner(resume, until);
-                return true;
-            }
-            // The leader reports deleted records as deleted only if no crash can bring them back.
-            let log_start = followed.partition.log_start_on_disk(&state);
-            positions.insert(*key, Position { log_start, ..Position::of(&state) });
-            true
+            self.session.set(*key, position);
+            stays_due
         });
-        self.has_new = false;
-        self.resume = resume;
-        positions
     }
 
-    fn send(
-        &mut self,
-        connection: &Connection,
-        version: i16,
-        positions: BTreeMap<Key, Position>,
-    ) -> InFlight {
+    fn send(&mut self, connection: &Connection, version: i16) -> InFlight {
         let settings = self.ctx.settings();
         let terms = Terms {
             broker_id: self.ctx.config.node_id,
@@ -248,18 +261,13 @@ impl Fetcher {
             max_bytes: settings.replica_fetch_response_max_bytes,
             partition_max_bytes: settings.replica_fetch_max_bytes,
         };
-        let (request, asked) = self.session.request(version, &terms, positions);
+        let request = self.session.request(version, &terms);
         let connection = connection.clone();
         let answer = Box::pin(async move { connection.request_in(version, &request).await });
-        InFlight { answer, answered: None, asked }
+        InFlight { answer, answered: None }
     }
 
-    async fn take(
-        &mut self,
-        connection: &Connection,
-        response: FetchResponse,
-        asked: &SentPositions,
-    ) -> Result<(), ClientError> {
+    async fn take(&mut self, connection: &Connection, response: FetchResponse) -> Result<(), ClientError> {
         match ErrorCode(response.error_code) {
             ErrorCode::NONE => self.session.opened(response.session_id),
             code => {
@@ -273,7 +281,8 @@ impl Fetcher {
         for topic in &response.responses {
             for data in &topic.partitions {
                 let key = (topic.topic_id, data.partition_index);
-                let Some(asked) = asked.get(&key).copied() else { continue };
+                let Some(asked) = self.session.asked(&key) else { continue };
+                self.due.insert(key);
                 let Some(followed) = self.followed.get_mut(&key) else { continue };
                 if asked.leader_epoch != followed.leader_epoch {
                     continue;
@@ -367,6 +376,39 @@ impl Fetcher {
 }
 
 impl Followed {
+    fn look(&mut self, ctx: &Context, idle: &Arc<IdlePartitions>) -> Look {
+        self.paused_until = self.paused_until.filter(|until| *until > Instant::now());
+        if let Some(until) = self.paused_until {
+            return Look::Paused(until);
+        }
+        let partition = &self.partition;
+        let Some(state) = partition.try_enter() else {
+            // The directory does not respond, or has failed.
+            return if partition.is_offline() {
+                Look::Gone
+            } else {
+                Look::Paused(Instant::now() + STALL_PAUSE)
+            };
+        };
+        let (me, index) = (ctx.config.node_id, partition.name.partition);
+        let key = (TopicKey::Id(partition.topic_id), index);
+        self.idle.get_or_insert_with(|| partition.waiters.add_idle(idle, key, WaitsFor::LogStarts));
+        if !answer::is_followed(&state, self.leader_epoch) || partition.is_offline() {
+            return Look::Gone;
+        }
+        let is_throttled = state.settings.follower_throttled.has(index, me) && !state.isr.contains(&me);
+        let rate = || ctx.settings().follower_replication_throttled_rate;
+        if is_throttled && ctx.throttles.follower.is_exceeded(rate(), net::steady_ms()) {
+            return Look::Paused(Instant::now() + THROTTLE_PAUSE);
+        }
+        // The leader reports deleted records as deleted only if no crash can bring them back.
+        let position = Position { log_start: partition.log_start_on_disk(&state), ..Position::of(&state) };
+        match is_throttled || position.log_start < state.log.log_start_offset() {
+            true => Look::AtForNow(position),
+            false => Look::At(position),
+        }
+    }
+
     /// Pauses the partition. Returns the end of the pause.
     fn pause(&mut self) -> Instant {
         let until = Instant::now() + self.backoff.pause(random());
@@ -411,7 +453,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_goes_out_while_the_one_before_it_waits() {
         let (overtaken, waits) = tokio::sync::oneshot::channel();
-        let request = |answer| InFlight { answer, answered: None, asked: SentPositions::default() };
+        let request = |answer| InFlight { answer, answered: None };
         let first = request(Box::pin(async { waits.await.map_err(|_| ClientError::Disconnected) }));
         let second = request(Box::pin(async {
             overtaken.send(FetchResponse::default().with_session_id(1)).expect("the first waits");

@@ -2,8 +2,8 @@
 //!
 //! The code is pure. Source: Kafka's `FetchSessionHandler`, KIP-227.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
 
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic, ReplicaState};
 use protocol::messages::{BrokerId, FetchRequest};
@@ -47,16 +47,16 @@ pub(super) struct Terms {
     pub(super) partition_max_bytes: i32,
 }
 
-/// The positions of all partitions in one request. The response
-/// belongs to these positions, even if there are newer requests.
-pub(super) type SentPositions = Arc<BTreeMap<Key, Position>>;
-
-/// The follower's side of the session with a leader. It has the positions that the leader knows.
+/// The follower's side of the session with a leader.
 #[derive(Debug, Default)]
 pub(super) struct FollowerSession {
     id: i32,
     epoch: i32,
-    sent: SentPositions,
+    positions: BTreeMap<Key, Position>,
+    /// The partitions whose position the leader does not know yet, or that it must forget.
+    untold: BTreeSet<Key>,
+    /// For each request in progress, the positions that have changed since, as they were. Its response belongs to these.
+    in_flight: VecDeque<BTreeMap<Key, Option<Position>>>,
 }
 
 impl FollowerSession {
@@ -65,18 +65,46 @@ impl FollowerSession {
         self.id != 0
     }
 
-    /// Creates the next request, for exactly these partitions. Also returns the positions that the
-    /// response will belong to. Versions up to 12 have topic names, and are not supported here.
-    pub(super) fn request(
-        &mut self,
-        version: i16,
-        terms: &Terms,
-        now: BTreeMap<Key, Position>,
-    ) -> (FetchRequest, SentPositions) {
+    /// Whether there is no partition to fetch.
+    pub(super) fn is_empty(&self) -> bool {
+        self.positions.is_empty()
+    }
+
+    /// Sets the position for the next requests. `None` leaves the partition out.
+    pub(super) fn set(&mut self, key: Key, position: Option<Position>) {
+        let before = match position {
+            Some(position) => self.positions.insert(key, position),
+            None => self.positions.remove(&key),
+        };
+        if before != position {
+            self.untold.insert(key);
+            self.in_flight.iter_mut().for_each(|asked| _ = asked.entry(key).or_insert(before));
+        }
+    }
+
+    /// The position of a partition in the oldest request in progress.
+    pub(super) fn asked(&self, key: &Key) -> Option<Position> {
+        let earlier = self.in_flight.front()?.get(key).copied();
+        earlier.unwrap_or_else(|| self.positions.get(key).copied())
+    }
+
+    /// The response to the oldest request is processed.
+    pub(super) fn answered(&mut self) {
+        self.in_flight.pop_front();
+    }
+
+    /// Creates the next request. Versions up to 12 have topic names, and are not supported here.
+    pub(super) fn request(&mut self, version: i16, terms: &Terms) -> FetchRequest {
         let is_full = self.id == 0;
-        let news = now.iter().filter(|(key, position)| is_full || self.sent.get(*key) != Some(*position));
+        let untold = mem::take(&mut self.untold);
+        let named = if is_full { self.positions.keys().copied().collect() } else { untold };
         let mut topics: BTreeMap<Uuid, Vec<FetchPartition>> = BTreeMap::new();
-        for ((topic, index), position) in news {
+        let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
+        for key @ (topic, index) in &named {
+            let Some(position) = self.positions.get(key) else {
+                forgotten.entry(*topic).or_default().push(*index);
+                continue;
+            };
             let partition = FetchPartition::default()
                 .with_partition(*index)
                 .with_current_leader_epoch(position.leader_epoch)
@@ -86,13 +114,7 @@ impl FollowerSession {
                 .with_partition_max_bytes(terms.partition_max_bytes);
             topics.entry(*topic).or_default().push(partition);
         }
-        let mut forgotten: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
-        if !is_full {
-            for (topic, index) in self.sent.keys().filter(|key| !now.contains_key(*key)) {
-                forgotten.entry(*topic).or_default().push(*index);
-            }
-        }
-        self.sent = Arc::new(now);
+        self.in_flight.push_back(BTreeMap::new());
         let topic = |(id, partitions)| FetchTopic::default().with_topic_id(id).with_partitions(partitions);
         let gone = |(id, partitions)| ForgottenTopic::default().with_topic_id(id).with_partitions(partitions);
         let mut request = FetchRequest::default()
@@ -113,7 +135,7 @@ impl FollowerSession {
         if !is_full {
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
         }
-        (request, self.sent.clone())
+        request
     }
 
     /// Notes the session id from the response to the first request. 0 means that there is no session.
@@ -147,8 +169,16 @@ mod tests {
         Position { leader_epoch: 1, offset, last_epoch: 1, log_start: 0 }
     }
 
-    fn map(entries: &[(i32, i64)]) -> BTreeMap<Key, Position> {
-        entries.iter().map(|(index, offset)| ((Uuid::from_u128(1), *index), at(*offset))).collect()
+    fn key(index: i32) -> Key {
+        (Uuid::from_u128(1), index)
+    }
+
+    /// The request for exactly these partitions, each with its offset.
+    fn request(session: &mut FollowerSession, offsets: &[(i32, i64)]) -> FetchRequest {
+        for index in 0..3 {
+            session.set(key(index), offsets.iter().find(|of| of.0 == index).map(|of| at(of.1)));
+        }
+        session.request(17, &TERMS)
     }
 
     fn named(request: &FetchRequest) -> (i32, Vec<(i32, i64)>, Vec<i32>) {
@@ -161,34 +191,38 @@ mod tests {
     #[test]
     fn a_session_names_only_what_changed() {
         let mut session = FollowerSession::default();
-        let (full, _) = session.request(17, &TERMS, map(&[(0, 5), (1, 6)]));
+        let full = request(&mut session, &[(0, 5), (1, 6)]);
         assert_eq!(named(&full), (0, vec![(0, 5), (1, 6)], vec![]));
         assert_eq!((full.replica_state.replica_id.0, full.replica_state.replica_epoch), (2, 9));
         session.opened(77);
-        assert_eq!(named(&session.request(17, &TERMS, map(&[(0, 5), (1, 9)])).0), (1, vec![(1, 9)], vec![]));
-        assert_eq!(named(&session.request(17, &TERMS, map(&[(1, 9), (2, 0)])).0), (2, vec![(2, 0)], vec![0]));
+        assert_eq!(named(&request(&mut session, &[(0, 5), (1, 9)])), (1, vec![(1, 9)], vec![]));
+        assert_eq!(named(&request(&mut session, &[(1, 9), (2, 0)])), (2, vec![(2, 0)], vec![0]));
         session.reset();
-        assert_eq!(named(&session.request(17, &TERMS, map(&[(1, 9)])).0), (0, vec![(1, 9)], vec![]));
+        assert_eq!(named(&request(&mut session, &[(1, 9)])), (0, vec![(1, 9)], vec![]));
     }
 
     #[test]
     fn without_a_session_every_request_is_whole() {
         let mut session = FollowerSession::default();
         for _ in 0..2 {
-            assert_eq!(named(&session.request(17, &TERMS, map(&[(0, 5)])).0), (0, vec![(0, 5)], vec![]));
+            assert_eq!(named(&request(&mut session, &[(0, 5)])), (0, vec![(0, 5)], vec![]));
             session.opened(0);
         }
     }
     #[test]
     fn an_answer_is_about_its_own_request() {
         let mut session = FollowerSession::default();
-        let (_, first) = session.request(17, &TERMS, map(&[(0, 5)]));
+        request(&mut session, &[(0, 5)]);
         session.opened(77);
         // The second request overtakes the first one for partition 1. The third
         // one follows after the first response had records for partition 0.
-        let (_, second) = session.request(17, &TERMS, map(&[(0, 5), (1, 0)]));
-        let (_, third) = session.request(17, &TERMS, map(&[(0, 9), (1, 0), (2, 0)]));
-        let key = (Uuid::from_u128(1), 0);
-        assert_eq!([&first, &second, &third].map(|asked| asked[&key]), [at(5), at(5), at(9)]);
+        request(&mut session, &[(0, 5), (1, 0)]);
+        request(&mut session, &[(0, 9), (1, 0), (2, 0)]);
+        let asked = [(); 3].map(|()| {
+            let asked = [0, 1].map(|index| session.asked(&key(index)).map(|position| position.offset));
+            session.answered();
+            asked
+        });
+        assert_eq!(asked, [[Some(5), None], [Some(5), Some(0)], [Some(9), Some(0)]]);
     }
 }

@@ -8,6 +8,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 /// The offset of a follower that has not sent a fetch yet.
 const UNKNOWN_OFFSET: i64 = -1;
@@ -68,6 +70,8 @@ pub(crate) struct Leadership {
     followers: BTreeMap<i32, Follower>,
     /// The ISR that was proposed to the controller, until the controller responds.
     proposed: Option<Vec<i32>>,
+    /// The followers whose fetches leave this partition out, each with the time of the last fetch in its session.
+    idle: Vec<(i32, Arc<AtomicI64>)>,
 }
 
 impl Leadership {
@@ -75,7 +79,7 @@ impl Leadership {
     pub(crate) fn new(me: i32, epoch_start_offset: i64, replicas: &[i32], isr: &[i32], now_ms: i64) -> Self {
         let others = replicas.iter().filter(|id| **id != me);
         let followers = others.map(|id| (*id, Follower::new(isr.contains(id), now_ms))).collect();
-        Self { epoch_start_offset, me, followers, proposed: None }
+        Self { epoch_start_offset, me, followers, proposed: None, idle: Vec::new() }
     }
 
     /// The partition has changed within the same epoch. Replicas
@@ -95,6 +99,7 @@ impl Leadership {
         if fetch.broker_epoch >= 0 && fetch.broker_epoch < follower.broker_epoch {
             return false;
         }
+        self.idle.retain(|(id, _)| *id != fetch.id);
         let caught_up_ms = if fetch.offset >= leader_end {
             now_ms
         } else if fetch.offset >= follower.leader_end_at_fetch {
@@ -111,6 +116,31 @@ impl Leadership {
             broker_epoch: fetch.broker_epoch,
         };
         true
+    }
+
+    /// From now on, each fetch in the session of a follower counts as one at the log end. Returns false if it is not there.
+    pub(crate) fn set_idle(&mut self, id: i32, leader_end: i64, last_fetch_ms: &Arc<AtomicI64>) -> bool {
+        let has_all = self.followers.get(&id).is_some_and(|follower| follower.log_end_offset == leader_end);
+        if has_all {
+            self.idle.retain(|(other, _)| *other != id);
+            self.idle.push((id, last_fetch_ms.clone()));
+        }
+        has_all
+    }
+
+    /// The log end has moved. Idle followers were caught up until their last fetch.
+    pub(crate) fn appended(&mut self) {
+        while let Some((id, last_fetch_ms)) = self.idle.pop() {
+            if let Some(follower) = self.followers.get_mut(&id) {
+                let at_ms = follower.last_caught_up_ms.max(last_fetch_ms.load(Ordering::Relaxed));
+                (follower.last_caught_up_ms, follower.fetched_at_ms) = (at_ms, at_ms);
+            }
+        }
+    }
+
+    /// Whether all these replicas have fetched in this epoch.
+    pub(crate) fn has_heard(&self, replicas: &[i32]) -> bool {
+        self.followers.iter().all(|(id, f)| f.log_end_offset != UNKNOWN_OFFSET || !replicas.contains(id))
     }
 
     /// The offset below which all relevant replicas have every record: the members of
@@ -307,6 +337,25 @@ mod tests {
         assert_eq!(l.shrink(&[1, 2], 1_000, NOW + 98_000 + LAG + 1, LAG), Some(vec![1]));
         l.settle();
         assert_eq!(l.shrink(&[1, 2], 1_000, NOW + 98_000 + LAG, LAG), None);
+    }
+
+    #[test]
+    fn an_idle_follower_is_in_sync_as_long_as_its_session_fetches() {
+        let mut l = Leadership::new(1, 0, &[1, 2, 3], &[1, 2, 3], NOW);
+        let sessions = [2, 3].map(|id| {
+            let last_fetch_ms = Arc::new(AtomicI64::new(NOW));
+            assert!(!l.set_idle(id, 20, &last_fetch_ms), "it has not fetched");
+            assert!(l.fetched(fetch(id, 20), 20, NOW) && l.set_idle(id, 20, &last_fetch_ms));
+            last_fetch_ms
+        });
+        sessions[0].store(LATER, Ordering::Relaxed);
+        l.appended();
+        assert_eq!(l.shrink(&[1, 2, 3], 21, LATER + 1, LAG), Some(vec![1, 2]));
+        l.settle();
+        // A session that goes on without fetching the new record does not count any more.
+        sessions[0].store(LATER + LAG, Ordering::Relaxed);
+        l.appended();
+        assert_eq!(l.shrink(&[1, 2], 22, LATER + LAG + 1, LAG), Some(vec![1]));
     }
 
     #[test]

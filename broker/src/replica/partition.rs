@@ -361,7 +361,7 @@ impl<L: ReplicaLog> Partition<L> {
             self.truncate(state, Truncation::To(self.high_watermark()))?.remove().ok();
         }
         self.commit_what_can_be(state);
-        if new_epoch == NewEpoch::Leader || applied != Applied::Unchanged {
+        if new_epoch != NewEpoch::None || applied != Applied::Unchanged {
             self.waiters.wake_all();
         }
         Ok(applied)
@@ -440,6 +440,9 @@ impl<L: ReplicaLog> Partition<L> {
         // This also covers earlier batches whose sync failed.
         let is_longer = state.log.log_end_offset() > self.log_end_offset();
         if is_longer {
+            if let Role::Leader(leadership) = &mut state.role {
+                leadership.appended();
+            }
             self.flush_if_many(state)?;
         }
         if self.is_offline() {

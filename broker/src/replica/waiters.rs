@@ -5,6 +5,8 @@
 //! that registers here and sleeps until its own deadline. An append or a new high watermark wakes it, and
 //! it checks the partition again. If no request waits for a partition, an append costs one atomic load.
 
+mod idle;
+
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
@@ -12,6 +14,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use net::EarlyAnswer;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+use self::idle::IdleIn;
+pub(crate) use self::idle::{IdlePartitions, IdlePlace};
 
 /// One waiting request. It may wait for many partitions.
 #[derive(Default)]
@@ -83,6 +88,11 @@ impl Wait {
         wake_in_turn(mem::take(&mut self.after.lock().waits));
     }
 
+    /// A fetch of a follower must keep this while it waits: others may be woken after it.
+    pub(crate) fn turn(self: &Arc<Self>) -> Turn {
+        Turn(self.clone())
+    }
+
     /// The request no longer waits.
     fn go(&self) {
         let mut after = self.after.lock();
@@ -115,6 +125,15 @@ impl Wait {
     }
 }
 
+/// When this is dropped, the requests that were to be woken after this one are woken.
+pub(crate) struct Turn(Arc<Wait>);
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.0.go();
+    }
+}
+
 impl EarlyAnswer for Wait {
     fn answer_now(&self) {
         self.end();
@@ -141,6 +160,8 @@ pub(crate) struct Waiters {
     /// Fetches of followers. They read up to the log end.
     follower_fetches: Mutex<Vec<Arc<Wait>>>,
     deletions: Mutex<Vec<Arc<Wait>>>,
+    /// The fetch sessions in which the partition is idle.
+    idle: Mutex<Vec<Arc<IdleIn>>>,
 }
 
 /// The event that a request waits for.
@@ -150,7 +171,7 @@ pub(crate) enum WaitsFor {
     Commits,
     /// A follower waits for an append.
     Appends,
-    /// A deletion waits until all replicas have removed the records.
+    /// A deletion waits until all replicas have removed the records. And a fetcher tells its leader of a new log start.
     LogStarts,
 }
 
@@ -175,6 +196,7 @@ impl Waiters {
     pub(crate) fn list_follower_fetches(&self, waits: &mut Vec<Arc<Wait>>) {
         if self.count.load(Ordering::SeqCst) > 0 {
             self.follower_fetches.lock().iter().for_each(|wait| put(waits, wait));
+            self.tell_idle(Some(WaitsFor::Appends), |wait| put(waits, wait));
         }
     }
 
@@ -204,6 +226,7 @@ impl Waiters {
             for wait in self.fetches.lock().iter() {
                 wait.arrived(bytes);
             }
+            self.tell_idle(Some(WaitsFor::Commits), |wait| wait.notify.notify_one());
         }
     }
 
@@ -214,16 +237,19 @@ impl Waiters {
         }
     }
 
-    /// Ends the waits of followers, so that they get news without records.
+    /// Like [`Waiters::wake_all`], and ends the waits of followers, so that they get news without records.
     pub(crate) fn tell_followers(&self) {
         self.follower_fetches.lock().iter().for_each(|wait| wait.end());
+        self.tell_idle(Some(WaitsFor::Appends), |wait| wait.end());
+        self.wake_all();
     }
 
-    /// The leadership, the epoch or the existence of the partition has changed. All requests must check it again.
+    /// The leadership, an epoch, the log start or the existence of the partition has changed. All requests must check it again.
     pub(crate) fn wake_all(&self) {
         for list in [&self.fetches, &self.follower_fetches, &self.deletions] {
             list.lock().iter().for_each(|wait| wait.notify.notify_one());
         }
+        self.tell_idle(None, |wait| wait.notify.notify_one());
     }
 }
 
@@ -251,10 +277,6 @@ impl Drop for WaitPlace {
             fetches.swap_remove(at);
             self.waiters.count.fetch_sub(1, Ordering::SeqCst);
         }
-        drop(fetches);
-        if self.waits_for == WaitsFor::Appends {
-            self.wait.go();
-        }
     }
 }
 
@@ -262,7 +284,7 @@ impl Drop for WaitPlace {
 mod tests {
     use super::*;
 
-    fn is_woken(wait: &Wait) -> bool {
+    pub(super) fn is_woken(wait: &Wait) -> bool {
         let mut cx = std::task::Context::from_waker(std::task::Waker::noop());
         std::pin::pin!(wait.woken()).poll(&mut cx).is_ready()
     }
@@ -286,7 +308,8 @@ mod tests {
     fn followers_wake_one_after_the_other() {
         let waiters = Arc::new(Waiters::default());
         let waits: Vec<_> = (0..3).map(|_| Wait::for_bytes(0)).collect();
-        let mut places: Vec<_> = waits.iter().map(|wait| waiters.add(wait, WaitsFor::Appends)).collect();
+        let place = |wait| (waiters.add(wait, WaitsFor::Appends), wait.turn());
+        let mut places: Vec<_> = waits.iter().map(place).collect();
         // Two appends happen before any request checks the log.
         waiters.appended();
         waiters.appended();

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use protocol::ErrorCode;
+use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use protocol::messages::{
-    BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest, ListOffsetsResponse, MetadataRequest,
-    MetadataResponse, ProduceResponse,
+    BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, FetchRequest, FetchResponse, ListOffsetsRequest,
+    ListOffsetsResponse, MetadataRequest, MetadataResponse, ProduceResponse,
 };
 use protocol::versions::ApiKey;
 
@@ -117,6 +118,33 @@ async fn a_session_tells_what_is_new() {
     forget.forgotten_topics_data = vec![forgotten.with_partitions(vec![0])];
     assert_eq!(ask(&mut client, 12, &forget).await, (ErrorCode::NONE, 0, vec![]));
     assert_eq!(ask(&mut client, 12, &step((id, 8), &[])).await.0, ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
+    broker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_hears_of_each_change_in_an_idle_partition() {
+    let broker = TestBroker::start().await;
+    broker.create_topic("t", 2).await;
+    let (mut reader, mut writer) =
+        (Client::connect(broker.address()).await, Client::connect(broker.address()).await);
+    let (_, id, _) = ask(&mut reader, 12, &step((0, 0), &[(0, 0), (1, 0)])).await;
+    let long_poll = |epoch| step((id, epoch), &[]).with_min_bytes(1).with_max_wait_ms(i32::MAX);
+    assert_eq!(ask(&mut reader, 12, &step((id, 1), &[])).await.2, []);
+    let poll = long_poll(2);
+    let (told, ()) = tokio::join!(ask(&mut reader, 12, &poll), write(&mut writer, &broker, "t"));
+    assert_eq!(told.2, [(0, batch(0, &[b"a"]).len())]);
+
+    assert_eq!(ask(&mut reader, 12, &step((id, 3), &[(0, 1)])).await.2, []);
+    let partition = DeleteRecordsPartition::default().with_offset(1);
+    let topic = DeleteRecordsTopic::default().with_name(topic_name("t")).with_partitions(vec![partition]);
+    let delete = DeleteRecordsRequest::default().with_topics(vec![topic]);
+    let _: DeleteRecordsResponse = writer.call(ApiKey::DELETE_RECORDS, 2, &delete).await;
+    assert_eq!(ask(&mut reader, 12, &step((id, 4), &[])).await.2, [(0, 0)], "the new log start");
+
+    assert_eq!(ask(&mut reader, 12, &step((id, 5), &[])).await.2, []);
+    let poll = long_poll(6);
+    let (told, ()) = tokio::join!(ask(&mut reader, 12, &poll), broker.delete_topic("t"));
+    assert!(!told.2.is_empty(), "the errors of a deleted topic");
     broker.stop().await;
 }
 

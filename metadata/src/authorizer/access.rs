@@ -1,7 +1,7 @@
 //! What the sender of one request may do. Every question is a line in Kafka's audit log.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use imbl::OrdMap;
@@ -83,7 +83,22 @@ pub struct Access {
     is_own: bool,
 }
 
+/// Two requests with the same id get the same decisions. It does not keep old ACLs in memory.
+#[derive(Debug)]
+pub struct AccessId(Weak<Authorizer>, Requester);
+
+impl PartialEq for AccessId {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.ptr_eq(&other.0) && self.1 == other.1
+    }
+}
+
 impl Access {
+    /// The sender and the ACLs. `None` without an authorizer.
+    pub fn id(&self) -> Option<AccessId> {
+        Some(AccessId(Arc::downgrade(self.authorizer.as_ref()?), self.requester.clone()))
+    }
+
     /// The access of a request with this API key.
     pub fn new(authorizer: Option<Arc<Authorizer>>, requester: Requester, api_key: i16) -> Self {
         Self { authorizer, requester, api_key, is_own: false }

@@ -4,6 +4,7 @@ mod acknowledged;
 mod beside_apache;
 mod chaos;
 mod failover;
+mod idle_partitions;
 mod large_cluster;
 mod log_dirs;
 mod quorum;

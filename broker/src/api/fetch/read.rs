@@ -8,11 +8,12 @@ use storage::txn_index::AbortedTxn;
 use storage::{ColdPart, LogSlice, StorageError};
 
 use crate::context::Context;
-use crate::fetch_session::{PartitionKey, PartitionRequest};
+use crate::fetch_session::PartitionRequest;
 use crate::metrics::Flow;
 use crate::replica::leader::FollowerFetch;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::{Offsets, Partition, PartitionState, ReadBound, Reader, Role};
+use crate::wire::PartitionKey;
 
 /// The limits of a whole request.
 pub(crate) struct Limits {
@@ -221,7 +222,7 @@ struct ReadOne {
 }
 
 /// The reader and its position.
-fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
+pub(super) fn reader(request: &PartitionRequest, limits: &Limits) -> Reader {
     Reader {
         current_leader_epoch: request.current_leader_epoch,
         fetch_offset: request.fetch_offset,
@@ -346,7 +347,7 @@ fn note_follower(
 }
 
 /// The follower from which a consumer should read. Only the leader knows it.
-fn preferred(
+pub(super) fn preferred(
     ctx: &Context,
     state: &PartitionState,
     request: &PartitionRequest,

@@ -48,7 +48,7 @@ pub(super) fn session(
             let named: HashSet<_> = refused.iter().map(|partition| &partition.key).collect();
             fetch.partitions.retain(|partition| !named.contains(&partition.key));
         }
-        // The session has partitions that this request does not name.
+        // The session has partitions that this request does not name. Idle ones were checked with the same ACLs.
         refused.extend(forbidden(&image, access, is_follower, &mut fetch.partitions));
     }
     Ok((fetch, refused))

@@ -91,7 +91,9 @@ impl<L: ReplicaLog> Partition<L> {
             self.waiters.readable(i64::MAX);
         }
         // The log start is never above the high watermark. It rises further together with the high watermark.
-        state.log.advance_log_start(leader.log_start.min(self.high_watermark()));
+        if state.log.advance_log_start(leader.log_start.min(self.high_watermark())) {
+            self.waiters.wake_all();
+        }
         if has_unknown {
             let forget = || state.log.forget_producers_below_start();
             self.home.pulses.write_inside(self.log_dir(), forget)?;
@@ -124,6 +126,7 @@ impl<L: ReplicaLog> Partition<L> {
         self.high_watermark.store(high_watermark, Ordering::Release);
         state.log.set_high_watermark(high_watermark);
         self.log_end_offset.store(end, Ordering::Release);
+        self.waiters.wake_all();
         Ok(doomed)
     }
 }

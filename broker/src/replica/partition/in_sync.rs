@@ -115,6 +115,7 @@ impl<L: ReplicaLog> Partition<L> {
                 state.isr = committed.isr;
                 state.partition_epoch = committed.partition_epoch;
                 self.commit_what_can_be(state);
+                self.waiters.wake_all();
             }
             None => leadership.settle(),
         }

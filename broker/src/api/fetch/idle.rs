@@ -1,0 +1,47 @@
+//! Which partitions of a fetch session are idle: the reader has all there is, and has heard all offsets.
+//!
+//! Invariant: whatever changes the response for an idle partition calls one of the methods of its `waiters`.
+
+use crate::api::fetch::read::{Limits, preferred, reader};
+use crate::context::Context;
+use crate::fetch_session::{FetchContext, Quiet};
+use crate::replica::partition::Role;
+use crate::replica::waiters::{IdlePlace, WaitsFor};
+
+/// Later requests of the session leave out those of these partitions that are idle.
+pub(super) fn set_aside(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
+    let places =
+        quiet.iter().filter_map(|quiet| Some((&quiet.request.key, place(ctx, fetch, limits, quiet)?)));
+    // No partition is locked while the session is.
+    fetch.set_idle(places.collect());
+}
+
+/// `None` if the partition is not idle. It may have changed since it was read.
+fn place(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &Quiet) -> Option<IdlePlace> {
+    let (request, session) = (&quiet.request, fetch.session.as_ref()?);
+    let partition = ctx.replicas.find(&request.key.0, request.key.1).ok()?;
+    let mut state = partition.try_enter()?;
+    let (reader, offsets) = (reader(request, limits), partition.offsets(&state));
+    let is_idle = (offsets.high_watermark, offsets.log_start) == quiet.sent_offsets
+        && (offsets.bound(limits.bound)..=offsets.log_end).contains(&request.fetch_offset)
+        && state.check_reader(&reader).is_ok()
+        && state.diverging(&reader) == Ok(None)
+        && preferred(ctx, &state, request, limits).is_none();
+    let state = &mut *state;
+    let is_idle = is_idle
+        && match (&mut state.role, limits.follower) {
+            // Until then, the next response may have another high watermark, or the follower may join the ISR.
+            (Role::Leader(leadership), Some(follower)) => {
+                offsets.high_watermark == offsets.log_end
+                    && state.isr.contains(&follower.id)
+                    && leadership.set_idle(follower.id, offsets.log_end, &session.last_fetch_ms)
+            }
+            // The first fetch of a follower may make it the preferred replica.
+            (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.has_heard(&state.isr),
+            _ => true,
+        };
+    let waits_for = if limits.follower.is_some() { WaitsFor::Appends } else { WaitsFor::Commits };
+    let place = is_idle.then(|| partition.waiters.add_idle(&session.idle, request.key.clone(), waits_for))?;
+    // These two change without the lock.
+    (!partition.is_offline() && !partition.is_deleted()).then_some(place)
+}

@@ -1,0 +1,119 @@
+//! The idle partitions of a fetch session. No request visits them: each tells the session of its next change.
+//!
+//! A partition tells a session only once. So a session whose client has gone costs nothing after that.
+
+use std::mem;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use parking_lot::Mutex;
+
+use super::{Wait, Waiters, WaitsFor};
+use crate::wire::PartitionKey;
+
+/// What the idle partitions of one session tell it.
+#[derive(Default)]
+pub(crate) struct IdlePartitions(Mutex<Told>);
+
+#[derive(Default)]
+struct Told {
+    changed: Vec<PartitionKey>,
+    /// The request that a change wakes.
+    parked: Option<Arc<Wait>>,
+}
+
+impl IdlePartitions {
+    /// The partitions that have changed since the last call. They are not idle any more. The next change wakes `parked`.
+    pub(crate) fn take_changed(&self, parked: Option<&Arc<Wait>>) -> Vec<PartitionKey> {
+        let mut told = self.0.lock();
+        told.parked = parked.cloned();
+        mem::take(&mut told.changed)
+    }
+}
+
+/// A session in the list of a partition.
+pub(super) struct IdleIn {
+    session: Arc<IdlePartitions>,
+    key: PartitionKey,
+    waits_for: WaitsFor,
+}
+
+/// A partition is idle in a session until it changes, or until this is dropped.
+pub(crate) struct IdlePlace {
+    waiters: Arc<Waiters>,
+    entry: Arc<IdleIn>,
+}
+
+impl Waiters {
+    /// Makes the partition tell `session` of the next event. Call this under the partition's lock, so that none is missed.
+    pub(crate) fn add_idle(
+        self: &Arc<Self>,
+        session: &Arc<IdlePartitions>,
+        key: PartitionKey,
+        waits_for: WaitsFor,
+    ) -> IdlePlace {
+        let entry = Arc::new(IdleIn { session: session.clone(), key, waits_for });
+        self.idle.lock().push(entry.clone());
+        self.count.fetch_add(1, Ordering::SeqCst);
+        IdlePlace { waiters: self.clone(), entry }
+    }
+
+    /// Tells the sessions that wait for `event`, or all of them. `wake` gets their parked requests.
+    pub(super) fn tell_idle(&self, event: Option<WaitsFor>, mut wake: impl FnMut(&Arc<Wait>)) {
+        let is_told = |entry: &mut Arc<IdleIn>| event.is_none_or(|event| event == entry.waits_for);
+        for entry in self.idle.lock().extract_if(.., is_told) {
+            self.count.fetch_sub(1, Ordering::SeqCst);
+            let mut told = entry.session.0.lock();
+            told.changed.push(entry.key.clone());
+            told.parked.iter().for_each(&mut wake);
+        }
+    }
+}
+
+impl Drop for IdlePlace {
+    fn drop(&mut self) {
+        let mut idle = self.waiters.idle.lock();
+        if let Some(at) = idle.iter().position(|entry| Arc::ptr_eq(entry, &self.entry)) {
+            idle.swap_remove(at);
+            self.waiters.count.fetch_sub(1, Ordering::SeqCst);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::is_woken;
+    use super::*;
+    use crate::wire::TopicKey;
+
+    fn key(index: i32) -> PartitionKey {
+        (TopicKey::Name("t".into()), index)
+    }
+
+    #[test]
+    fn a_partition_tells_each_session_once_of_what_it_waits_for() {
+        let (waiters, wait) = (Arc::new(Waiters::default()), Wait::for_bytes(100));
+        let [consumer, follower] = [(); 2].map(|()| Arc::new(IdlePartitions::default()));
+        let _places = [(&consumer, WaitsFor::Commits), (&follower, WaitsFor::Appends)]
+            .map(|(session, waits_for)| waiters.add_idle(session, key(3), waits_for));
+        assert_eq!(follower.take_changed(Some(&wait)), []);
+        waiters.appended();
+        waiters.appended();
+        assert!(is_woken(&wait));
+        assert_eq!((follower.take_changed(None), consumer.take_changed(None)), (vec![key(3)], vec![]));
+        waiters.readable(1);
+        assert_eq!(consumer.take_changed(None), [key(3)]);
+        assert_eq!(waiters.count.load(Ordering::SeqCst), 0);
+    }
+
+    #[test]
+    fn an_old_place_does_not_take_a_new_one_with_it() {
+        let (waiters, session) = (Arc::new(Waiters::default()), Arc::new(IdlePartitions::default()));
+        let old = waiters.add_idle(&session, key(0), WaitsFor::Commits);
+        waiters.wake_all();
+        let _new = waiters.add_idle(&session, key(0), WaitsFor::Commits);
+        drop((old, waiters.add_idle(&session, key(1), WaitsFor::Commits)));
+        waiters.wake_all();
+        assert_eq!(session.take_changed(None), [key(0), key(0)]);
+    }
+}
