@@ -182,8 +182,8 @@ impl ControllerChannel for Channel {
 struct Source(mpsc::UnboundedReceiver<Arc<MetadataDelta>>);
 
 impl MetadataSource for Source {
-    fn rules(&self) -> Arc<dyn broker::SourceRules> {
-        Arc::new(broker::LogRules)
+    fn rules(&self) -> Arc<dyn minikafka_broker::SourceRules> {
+        Arc::new(minikafka_broker::LogRules)
     }
 
     fn next(&mut self) -> std::pin::Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {
