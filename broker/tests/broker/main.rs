@@ -3,6 +3,7 @@
 mod compaction;
 mod fetching;
 mod one_broker;
+mod parked_joins;
 mod readiness;
 mod replicas;
 mod support;
