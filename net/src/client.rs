@@ -7,7 +7,7 @@
 //! the best version that both sides know for each request.
 //!
 //! Invariants: an answer of more than [`ClientLimits::response_bytes`] ends the connection before memory is allocated
-//! for it. The buffer grows only with the bytes that have arrived. A request without an answer in time ends the
+//! for it. The buffer grows only with the bytes that have arrived, in this answer or the one before. A request without an answer in time ends the
 //! connection, because every answer after it would be late too. When a connection breaks, every waiting call fails.
 //!
 //! If this node gives up a connection, the system drops what is still to be sent. Otherwise it would go on to send it for
@@ -48,6 +48,8 @@ pub const QUEUE: usize = 64;
 /// The buffer grows by at least this many bytes. This is enough to read several batches of
 /// a follower's fetch at once.
 const READ_BYTES: usize = 64 * 1024;
+/// A new buffer has room for an answer twice as large as the last one, up to this size. A buffer that grows is copied.
+const EXPECTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The highest version of ApiVersions that is used.
 const API_VERSIONS_MAX: i16 = 4;
 
@@ -311,9 +313,11 @@ impl Connection {
         let mut request = self.outgoing(key, version);
         put_body(request.out()).map_err(|reason| ClientError::Malformed { key, reason })?;
         // Without a place in the queue, the time runs too.
-        let answered =
-            tokio::time::timeout(self.limits.request_timeout, async { self.begin(request).await?.await });
-        answered.await.unwrap_or_else(|_| {
+        let answered = async {
+            let answer = self.ask(request).await?;
+            answer.await.unwrap_or_else(|_| Err(self.closed.error()))
+        };
+        tokio::time::timeout(self.limits.request_timeout, answered).await.unwrap_or_else(|_| {
             self.close();
             Err(ClientError::TimedOut)
         })
@@ -334,10 +338,18 @@ impl Connection {
         &self,
         request: Outgoing,
     ) -> Result<impl Future<Output = Result<Bytes, ClientError>> + Send + use<>, ClientError> {
+        let answer = self.ask(request).await?;
+        Ok(self.clone().in_time(answer))
+    }
+
+    async fn ask(
+        &self,
+        request: Outgoing,
+    ) -> Result<oneshot::Receiver<Result<Bytes, ClientError>>, ClientError> {
         let (reply, answer) = oneshot::channel();
         let waiting = Waiting { key: request.key, version: request.version, reply };
         self.enqueue(request, Awaited::Answer(waiting)).await?;
-        Ok(self.clone().in_time(answer))
+        Ok(answer)
     }
 
     /// Like [`Connection::begin`], for a request that the peer does not answer, such as a Produce without
@@ -552,9 +564,10 @@ async fn read_responses(
     response_bytes: usize,
 ) -> io::Result<()> {
     let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
-    let mut buffer = BytesMut::new();
+    let (mut buffer, mut expected) = (BytesMut::new(), READ_BYTES);
     loop {
         while let Some(frame) = take_frame(&mut buffer, response_bytes)? {
+            expected = frame.len().saturating_mul(2).clamp(READ_BYTES, EXPECTED_BYTES_MAX);
             let oldest = in_flight.lock().as_mut().and_then(VecDeque::pop_front);
             let (id, waiting) = oldest.ok_or_else(|| invalid("an answer without a request"))?;
             let header = parse_response_header(waiting.key, waiting.version, &frame);
@@ -571,7 +584,7 @@ async fn read_responses(
             reader.readable().await?;
         }
         if buffer.capacity() == buffer.len() {
-            buffer.reserve(buffer.len().max(READ_BYTES));
+            buffer.reserve(buffer.len().max(expected));
         }
         if reader.read_buf(&mut buffer).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());

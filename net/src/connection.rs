@@ -44,6 +44,8 @@ use crate::transport::Transport;
 
 /// Requests that are handled before the task yields to others.
 const TURN_REQUESTS: usize = 64;
+/// Further reads in one turn, while all requests are parked.
+const TURN_READS: usize = 3;
 /// Once this many bytes of answers are waiting, they are written.
 const FLUSH_BYTES: usize = 64 * 1024;
 /// How long a connection waits for its remaining answers after the peer has closed its sending side.
@@ -288,7 +290,7 @@ impl<S: Service> Connection<S> {
     async fn serve(mut self, mut cancelled: Cancellation) -> Result<(), End> {
         let mut idle = Box::pin(tokio::time::sleep_until(self.deadline()));
         loop {
-            let handled = self.handle_frames();
+            let handled = self.take_turn();
             self.service.turn_ended(&mut self.session);
             if self.frames.is_counted() && !self.frames.has_free_pass(0) {
                 // A peer that sends without a pause would keep its large buffer for ever.
@@ -469,6 +471,27 @@ impl<S: Service> Connection<S> {
         if self.out.is_empty() && self.out.memory() > FLUSH_BYTES {
             self.out.release();
         }
+    }
+
+    /// Like [`Self::handle_frames`], also for the bytes that did not fit into the buffer. Requests that were sent together
+    /// then wait together: their batches travel in one fetch of each follower, and their answers in one write.
+    fn take_turn(&mut self) -> Result<bool, End> {
+        for _ in 0..TURN_READS {
+            let more = self.handle_frames()?;
+            let reads_on = !more
+                && self.read.is_full()
+                && self.read.first_frame_bytes() <= BUFFER_BYTES
+                && self.out.is_empty()
+                && !self.parked.is_empty()
+                && self.has_room()
+                && !self.kept.is_waiting();
+            // The next wait finds an error or the end of the stream again.
+            let cx = &mut Context::from_waker(Waker::noop());
+            if !reads_on || !matches!(self.poll_read(cx), Poll::Ready(Ok(Wake::Read))) {
+                return Ok(more);
+            }
+        }
+        self.handle_frames()
     }
 
     /// Handles the whole frames in the buffer. Returns true if frames are left when the turn ends. After the last
