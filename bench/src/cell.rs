@@ -120,8 +120,8 @@ pub fn table() -> Vec<Cell> {
             }
         }
     }
-    // One cell has a single leader. In the other, every node leads a partition.
-    for (connections, partitions) in [(1, 1), (3, 3)] {
+    // One cell has a single leader. In the others, every node leads partitions.
+    for (connections, partitions) in [(1, 1), (3, 3), (3, 100)] {
         let shape = SHAPES[1];
         cells.push(Cell { kind: Kind::Replicated, shape, connections, partitions, in_flight: 5 });
     }

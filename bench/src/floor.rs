@@ -5,10 +5,13 @@
 //! header and calls `sendfile`. Like any good server, it first handles all requests that arrived together, and then
 //! sends their answers at once.
 //!
-//! The floor has no replication, no validation, no configuration and no recovery. A request may name only one
+//! Several floors can replicate each other, see [`Place`]. A batch is then acknowledged when all have written it.
+//!
+//! The floor has no validation, no configuration and no recovery. A request may name only one
 //! partition. A topic is created when a request first names it.
 
 mod connection;
+mod followers;
 mod partition;
 mod request;
 
@@ -19,18 +22,20 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use self::connection::Connection;
+pub use self::followers::Place;
 use self::partition::Partition;
 
 /// The partitions of the floor, by topic and index.
 pub(crate) struct Partitions {
     data: PathBuf,
+    place: Place,
     open: Mutex<HashMap<(String, i32), Arc<Partition>>>,
 }
 
 /// Serves connections forever. The files are in `data`.
-pub fn serve(listener: TcpListener, data: PathBuf) -> io::Result<()> {
+pub fn serve(listener: TcpListener, data: PathBuf, place: Place) -> io::Result<()> {
     std::fs::create_dir_all(&data)?;
-    let partitions = Arc::new(Partitions { data, open: Mutex::default() });
+    let partitions = Arc::new(Partitions { data, place, open: Mutex::default() });
     for stream in listener.incoming() {
         let stream = stream?;
         let partitions = partitions.clone();

@@ -10,6 +10,7 @@ use crate::plan::Plan;
 use crate::server::{Server, Side};
 use crate::topic::Topics;
 use crate::turns::{self, Rounds};
+use crate::usage::Span;
 
 /// Numbers of partitions and connections of each cell.
 pub const CELLS: [(usize, usize); 3] = [(0, 1), (1000, 1), (0, 1000)];
@@ -19,6 +20,28 @@ const QUIET: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How long the processor time is measured.
 const WINDOW: Duration = Duration::from_secs(5);
+
+/// The partitions of the idle cluster, each with three replicas.
+pub const REPLICATED_PARTITIONS: usize = 10_000;
+/// The most partitions of one topic in that cluster. A controller limits the records of one request.
+const TOPIC_PARTITIONS: usize = 1000;
+/// A cluster never becomes quite idle. It is measured this long after its last topic was created.
+const SETTLE: Duration = Duration::from_secs(3);
+
+/// Measures a new cluster of each side, one after the other. The values are the sums of all nodes, and the columns those
+/// of [`crate::section::IDLE`].
+pub fn replicated(partitions: usize, plan: &Plan, sides: &[Side]) -> io::Result<Rounds> {
+    let rounds = |side: &Side| {
+        let cluster = Server::cluster(*side)?;
+        let mut topics = Topics::of(&cluster)?;
+        for made in (0..partitions).step_by(TOPIC_PARTITIONS) {
+            topics.create(TOPIC_PARTITIONS.min(partitions - made))?;
+        }
+        std::thread::sleep(if *side == Side::Kafka { plan.jvm_warm } else { SETTLE });
+        (0..plan.rounds.min(3)).map(|_| window(cluster.pids())).collect()
+    };
+    sides.iter().map(rounds).collect()
+}
 
 /// Measures new servers of all sides. The columns are those of [`crate::section::IDLE`].
 pub fn run(partitions: usize, connections: usize, plan: &Plan, sides: &[Side]) -> io::Result<Rounds> {
@@ -37,15 +60,18 @@ fn round(partitions: usize, connections: usize, side: Side) -> io::Result<Vec<f6
         wire.fetch("idle", 0, 0, 1)?;
         held.push(wire);
     }
-    let pid = server.pid();
-    process::wait_idle(pid, QUIET, PATIENCE);
-    let before = process::processor_time(pid);
+    process::wait_idle(server.pid(), QUIET, PATIENCE);
+    window(server.pids())
+}
+
+fn window(pids: Vec<u32>) -> io::Result<Vec<f64>> {
+    let span = Span::begin(pids.clone());
     std::thread::sleep(WINDOW);
-    let used = process::processor_time(pid) - before;
-    let threads = fs::read_dir(format!("/proc/{pid}/task"))?.count();
-    Ok(vec![
-        process::resident_kib(pid) as f64 / 1024.0,
-        used.as_secs_f64() / WINDOW.as_secs_f64() * 100.0,
-        threads as f64,
-    ])
+    let (used, _) = span.end(WINDOW);
+    let (mut kib, mut threads) = (0, 0);
+    for pid in pids {
+        kib += process::resident_kib(pid);
+        threads += fs::read_dir(format!("/proc/{pid}/task"))?.count();
+    }
+    Ok(vec![kib as f64 / 1024.0, used.cpu.as_secs_f64() / WINDOW.as_secs_f64() * 100.0, threads as f64])
 }

@@ -6,7 +6,7 @@
 //!        │
 //!   requests (the cells)   latency   groups   tls   startup   idle   restart   clients     the measurements
 //!        │        └───────────┴────────┴───────┴───────┴───────┴──────┴─────────┴── turns   the order of the sides
-//!   load (frames, epoll) ── Server: ours | floor | Apache Kafka; or a cluster of three of ours or of Kafka
+//!   load (frames, epoll) ── Server: ours | floor | Apache Kafka, alone or as a cluster of three
 //!                               └── usage (processor time, switches, system calls)
 //! ```
 //!
@@ -27,6 +27,7 @@ pub mod picture;
 pub mod placement;
 pub mod plan;
 pub mod profile;
+pub mod rack;
 pub mod report;
 pub mod requests;
 pub mod restart;

@@ -1,7 +1,7 @@
 //! `minikafka-bench`: compares minikafka with the floor and with Apache Kafka. `cargo xtask bench` builds and runs it.
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
 use minikafka_bench::section::{
-    CLIENT_LATENCY, CLIENTS, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, REPLICATED, REPLICATED_LATENCY,
+    CLIENT_LATENCY, CLIENTS, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, RACK, REPLICATED, REPLICATED_LATENCY,
     REQUESTS, RESTART, STARTUP, Section, TLS, TRANSACTIONS,
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
 use minikafka_bench::{
-    floor, groups, idle, latency, profile, report, requests, restart, startup, tls, transactions,
+    floor, groups, idle, latency, profile, rack, report, requests, restart, startup, tls, transactions,
 };
 use minikafka_tests::setup;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -56,9 +56,11 @@ enum Command {
     /// Run the floor server
     #[command(hide = true)]
     Floor {
-        /// Port on 127.0.0.1
+        /// The ports of all nodes, on 127.0.0.1
+        ports: Vec<u16>,
+        /// Which of them this one is, counted from 0
         #[arg(long)]
-        port: u16,
+        node: usize,
         /// Directory for its files
         #[arg(long)]
         data: PathBuf,
@@ -113,7 +115,7 @@ struct Run {
     /// Only cells with this number of connections
     #[arg(long)]
     connections: Option<usize>,
-    /// Only cells with this number of partitions
+    /// Only cells with this number of partitions; also the size of the idle cluster
     #[arg(long)]
     partitions: Option<usize>,
     /// Only cells with this number of open requests on each connection
@@ -157,14 +159,12 @@ fn main() -> ExitCode {
     let result = match cli.command {
         None if cli.run.list => {
             cell::table().iter().for_each(|cell| println!("{cell}"));
-            other_cells().iter().for_each(|(name, _)| println!("{name}"));
+            other_cells(None).iter().for_each(|(name, _)| println!("{name}"));
             Ok(())
         }
         None => measure(&cli.run),
         Some(Command::Profile { cell, seconds, out }) => flame_graph(&cell, seconds, &out),
-        Some(Command::Floor { port, data }) => {
-            TcpListener::bind(("127.0.0.1", port)).and_then(|listener| floor::serve(listener, data))
-        }
+        Some(Command::Floor { ports, node, data }) => serve_floor(&ports, node, data),
         Some(Command::ClientJob { words }) => client_job(&words),
     };
     match result {
@@ -174,6 +174,15 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn serve_floor(ports: &[u16], node: usize, data: PathBuf) -> io::Result<()> {
+    if node >= ports.len() {
+        return Err(io::Error::other(format!("node {node} has no port")));
+    }
+    let mut others: Vec<_> = ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))).collect();
+    let listener = TcpListener::bind(others.remove(node))?;
+    floor::serve(listener, data, floor::Place { node, others })
 }
 
 fn client_job(words: &[String]) -> io::Result<()> {
@@ -196,11 +205,14 @@ enum Other {
     /// Clean and unclean restarts. They share the same data.
     Restart,
     ReplicatedLatency(u64),
+    Rack,
+    IdleReplicated(usize),
     Client(clients::Cell),
     ClientLatency,
 }
 
-fn other_cells() -> Vec<(String, Other)> {
+/// `partitions` replaces the number of partitions of the idle cluster.
+fn other_cells(partitions: Option<usize>) -> Vec<(String, Other)> {
     let latency = RATES.map(|rate| (format!("latency-{rate}"), Other::Latency(rate)));
     let idle = idle::CELLS.map(|(p, c)| (format!("idle-{p}p-{c}c"), Other::Idle(p, c)));
     let mut cells = Vec::from(latency);
@@ -211,9 +223,12 @@ fn other_cells() -> Vec<(String, Other)> {
     cells.push(("groups-failover".to_owned(), Other::GroupsFailover));
     cells.push(("startup".to_owned(), Other::Startup));
     cells.extend(idle);
+    let partitions = partitions.unwrap_or(idle::REPLICATED_PARTITIONS);
+    cells.push((format!("idle-replicated-{partitions}p"), Other::IdleReplicated(partitions)));
     cells.push(("restart".to_owned(), Other::Restart));
     let replicated = format!("replicated-latency-{REPLICATED_RATE}");
     cells.push((replicated, Other::ReplicatedLatency(REPLICATED_RATE)));
+    cells.push(("replicated-rack".to_owned(), Other::Rack));
     cells.extend(clients::table().into_iter().map(|cell| (cell.to_string(), Other::Client(cell))));
     cells.push(("client-latency-1000".to_owned(), Other::ClientLatency));
     cells
@@ -271,13 +286,13 @@ impl Run {
             Other::Tls => What::Tls,
             Other::Groups | Other::GroupsFailover => What::Groups,
             Other::Startup => What::Startup,
-            Other::Idle(..) => What::Idle,
+            Other::Idle(..) | Other::IdleReplicated(_) => What::Idle,
             Other::Restart => What::Restart,
-            Other::ReplicatedLatency(_) => What::Replicated,
+            Other::ReplicatedLatency(_) | Other::Rack => What::Replicated,
             Other::Client(_) | Other::ClientLatency => What::Client,
         };
         let chosen = |(name, other): &(String, Other)| self.wants(what(*other)) && self.named(name);
-        other_cells().into_iter().filter(chosen).collect()
+        other_cells(self.partitions).into_iter().filter(chosen).collect()
     }
 }
 
@@ -340,7 +355,7 @@ fn measure(run: &Run) -> io::Result<()> {
         measure_other(&mut bench, &plan, &name, other)?;
     }
     if !replicated.is_empty() {
-        let sides = bench.without_floor();
+        let sides = bench.sides.clone();
         let clusters = clusters(&sides)?;
         for cell in &replicated {
             let rounds = requests::run(cell, &plan, &clusters)?;
@@ -393,9 +408,16 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
             bench.show(&RESTART, "restart-unclean", &sides, &unclean)
         }
         Other::ReplicatedLatency(rate) => {
-            let sides = bench.without_floor();
             let rounds = latency::run(rate, plan, &clusters(&sides)?)?;
             bench.show(&REPLICATED_LATENCY, name, &sides, &rounds)
+        }
+        Other::Rack => {
+            let sides = bench.without_floor();
+            bench.show(&RACK, name, &sides, &rack::run(plan, &sides)?)
+        }
+        Other::IdleReplicated(partitions) => {
+            let sides = bench.without_floor();
+            bench.show(&IDLE, name, &sides, &idle::replicated(partitions, plan, &sides)?)
         }
         Other::Client(cell) => {
             let rounds = clients::run(&cell, plan, &Server::start(Side::Ours)?)?;

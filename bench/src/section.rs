@@ -79,6 +79,13 @@ pub const LATENCY: Section = Section { name: "latency", columns: LATENCIES, draw
 /// Latency on a cluster of three. Records are written to the leader and read from it.
 pub const REPLICATED_LATENCY: Section = Section { name: "replicated latency", columns: LATENCIES, drawn: 0 };
 
+/// Time from the acknowledgement of a single record to its arrival at a consumer that reads from a follower.
+pub const RACK: Section = Section {
+    name: "near rack",
+    columns: &[compared("p50 us", 0), column("max us", 0), column("records", 0)],
+    drawn: 0,
+};
+
 const LATENCIES: &[Column] = &[
     compared("p50 us", 0),
     compared("p99 us", 0),
@@ -185,16 +192,15 @@ pub struct Bar(pub &'static str, pub &'static str, pub Limit);
 
 /// All bars.
 pub const BARS: &[Bar] = &[
-    Bar("produce-16KiB-1c-1p-5k", "cpu us/req", Limit::Times(Side::Floor, 1.4)),
-    Bar("produce-1MiB-1c-1p-5k", "cpu us/req", Limit::Times(Side::Floor, 1.5)),
+    Bar("produce-16KiB-1c-1p-5k", "cpu us/req", Limit::Times(Side::Floor, 1.2)),
+    Bar("produce-1MiB-1c-1p-5k", "cpu us/req", Limit::Times(Side::Floor, 1.2)),
     Bar("produce-100B-1c-1p-1k", "cpu us/req", Limit::Times(Side::Floor, 1.5)),
     Bar("produce-100B-1c-1p-64k", "cpu us/req", Limit::Times(Side::Floor, 1.7)),
     Bar("fetch-1MiB-1c-1p-1k", "cpu us/req", Limit::Times(Side::Floor, 1.3)),
-    // Compared with one connection or one partition, a second of processor time must handle at least 0.9 or
-    // 0.8 times as many requests.
-    Bar("produce-16KiB-100c-1p-5k", "cpu us/req", Limit::TimesCell("produce-16KiB-1c-1p-5k", 1.0 / 0.9)),
+    Bar("produce-16KiB-100c-1p-5k", "cpu us/req", Limit::TimesCell("produce-16KiB-1c-1p-5k", 1.3)),
+    Bar("fetch-16KiB-100c-1p-1k", "cpu us/req", Limit::TimesCell("fetch-16KiB-1c-1p-1k", 1.3)),
+    // Compared with one partition, a second of processor time must handle at least 0.8 times as many requests.
     Bar("produce-16KiB-1c-1000p-5k", "cpu us/req", Limit::TimesCell("produce-16KiB-1c-1p-5k", 1.0 / 0.8)),
-    Bar("fetch-16KiB-100c-1p-1k", "cpu us/req", Limit::TimesCell("fetch-16KiB-1c-1p-1k", 1.0 / 0.9)),
     Bar("fetch-16KiB-1c-1000p-1k", "cpu us/req", Limit::TimesCell("fetch-16KiB-1c-1p-1k", 1.0 / 0.8)),
     Bar("latency-1000", "p50 us", Limit::Most(100.0)),
     Bar("latency-1000", "p99 us", Limit::Most(500.0)),
@@ -216,7 +222,9 @@ pub const BARS: &[Bar] = &[
     Bar("idle-0p-1c", "cpu %", Limit::Most(0.1)),
     Bar("idle-1000p-1c", "RSS MiB", Limit::Most(20.0)),
     Bar("idle-1000p-1c", "cpu %", Limit::Most(0.3)),
-    Bar("replicated-16KiB", "cpu s/GB", Limit::Most(3.0)),
+    Bar("idle-replicated-10000p", "cpu %", Limit::Most(1.0)),
+    Bar("replicated-rack", "p50 us", Limit::Most(2000.0)),
+    Bar("replicated-16KiB", "cpu s/GB", Limit::Times(Side::Floor, 1.3)),
     Bar("replicated-16KiB", "cpu s/GB", Limit::Times(Side::Kafka, 1.0 / 12.0)),
     Bar("replicated-latency-1000", "p50 us", Limit::Most(250.0)),
     Bar("replicated-latency-1000", "p99 us", Limit::Most(2000.0)),

@@ -94,16 +94,52 @@ pub struct Server {
 enum Process {
     Node(Box<Node>),
     Cluster(Box<Cluster>),
-    Floor { child: Option<Child>, port: u16, dir: TempDir },
+    Floor(Floors),
+}
+
+/// The processes of the floor: one, or several that replicate each other.
+struct Floors {
+    children: Vec<Child>,
+    addresses: Vec<SocketAddr>,
+    dir: TempDir,
+}
+
+impl Floors {
+    fn prepare(nodes: usize) -> io::Result<Floors> {
+        let dir = tempfile::Builder::new().prefix("minikafka-bench-").tempdir()?;
+        let addresses = (0..nodes).map(|_| SocketAddr::from(([127, 0, 0, 1], free_port()))).collect();
+        Ok(Floors { children: Vec::new(), addresses, dir })
+    }
+
+    fn data(&self) -> Vec<PathBuf> {
+        (0..self.addresses.len()).map(|node| self.dir.path().join(node.to_string())).collect()
+    }
+
+    /// The floor is this same program with the command `floor`.
+    fn spawn(&mut self) -> io::Result<()> {
+        for (node, data) in self.data().into_iter().enumerate() {
+            let mut command = Command::new("setpriv");
+            command.args(["--pdeathsig", "KILL", "--"]).arg(std::env::current_exe()?);
+            command.args(["floor", "--node", &node.to_string(), "--data"]).arg(data);
+            command.args(self.addresses.iter().map(|address| address.port().to_string()));
+            self.children.push(command.stdin(Stdio::null()).spawn()?);
+        }
+        Ok(())
+    }
+
+    fn kill(&mut self) {
+        for mut child in self.children.drain(..) {
+            let _ = child.kill();
+            let _ = child.wait();
+        }
+    }
 }
 
 impl Server {
     /// Prepares a new directory, and formats it if necessary. Does not start the process.
     pub fn prepare(side: Side) -> io::Result<Server> {
         let process = if side == Side::Floor {
-            let dir = tempfile::Builder::new().prefix("minikafka-bench-").tempdir()?;
-            let port = free_port();
-            Process::Floor { child: None, port, dir }
+            Process::Floor(Floors::prepare(1)?)
         } else {
             let mut node = Node::prepared(target(side), PROPERTIES);
             node.set_jvm_options(KAFKA_JVM);
@@ -113,15 +149,32 @@ impl Server {
         Ok(Server { side, topics: Cell::new(0), process })
     }
 
-    /// Starts a cluster of three nodes. The floor cannot do this.
+    /// Starts a cluster of three nodes.
     pub fn cluster(side: Side) -> io::Result<Server> {
+        Server::cluster_with(side, |_| Vec::new())
+    }
+
+    /// Like [`Server::cluster`], with more properties for each node. The nodes are counted from 0.
+    pub fn cluster_with(
+        side: Side,
+        own: impl Fn(usize) -> Vec<(&'static str, String)>,
+    ) -> io::Result<Server> {
         if side == Side::Floor {
-            return Err(io::Error::other("the floor does not replicate"));
+            let process = Process::Floor(Floors::prepare(CLUSTER.len())?);
+            let mut server = Server { side, topics: Cell::new(0), process };
+            server.spawn()?;
+            for address in server.addresses() {
+                Wire::connect_soon(&address.to_string(), PATIENCE)?;
+            }
+            return Ok(server);
         }
         let targets = [target(side); CLUSTER.len()];
         let quorum = Quorum::Dynamic(CLUSTER.len());
         let mut cluster = Cluster::prepared(&targets, &CLUSTER, quorum, CLUSTER_PROPERTIES);
-        cluster.nodes.iter_mut().for_each(|node| node.set_jvm_options(KAFKA_JVM));
+        for (at, node) in cluster.nodes.iter_mut().enumerate() {
+            node.set_jvm_options(KAFKA_JVM);
+            own(at).iter().for_each(|(key, value)| node.set(key, Some(value)));
+        }
         cluster.format();
         cluster.start_all();
         Ok(Server { side, topics: Cell::new(0), process: Process::Cluster(Box::new(cluster)) })
@@ -133,7 +186,7 @@ impl Server {
         match &mut server.process {
             Process::Node(node) => node.start(),
             Process::Cluster(cluster) => cluster.start_all(),
-            Process::Floor { .. } => {
+            Process::Floor(_) => {
                 server.spawn()?;
                 server.accepting()?;
             }
@@ -173,13 +226,7 @@ impl Server {
             Process::Cluster(cluster) => cluster.nodes.iter_mut().for_each(|node| {
                 node.spawn();
             }),
-            // The floor is this same program with the command `floor`.
-            Process::Floor { child, port, dir } => {
-                let mut command = Command::new("setpriv");
-                command.args(["--pdeathsig", "KILL", "--"]).arg(std::env::current_exe()?);
-                command.args(["floor", "--port", &port.to_string(), "--data"]).arg(dir.path());
-                *child = Some(command.stdin(Stdio::null()).spawn()?);
-            }
+            Process::Floor(floors) => floors.spawn()?,
         }
         Ok(())
     }
@@ -194,7 +241,7 @@ impl Server {
         match &mut self.process {
             Process::Node(node) => node.stop(),
             Process::Cluster(cluster) => cluster.nodes.iter_mut().for_each(Node::stop),
-            Process::Floor { .. } => self.kill(),
+            Process::Floor(_) => self.kill(),
         }
     }
 
@@ -203,12 +250,7 @@ impl Server {
         match &mut self.process {
             Process::Node(node) => node.kill(),
             Process::Cluster(cluster) => cluster.nodes.iter_mut().for_each(Node::kill),
-            Process::Floor { child, .. } => {
-                if let Some(mut child) = child.take() {
-                    let _ = child.kill();
-                    let _ = child.wait();
-                }
-            }
+            Process::Floor(floors) => floors.kill(),
         }
     }
 
@@ -224,14 +266,14 @@ impl Server {
         match &self.process {
             Process::Node(node) => std::slice::from_ref(node),
             Process::Cluster(cluster) => &cluster.nodes,
-            Process::Floor { .. } => &[],
+            Process::Floor(_) => &[],
         }
     }
 
     /// The addresses of the nodes, in the order in which they lead the partitions of [`crate::topic`].
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        if let Process::Floor { port, .. } = &self.process {
-            return vec![SocketAddr::from(([127, 0, 0, 1], *port))];
+        if let Process::Floor(floors) = &self.process {
+            return floors.addresses.clone();
         }
         let address = |node: &Node| node.bootstrap().parse().expect("a bootstrap address is one of a socket");
         self.nodes().iter().map(address).collect()
@@ -244,8 +286,8 @@ impl Server {
 
     /// The ids of the running processes.
     pub fn pids(&self) -> Vec<u32> {
-        if let Process::Floor { child, .. } = &self.process {
-            return vec![child.as_ref().expect("the floor runs").id()];
+        if let Process::Floor(floors) = &self.process {
+            return floors.children.iter().map(Child::id).collect();
         }
         self.nodes().iter().map(Node::pid).collect()
     }
@@ -257,8 +299,8 @@ impl Server {
 
     /// The log directories.
     pub fn data(&self) -> Vec<PathBuf> {
-        if let Process::Floor { dir, .. } = &self.process {
-            return vec![dir.path().to_path_buf()];
+        if let Process::Floor(floors) = &self.process {
+            return floors.data();
         }
         self.nodes().iter().map(Node::data).collect()
     }

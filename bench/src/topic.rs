@@ -70,10 +70,14 @@ impl<'a> Topics<'a> {
         let request = DeleteTopicsRequest::default()
             .with_topics(vec![DeleteTopicState::default().with_name(Some(name(topic)))])
             .with_timeout_ms(30_000);
-        let answer = self.wires[0].call(6, &request)?;
-        let error = ErrorCode(answer.responses.first().map_or(0, |r| r.error_code));
-        if !matches!(error, ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT) {
-            return Err(io::Error::other(format!("DeleteTopics {topic}: {error:?}")));
+        // The nodes of the floor share no metadata.
+        let asked = if self.side == Side::Floor { self.wires.len() } else { 1 };
+        for wire in &mut self.wires[..asked] {
+            let answer = wire.call(6, &request)?;
+            let error = ErrorCode(answer.responses.first().map_or(0, |r| r.error_code));
+            if !matches!(error, ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT) {
+                return Err(io::Error::other(format!("DeleteTopics {topic}: {error:?}")));
+            }
         }
         let deadline = Instant::now() + PATIENCE;
         let prefix = format!("{topic}-");

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use minikafka_bench::cell::SHAPES;
-use minikafka_bench::floor;
+use minikafka_bench::floor::{self, Place};
 use minikafka_bench::frames::Frames;
 use minikafka_bench::load::{Burst, Limit, Load, Walk};
 use minikafka_tests::wire::Wire;
@@ -23,7 +23,7 @@ fn the_floor_takes_and_gives_back_every_shape() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
     let dir = data.path().to_path_buf();
-    std::thread::spawn(move || floor::serve(listener, dir));
+    std::thread::spawn(move || floor::serve(listener, dir, Place::default()));
     let mut wire = Wire::connect(&address.to_string()).expect("it listens");
     for shape in SHAPES {
         let (batch, records) = shape.batch(1_700_000_000_000);
@@ -65,7 +65,7 @@ fn each_node_gets_the_partitions_that_it_leads() {
     for (i, listener) in listeners.into_iter().enumerate() {
         let dir = data.path().join(i.to_string());
         std::fs::create_dir(&dir).expect("a directory");
-        std::thread::spawn(move || floor::serve(listener, dir));
+        std::thread::spawn(move || floor::serve(listener, dir, Place::default()));
     }
     let mut wires: Vec<_> =
         nodes.iter().map(|node| Wire::connect(&node.to_string()).expect("it listens")).collect();
@@ -93,12 +93,41 @@ fn each_node_gets_the_partitions_that_it_leads() {
 }
 
 #[test]
+fn an_acknowledged_batch_is_on_all_three_floors() {
+    let data = tempfile::tempdir().expect("a temporary directory");
+    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let nodes: Vec<_> = listeners.iter().map(|l| l.local_addr().expect("a bound socket has one")).collect();
+    for (node, listener) in listeners.into_iter().enumerate() {
+        let (dir, mut others) = (data.path().join(node.to_string()), nodes.clone());
+        others.remove(node);
+        std::thread::spawn(move || floor::serve(listener, dir, Place { node, others }));
+    }
+    let (batch, records) = SHAPES[1].batch(1_700_000_000_000);
+    // Two connections write to each partition, so a follower gets its batches from two sides.
+    let frames = Frames::produce("copied", 3, &batch, -1);
+    let mut load = Load::connect(&nodes, 6, IN_FLIGHT, frames, Walk::NONE).expect("they listen");
+    load.burst(Limit { requests: 10 * REQUESTS, time: Duration::MAX }).expect("good answers");
+    let mut written = 0;
+    for (partition, leader) in nodes.iter().enumerate() {
+        let log =
+            |node| std::fs::read(data.path().join(format!("{node}/copied-{partition}"))).expect("a log");
+        assert!(log(0) == log(1) && log(0) == log(2), "the copies of partition {partition} differ");
+        let mut wire = Wire::connect(&leader.to_string()).expect("it listens");
+        let (_, high_watermark, _) = wire.fetch("copied", partition as i32, 0, 1).expect("an answer");
+        let count = log(0).len() / batch.len();
+        assert_eq!(high_watermark, count as i64 * i64::from(records), "partition {partition}");
+        written += count as u64;
+    }
+    assert_eq!(written, 10 * REQUESTS);
+}
+
+#[test]
 fn an_answer_with_an_error_ends_the_run() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
     let dir = data.path().to_path_buf();
-    std::thread::spawn(move || floor::serve(listener, dir));
+    std::thread::spawn(move || floor::serve(listener, dir, Place::default()));
     // The topic is empty, so a fetch cannot return a record.
     let frames = Frames::fetch("empty", 1, 100, 100);
     let mut load = Load::connect(&[address], 1, 1, frames, Walk { step: 1, end: 10 }).expect("it listens");

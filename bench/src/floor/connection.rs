@@ -19,6 +19,7 @@ use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
 use super::Partitions;
+use super::followers::Followers;
 use super::partition::Partition;
 use super::request::{Request, parse};
 
@@ -32,6 +33,7 @@ pub(super) struct Connection {
     partitions: Arc<Partitions>,
     /// The partition of the last request. Most requests name the same one again.
     last: Option<(String, i32, Arc<Partition>)>,
+    followers: Followers,
     input: Vec<u8>,
     filled: usize,
     output: BytesMut,
@@ -44,7 +46,17 @@ impl Connection {
     pub(super) fn new(stream: TcpStream, partitions: Arc<Partitions>) -> io::Result<Connection> {
         stream.set_nodelay(true)?;
         let (input, output) = (vec![0; BUFFER], BytesMut::new());
-        Ok(Connection { stream, partitions, last: None, input, filled: 0, output, nonblocking: false })
+        let followers = Followers::default();
+        Ok(Connection {
+            stream,
+            partitions,
+            last: None,
+            followers,
+            input,
+            filled: 0,
+            output,
+            nonblocking: false,
+        })
     }
 
     pub(super) fn run(mut self) -> io::Result<()> {
@@ -71,7 +83,8 @@ impl Connection {
 
     /// Handles all complete frames. Returns the size of the incomplete one, as far as it is known.
     fn serve_frames(&mut self) -> io::Result<usize> {
-        let mut start = 0;
+        // The followers lack the frames from `unsent` to `start`.
+        let (mut unsent, mut start) = (0, 0);
         let wanted = loop {
             let Some(size) = self.input[start..self.filled].first_chunk::<4>() else { break 4 };
             let size = usize::try_from(i32::from_be_bytes(*size)).unwrap_or(usize::MAX);
@@ -82,6 +95,13 @@ impl Connection {
             if end > self.filled {
                 break 4 + size;
             }
+            // Any other request than Produce may send the waiting answers.
+            if !self.input[start + 4..end].starts_with(&[0, 0]) {
+                self.followers.replicate(&self.partitions.place, &self.input[unsent..start])?;
+            }
+            if self.followers.lacking.is_empty() {
+                unsent = start;
+            }
             // Serving borrows the connection, so the input is taken out for that time.
             let mut input = std::mem::take(&mut self.input);
             let served = self.serve(&mut input[start + 4..end]);
@@ -89,6 +109,7 @@ impl Connection {
             served?;
             start = end;
         };
+        self.followers.replicate(&self.partitions.place, &self.input[unsent..start])?;
         self.input.copy_within(start..self.filled, 0);
         self.filled -= start;
         Ok(wanted)
@@ -98,7 +119,15 @@ impl Connection {
         match parse(frame)? {
             (id, Request::Produce { topic, partition: index, acks, records }) => {
                 let partition = self.partition(&frame[topic.clone()], index)?;
-                let base = partition.append(&mut frame[records])?;
+                if !self.partitions.place.leads(index) {
+                    self.output.put_u8(0);
+                    return partition.copy(&frame[records]);
+                }
+                let is_alone = self.partitions.place.others.is_empty();
+                let (base, end) = partition.append(&mut frame[records], is_alone)?;
+                if !is_alone {
+                    self.followers.lacking.push((partition, end));
+                }
                 if acks != 0 {
                     self.put_produced(id, &frame[topic], index, base);
                 }

@@ -21,12 +21,20 @@ pub(crate) struct Partition {
 
 #[derive(Default)]
 struct Log {
-    end_offset: i64,
-    end: u64,
+    end: End,
+    /// Consumers read up to here.
+    committed: End,
     /// Base offset and position of each batch.
     batches: Vec<(u32, u32)>,
-    /// Number of fetches that wait for a record.
+    /// Number of threads that wait for a record.
     waiting: usize,
+}
+
+/// The end of a batch in a log.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct End {
+    offset: i64,
+    position: u64,
 }
 
 /// The part of the file that answers a fetch.
@@ -47,24 +55,55 @@ impl Partition {
         &self.file
     }
 
-    /// Checks and writes one batch. Returns its base offset.
-    pub(crate) fn append(&self, batch: &mut [u8]) -> io::Result<i64> {
+    /// Checks and writes one batch as the leader. Returns its base offset and its end. Without followers, it is
+    /// committed at once.
+    pub(crate) fn append(&self, batch: &mut [u8], is_alone: bool) -> io::Result<(i64, End)> {
         verify_crc(batch).map_err(io::Error::other)?;
-        let count = batch.get(AT_COUNT..AT_COUNT + 4).ok_or(io::ErrorKind::InvalidData)?;
-        let count = i32::from_be_bytes([count[0], count[1], count[2], count[3]]);
         patch_leader_epoch(batch, 0);
         let mut log = self.lock();
-        let base = log.end_offset;
+        let base = log.end.offset;
         patch_base_offset(batch, base);
-        self.file.write_all_at(batch, log.end)?;
-        let entry = (base as u32, log.end as u32);
-        log.batches.push(entry);
-        log.end += batch.len() as u64;
-        log.end_offset += i64::from(count);
+        let end = self.write(&mut log, batch)?;
+        if is_alone {
+            self.publish(&mut log, end);
+        }
+        Ok((base, end))
+    }
+
+    /// Checks and writes one batch as a follower. The batches before it may still be on another connection.
+    pub(crate) fn copy(&self, batch: &[u8]) -> io::Result<()> {
+        verify_crc(batch).map_err(io::Error::other)?;
+        let base = i64::from_be_bytes(*batch.first_chunk().ok_or(io::ErrorKind::InvalidData)?);
+        let mut log = self.lock();
+        while log.end.offset < base {
+            log.waiting += 1;
+            log = self.grown.wait(log).unwrap_or_else(PoisonError::into_inner);
+            log.waiting -= 1;
+        }
+        let end = self.write(&mut log, batch)?;
+        self.publish(&mut log, end);
+        Ok(())
+    }
+
+    /// All followers have the log up to `end`.
+    pub(crate) fn commit(&self, end: End) {
+        self.publish(&mut self.lock(), end);
+    }
+
+    fn write(&self, log: &mut Log, batch: &[u8]) -> io::Result<End> {
+        let count = batch.get(AT_COUNT..).and_then(<[u8]>::first_chunk).ok_or(io::ErrorKind::InvalidData)?;
+        self.file.write_all_at(batch, log.end.position)?;
+        log.batches.push((log.end.offset as u32, log.end.position as u32));
+        log.end.position += batch.len() as u64;
+        log.end.offset += i64::from(i32::from_be_bytes(*count));
+        Ok(log.end)
+    }
+
+    fn publish(&self, log: &mut Log, end: End) {
+        log.committed = log.committed.max(end);
         if log.waiting > 0 {
             self.grown.notify_all();
         }
-        Ok(base)
     }
 
     /// Finds the records from the batch with `offset` on: at most `max_bytes`, but at least that batch. At the end of
@@ -72,10 +111,14 @@ impl Partition {
     pub(crate) fn read(&self, offset: i64, max_bytes: usize, max_wait: Duration) -> Slice {
         let mut log = self.lock();
         let deadline = Instant::now() + max_wait;
-        while offset >= log.end_offset {
+        while offset >= log.committed.offset {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Slice { position: log.end, length: 0, end_offset: log.end_offset };
+                return Slice {
+                    position: log.committed.position,
+                    length: 0,
+                    end_offset: log.committed.offset,
+                };
             }
             log.waiting += 1;
             log = self.grown.wait_timeout(log, left).unwrap_or_else(PoisonError::into_inner).0;
@@ -83,9 +126,9 @@ impl Partition {
         }
         let after = log.batches.partition_point(|(base, _)| i64::from(*base) <= offset);
         let position = log.batches.get(after.wrapping_sub(1)).map_or(0, |(_, at)| u64::from(*at));
-        let next = log.batches.get(after).map_or(log.end, |(_, at)| u64::from(*at));
-        let end = log.end.min(position + max_bytes as u64).max(next);
-        Slice { position, length: (end - position) as usize, end_offset: log.end_offset }
+        let next = log.batches.get(after).map_or(log.committed.position, |(_, at)| u64::from(*at));
+        let end = log.committed.position.min(position + max_bytes as u64).max(next);
+        Slice { position, length: (end - position) as usize, end_offset: log.committed.offset }
     }
 
     fn lock(&self) -> MutexGuard<'_, Log> {
