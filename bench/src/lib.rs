@@ -21,6 +21,7 @@ pub mod floor;
 pub mod frames;
 pub mod groups;
 pub mod idle;
+pub mod ladder;
 pub mod latency;
 pub mod load;
 pub mod picture;

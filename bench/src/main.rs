@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use minikafka_bench::cell::{self, Cell, Kind, Shape};
 use minikafka_bench::clients::{self, job::Job};
+use minikafka_bench::ladder::Ladder;
 use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
@@ -52,6 +53,21 @@ enum Command {
         /// The SVG file to write
         #[arg(long, default_value = "profile.svg")]
         out: PathBuf,
+    },
+    /// Measure each operation beside 1, 10 and 100 times as much of each thing that it does not touch
+    Ladder {
+        /// The number of things at the top step
+        #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(100..=200_000))]
+        top: u32,
+        /// Only cells whose name contains this text, as in produce-, -groups or commit-groups; can be repeated
+        #[arg(long, allow_hyphen_values = true)]
+        only: Vec<String>,
+        /// How long each operation is repeated at each step, in seconds
+        #[arg(long, default_value_t = 0.24)]
+        seconds: f64,
+        /// Directory for the data of the nodes
+        #[arg(long, default_value = "/dev/shm")]
+        data: PathBuf,
     },
     /// Run the floor server
     #[command(hide = true)]
@@ -164,6 +180,8 @@ fn main() -> ExitCode {
         }
         None => measure(&cli.run),
         Some(Command::Profile { cell, seconds, out }) => flame_graph(&cell, seconds, &out),
+        Some(Command::Ladder { top, only, seconds, data }) => keep_data_in(&data)
+            .and_then(|()| Ladder { top: top as usize, time: Duration::from_secs_f64(seconds), only }.run()),
         Some(Command::Floor { ports, node, data }) => serve_floor(&ports, node, data),
         Some(Command::ClientJob { words }) => client_job(&words),
     };
@@ -174,6 +192,14 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// All servers get their directories in this one.
+fn keep_data_in(dir: &std::path::Path) -> io::Result<()> {
+    if !dir.is_dir() {
+        return Err(io::Error::other(format!("--data {} is no directory", dir.display())));
+    }
+    tempfile::env::override_temp_dir(dir).map_err(|_| io::Error::other("the directory is set already"))
 }
 
 fn serve_floor(ports: &[u16], node: usize, data: PathBuf) -> io::Result<()> {

@@ -261,6 +261,13 @@ impl Server {
         }
     }
 
+    /// Stops one node of a cluster in order, and starts it again. They are counted from 0.
+    pub fn restart_node(&mut self, node: usize) {
+        if let Process::Cluster(cluster) = &mut self.process {
+            cluster.nodes[node].restart();
+        }
+    }
+
     /// The nodes of the server; none for the floor.
     fn nodes(&self) -> &[Node] {
         match &self.process {

@@ -47,7 +47,7 @@ pub fn run(plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
 fn round(plan: &Plan, server: &Server) -> io::Result<Vec<f64>> {
     let mut topics = Topics::of(server)?;
     let topic = topics.create(1)?;
-    let mut producer = Producer::begin(server)?;
+    let mut producer = Producer::begin(server, ID)?;
     producer.transaction(&topic)?;
     let (span, began, mut count) = (Span::begin(server.pids()), Instant::now(), 0);
     while began.elapsed() < plan.time {
@@ -66,37 +66,39 @@ fn round(plan: &Plan, server: &Server) -> io::Result<Vec<f64>> {
     ])
 }
 
-struct Producer {
+pub(crate) struct Producer {
+    name: TransactionalId,
     wire: Wire,
     id: i64,
     epoch: i16,
 }
 
 impl Producer {
-    fn begin(server: &Server) -> io::Result<Producer> {
+    /// The first node of the server must coordinate this transactional id.
+    pub(crate) fn begin(server: &Server, name: &str) -> io::Result<Producer> {
         let mut wire = server.wire()?;
-        let id = Some(TransactionalId(StrBytes::from_static_str(ID)));
+        let name = TransactionalId(StrBytes::from_string(name.to_owned()));
         // This also makes Apache Kafka create the topic of the coordinators.
-        let find = FindCoordinatorRequest::default()
-            .with_key_type(1)
-            .with_coordinator_keys(vec![StrBytes::from_static_str(ID)]);
-        let init =
-            InitProducerIdRequest::default().with_transactional_id(id).with_transaction_timeout_ms(60_000);
+        let find =
+            FindCoordinatorRequest::default().with_key_type(1).with_coordinator_keys(vec![name.0.clone()]);
+        let init = InitProducerIdRequest::default()
+            .with_transactional_id(Some(name.clone()))
+            .with_transaction_timeout_ms(60_000);
         let answer = until_ready(|| {
             wire.call(4, &find)?;
             let answer = wire.call(4, &init)?;
             Ok((ErrorCode(answer.error_code), answer))
         })?;
-        Ok(Producer { wire, id: answer.producer_id.0, epoch: answer.producer_epoch })
+        Ok(Producer { name, wire, id: answer.producer_id.0, epoch: answer.producer_epoch })
     }
 
-    fn transaction(&mut self, topic: &str) -> io::Result<()> {
+    pub(crate) fn transaction(&mut self, topic: &str) -> io::Result<()> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
         let mut batch = BatchBuilder::new(0).producer(self.id, self.epoch, 0).transactional(true);
         for _ in 0..RECORDS {
             batch.push_pair(now, None, Some(&[b'x'; VALUE]));
         }
-        let id = TransactionalId(StrBytes::from_static_str(ID));
+        let id = self.name.clone();
         let produce = produce_request(topic, 0, batch.build().freeze())
             .with_acks(-1)
             .with_transactional_id(Some(id.clone()));

@@ -79,6 +79,15 @@ impl Span {
     }
 }
 
+/// The processor time of a process since its start. That of threads which have ended is known only in steps of 10 ms.
+pub fn since_start(pid: u32) -> Duration {
+    let text = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
+    // utime and stime. The name before these fields may contain spaces.
+    let fields = text.rsplit_once(") ").unwrap_or_default().1.split(' ').skip(11).take(2);
+    let ticks: u64 = fields.filter_map(|ticks| ticks.parse::<u64>().ok()).sum();
+    Duration::from_millis(10 * ticks).max(Threads::of(&[pid]).0.values().map(|thread| thread.cpu).sum())
+}
+
 /// The largest resident memory that a process has had, in KiB.
 pub fn peak_kib(pid: u32) -> u64 {
     field(&fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default(), "VmHWM:")

@@ -1,5 +1,5 @@
 //! Runs the load generator against the floor in one process. Records of every shape are written and
-//! read again. Nothing is timed.
+//! read again. The ladder runs with a few things of each kind. No time is judged.
 
 use std::net::TcpListener;
 use std::time::Duration;
@@ -7,7 +7,9 @@ use std::time::Duration;
 use minikafka_bench::cell::SHAPES;
 use minikafka_bench::floor::{self, Place};
 use minikafka_bench::frames::Frames;
+use minikafka_bench::ladder::{self, operations::OPERATIONS, stage::Stage, things::THINGS};
 use minikafka_bench::load::{Burst, Limit, Load, Walk};
+use minikafka_tests::needs::Need;
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
 use protocol::batch::batches;
@@ -133,6 +135,30 @@ fn an_answer_with_an_error_ends_the_run() {
     let mut load = Load::connect(&[address], 1, 1, frames, Walk { step: 1, end: 10 }).expect("it listens");
     let failed = load.burst(Limit { requests: 1, time: Duration::MAX }).expect_err("there is no record");
     assert!(failed.to_string().contains("an answer of"), "{failed}");
+}
+
+#[test]
+fn the_ladder_measures_every_operation_beside_every_thing() {
+    Need::Linux.require();
+    let mut stage = Stage::start(Duration::ZERO).expect("a cluster");
+    for thing in THINGS {
+        (thing.add)(&mut stage, 0..2).unwrap_or_else(|e| panic!("{}: {e}", thing.name));
+    }
+    for operation in OPERATIONS {
+        let cost = (operation.measure)(&mut stage).unwrap_or_else(|e| panic!("{}: {e}", operation.name));
+        assert!(cost > 1e-6, "{} costs nothing", operation.name);
+    }
+}
+
+#[test]
+fn the_ladder_marks_growth_that_has_no_reason() {
+    let line = |cell, last| ladder::line(cell, &[1.0, 1.0, last]);
+    assert!(!line("commit-groups", 2.0).1);
+    assert!(line("commit-groups", 2.1).1);
+    assert!(line("produce-partitions", 1.6).1, "this cell has a lower bar");
+    let (text, is_marked) = line("start-groups", 50.0);
+    assert!(!is_marked && text.ends_with("a coordinator loads its groups"), "{text}");
+    assert!(ladder::line("commit-groups", &[1.0]).0.ends_with("not finished"));
 }
 
 fn run(address: std::net::SocketAddr, clients: usize, frames: Frames, walk: Walk) -> Burst {
