@@ -23,9 +23,7 @@ const WINDOW: Duration = Duration::from_secs(5);
 
 /// The partitions of the idle cluster, each with three replicas.
 pub const REPLICATED_PARTITIONS: usize = 10_000;
-/// The most partitions of one topic in that cluster. A controller limits the records of one request.
-const TOPIC_PARTITIONS: usize = 1000;
-/// A cluster never becomes quite idle. It is measured this long after its last topic was created.
+/// A cluster never becomes quite idle. It is measured this long after its topic was created.
 const SETTLE: Duration = Duration::from_secs(3);
 
 /// Measures a new cluster of each side, one after the other. The values are the sums of all nodes, and the columns those
@@ -33,10 +31,7 @@ const SETTLE: Duration = Duration::from_secs(3);
 pub fn replicated(partitions: usize, plan: &Plan, sides: &[Side]) -> io::Result<Rounds> {
     let rounds = |side: &Side| {
         let cluster = Server::cluster(*side)?;
-        let mut topics = Topics::of(&cluster)?;
-        for made in (0..partitions).step_by(TOPIC_PARTITIONS) {
-            topics.create(TOPIC_PARTITIONS.min(partitions - made))?;
-        }
+        Topics::of(&cluster)?.create(partitions)?;
         std::thread::sleep(if *side == Side::Kafka { plan.jvm_warm } else { SETTLE });
         (0..plan.rounds.min(3)).map(|_| window(cluster.pids())).collect()
     };

@@ -10,6 +10,8 @@
 //!                               └── usage (processor time, switches, system calls)
 //! ```
 //!
+//! [`ladder`] and [`compare`] use the same servers, and have tables of their own.
+//!
 //! The sides of a cell run in turns, A B B A, so that other work on the machine affects them equally. The result
 //! is the median of the ratios between the sides of each turn. A log stays below 256 MiB for each partition. A
 //! scratch file touches the memory before it is measured, because the first use of a page costs ten times as
@@ -17,6 +19,7 @@
 
 pub mod cell;
 pub mod clients;
+pub mod compare;
 pub mod floor;
 pub mod frames;
 pub mod groups;

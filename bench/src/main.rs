@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use minikafka_bench::cell::{self, Cell, Kind, Shape};
 use minikafka_bench::clients::{self, job::Job};
+use minikafka_bench::compare::Comparison;
 use minikafka_bench::ladder::Ladder;
 use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
@@ -69,6 +70,8 @@ enum Command {
         #[arg(long, default_value = "/dev/shm")]
         data: PathBuf,
     },
+    /// Compare with Apache Kafka by its own performance tools; writes a Markdown table and a picture
+    Compare(Compare),
     /// Run the floor server
     #[command(hide = true)]
     Floor {
@@ -87,6 +90,34 @@ enum Command {
         /// The words of the job
         words: Vec<String>,
     },
+}
+
+#[derive(Args)]
+struct Compare {
+    /// Records of 1 KiB that the producer writes and the consumer reads in each cell
+    #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
+    records: u64,
+    /// Records whose latency is measured in each cell
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    round_trips: u64,
+    /// The numbers of replicas: 1, 3, or both with a comma
+    #[arg(long, value_delimiter = ',', default_value = "1,3")]
+    replicas: Vec<usize>,
+    /// The numbers of partitions, with commas
+    #[arg(long, value_delimiter = ',', default_value = "1,100,10000")]
+    partitions: Vec<usize>,
+    /// Longest time for one tool, and for the creation of a topic, in seconds
+    #[arg(long, default_value_t = 60)]
+    limit: u64,
+    /// Do not measure start and fail-over
+    #[arg(long)]
+    tools_only: bool,
+    /// Directory for the data of the nodes; default: the temporary directory
+    #[arg(long)]
+    data: Option<PathBuf>,
+    /// Directory for the results; default: bench/results
+    #[arg(long)]
+    results: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -182,6 +213,7 @@ fn main() -> ExitCode {
         Some(Command::Profile { cell, seconds, out }) => flame_graph(&cell, seconds, &out),
         Some(Command::Ladder { top, only, seconds, data }) => keep_data_in(&data)
             .and_then(|()| Ladder { top: top as usize, time: Duration::from_secs_f64(seconds), only }.run()),
+        Some(Command::Compare(options)) => compare(options),
         Some(Command::Floor { ports, node, data }) => serve_floor(&ports, node, data),
         Some(Command::ClientJob { words }) => client_job(&words),
     };
@@ -192,6 +224,25 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn compare(options: Compare) -> io::Result<()> {
+    let Compare { records, round_trips, replicas, mut partitions, limit, tools_only, data, results } =
+        options;
+    if replicas.iter().any(|count| ![1, 3].contains(count)) || partitions.contains(&0) {
+        return Err(io::Error::other("a topic has 1 or 3 replicas, and at least one partition"));
+    }
+    // Without Apache Kafka's jars this ends the run and says how to get them, before any cell fails for that reason.
+    setup::class_path(setup::KAFKA);
+    data.as_deref().map_or(Ok(()), keep_data_in)?;
+    partitions.sort_unstable();
+    let (limit, others) = (Duration::from_secs(limit), !tools_only);
+    Comparison { records, round_trips, replicas, partitions, limit, others }.run(&begin_results(results)?)
+}
+
+fn begin_results(dir: Option<PathBuf>) -> io::Result<Results> {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    Results::begin(&dir.unwrap_or_else(|| setup::root().join("bench/results")), &words.join(" "))
 }
 
 /// All servers get their directories in this one.
@@ -363,9 +414,7 @@ fn measure(run: &Run) -> io::Result<()> {
     let _pinned = Pinned::to(run.placement)?;
     let mut sides = vec![Side::Ours];
     sides.extend(run.vs.iter().filter(|_| !run.alone));
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let dir = run.results.clone().unwrap_or_else(|| setup::root().join("bench/results"));
-    let results = Results::begin(&dir, &words.join(" "))?;
+    let results = begin_results(run.results.clone())?;
     let mut bench = Bench { placement: run.placement, sides, results, section: "" };
     let (plan, others) = (run.plan(), run.others());
     let (replicated, cells): (Vec<Cell>, Vec<Cell>) =

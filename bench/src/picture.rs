@@ -87,7 +87,7 @@ fn draw_section(rows: &[Row], y: &mut f64, body: &mut String) {
     *y += 22.0;
 }
 
-fn colour(side: Side) -> &'static str {
+pub(crate) fn colour(side: Side) -> &'static str {
     match side {
         Side::Ours => "#1f77b4",
         Side::Before => "#9ecae1",
@@ -97,6 +97,6 @@ fn colour(side: Side) -> &'static str {
     }
 }
 
-fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;")
 }

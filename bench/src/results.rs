@@ -56,6 +56,11 @@ impl Results {
         &self.rows
     }
 
+    /// The lines that describe the run: its words, its commit, the processors, and the memory.
+    pub fn machine(&self) -> &[String] {
+        &self.machine
+    }
+
     /// The path of the files without their extensions.
     pub fn stem(&self) -> &Path {
         &self.stem

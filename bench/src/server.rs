@@ -57,6 +57,17 @@ pub enum Side {
     Rdkafka,
 }
 
+impl Side {
+    /// The program of its nodes.
+    pub(crate) fn target(self) -> Target {
+        match self {
+            Side::Kafka => Target::Apache,
+            Side::Before => Target::Before,
+            Side::Ours | Side::Floor | Side::Rdkafka => Target::Ours,
+        }
+    }
+}
+
 impl fmt::Display for Side {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
@@ -141,7 +152,7 @@ impl Server {
         let process = if side == Side::Floor {
             Process::Floor(Floors::prepare(1)?)
         } else {
-            let mut node = Node::prepared(target(side), PROPERTIES);
+            let mut node = Node::prepared(side.target(), PROPERTIES);
             node.set_jvm_options(KAFKA_JVM);
             node.format();
             Process::Node(Box::new(node))
@@ -168,7 +179,7 @@ impl Server {
             }
             return Ok(server);
         }
-        let targets = [target(side); CLUSTER.len()];
+        let targets = [side.target(); CLUSTER.len()];
         let quorum = Quorum::Dynamic(CLUSTER.len());
         let mut cluster = Cluster::prepared(&targets, &CLUSTER, quorum, CLUSTER_PROPERTIES);
         for (at, node) in cluster.nodes.iter_mut().enumerate() {
@@ -315,14 +326,6 @@ impl Server {
     /// A connection for requests before and after the rounds.
     pub fn wire(&self) -> io::Result<Wire> {
         Wire::connect(&self.address().to_string())
-    }
-}
-
-fn target(side: Side) -> Target {
-    match side {
-        Side::Kafka => Target::Apache,
-        Side::Before => Target::Before,
-        Side::Ours | Side::Floor | Side::Rdkafka => Target::Ours,
     }
 }
 

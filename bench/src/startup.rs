@@ -19,7 +19,8 @@ pub fn run(plan: &Plan, sides: &[Side]) -> io::Result<Rounds> {
     turns::run(sides.len(), 0, plan.rounds, |side| round(sides[side]))
 }
 
-fn round(side: Side) -> io::Result<Vec<f64>> {
+/// One start.
+pub(crate) fn round(side: Side) -> io::Result<Vec<f64>> {
     let mut server = Server::prepare(side)?;
     let started = Instant::now();
     server.spawn()?;

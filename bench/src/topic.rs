@@ -7,15 +7,18 @@ use std::time::{Duration, Instant};
 use minikafka_tests::cluster::create_assigned;
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
-use protocol::messages::DeleteTopicsRequest;
+use protocol::messages::create_partitions_request::{CreatePartitionsAssignment, CreatePartitionsTopic};
 use protocol::messages::delete_topics_request::DeleteTopicState;
 use protocol::messages::fetch_request::FetchPartition;
+use protocol::messages::{BrokerId, CreatePartitionsRequest, DeleteTopicsRequest};
 
 use crate::frames::{FETCH_VERSION, fetch_request};
 use crate::server::{Server, Side};
 
 /// The longest wait for a server to create or delete a topic.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// The most partitions that one request creates. A controller limits the records of a request.
+const IN_REQUEST: usize = 5000;
 /// Pause between two checks.
 const PAUSE: Duration = Duration::from_millis(5);
 
@@ -45,16 +48,20 @@ impl<'a> Topics<'a> {
         self.made.set(self.made.get() + 1);
         let topic = format!("bench-{}", self.made.get());
         let nodes = self.wires.len();
+        let first = if self.side == Side::Floor { partitions } else { partitions.min(IN_REQUEST) };
         let error = if nodes == 1 {
-            self.wires[0].create_topic(&topic, partitions as i32)?
+            self.wires[0].create_topic(&topic, first as i32)?
         } else {
-            let ids: Vec<usize> = (0..partitions + nodes).map(|i| i % nodes + 1).collect();
-            let replicas: Vec<&[usize]> = (0..partitions).map(|p| &ids[p..p + nodes]).collect();
+            let ids: Vec<usize> = (0..first + nodes).map(|i| i % nodes + 1).collect();
+            let replicas: Vec<&[usize]> = (0..first).map(|p| &ids[p..p + nodes]).collect();
             create_assigned(&mut self.wires[0], &topic, &replicas)?
         };
         // After a timeout of the request, the server may still create the topic.
         if !matches!(error, ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT) {
             return Err(io::Error::other(format!("CreateTopics {topic}: {error:?}")));
+        }
+        for made in (first..partitions).step_by(IN_REQUEST) {
+            self.grow(&topic, made..partitions.min(made + IN_REQUEST))?;
         }
         // The floor creates a topic when a request first names it.
         if self.side != Side::Floor {
@@ -63,6 +70,23 @@ impl<'a> Topics<'a> {
             }
         }
         Ok(topic)
+    }
+
+    fn grow(&mut self, topic: &str, partitions: std::ops::Range<usize>) -> io::Result<()> {
+        let nodes = self.wires.len();
+        let replicas = |p| {
+            let ids = (p..p + nodes).map(|i| BrokerId((i % nodes + 1) as i32));
+            CreatePartitionsAssignment::default().with_broker_ids(ids.collect())
+        };
+        let grown = CreatePartitionsTopic::default()
+            .with_name(name(topic))
+            .with_count(partitions.end as i32)
+            .with_assignments(Some(partitions.map(replicas).collect()));
+        let request = CreatePartitionsRequest::default().with_topics(vec![grown]).with_timeout_ms(30_000);
+        match ErrorCode(self.wires[0].call(3, &request)?.results[0].error_code) {
+            ErrorCode::NONE | ErrorCode::REQUEST_TIMED_OUT => Ok(()),
+            error => Err(io::Error::other(format!("CreatePartitions {topic}: {error:?}"))),
+        }
     }
 
     /// Deletes a topic and waits until its files are gone, so that the next round does not pay for the deletion.
