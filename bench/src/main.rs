@@ -98,7 +98,7 @@ struct Compare {
     #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
     records: u64,
     /// Records whose latency is measured in each cell
-    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(2..))]
     round_trips: u64,
     /// The numbers of replicas: 1, 3, or both with a comma
     #[arg(long, value_delimiter = ',', default_value = "1,3")]

@@ -27,7 +27,7 @@ impl Tools {
             "--topic {topic} --num-records {records} --record-size {VALUE} --throughput -1 \
              --producer-props bootstrap.servers={bootstrap} acks=all"
         );
-        self.run("ProducerPerformance", &words, |line| produced(line, *records))
+        self.run("ProducerPerformance", &words, |text| text.lines().find_map(|line| produced(line, *records)))
     }
 
     /// `kafka-consumer-perf-test`: records per second, without the time to join the group.
@@ -37,16 +37,18 @@ impl Tools {
         let words = format!(
             "--bootstrap-server {bootstrap} --topic {topic} --group {topic} --messages {records} --timeout {timeout}"
         );
-        self.run("ConsumerPerformance", &words, |line| consumed(line, *records))
+        self.run("ConsumerPerformance", &words, |text| text.lines().find_map(|line| consumed(line, *records)))
     }
 
     /// `kafka-e2e-latency`: the average, in milliseconds. Its percentiles are whole milliseconds.
     pub(super) fn latency(&self) -> io::Result<f64> {
         let Tools { bootstrap, topic, round_trips, .. } = self;
-        self.run("EndToEndLatency", &format!("{bootstrap} {topic} {round_trips} all {VALUE}"), average)
+        self.run("EndToEndLatency", &format!("{bootstrap} {topic} {round_trips} all {VALUE}"), |text| {
+            average(text, *round_trips)
+        })
     }
 
-    /// Returns the value in the last line of the output that has one.
+    /// Returns the value that `value` finds in the tool's output.
     fn run(&self, class: &str, words: &str, value: impl Fn(&str) -> Option<f64>) -> io::Result<f64> {
         let (java, mut output) = (node::java(setup::KAFKA), tempfile::tempfile()?);
         let mut command = dying_with_the_test(&java[0]);
@@ -66,7 +68,7 @@ impl Tools {
         let mut text = String::new();
         output.rewind()?;
         output.read_to_string(&mut text)?;
-        text.lines().rev().find_map(value).ok_or_else(|| {
+        value(&text).ok_or_else(|| {
             text.lines().take(20).for_each(|line| eprintln!("{class}: {line}"));
             io::Error::other("the tool failed")
         })
@@ -85,8 +87,12 @@ fn consumed(line: &str, records: u64) -> Option<f64> {
     rate.parse().ok().filter(|_| count.parse().is_ok_and(|count: u64| count >= records))
 }
 
-fn average(line: &str) -> Option<f64> {
-    line.strip_prefix("Avg latency: ")?.strip_suffix(" ms")?.parse().ok()
+/// The first record does not count. It waits for the start of the producer, which can take as long as all others together.
+fn average(text: &str, count: u64) -> Option<f64> {
+    let after = |start| {
+        text.lines().find_map(|line| line.strip_prefix(start)?.split(' ').next()?.parse::<f64>().ok())
+    };
+    Some((after("Avg latency: ")? * count as f64 - after("0\t")?) / (count - 1) as f64)
 }
 
 #[cfg(test)]
@@ -105,6 +111,6 @@ mod tests {
         let read =
             "2026-01-01 10:00:00:000, 2026-01-01 10:00:02:000, 0.5, 0.2, 500, 250.0, 1000, 1000, 0.5, 500.0";
         assert_eq!([consumed(read, 500), consumed(read, 501)], [Some(500.0), None]);
-        assert_eq!(average("Avg latency: 1.2500 ms"), Some(1.25));
+        assert_eq!(average("0\t92.0\nAvg latency: 20.0000 ms\n", 5), Some(2.0));
     }
 }
