@@ -1,7 +1,7 @@
 //! `minikafka-bench`: compares minikafka with the floor and with Apache Kafka. `cargo xtask bench` builds and runs it.
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -9,17 +9,19 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use minikafka_bench::cell::{self, Cell, Kind, Shape};
 use minikafka_bench::clients::{self, job::Job};
+use minikafka_bench::compare::Comparison;
+use minikafka_bench::ladder::Ladder;
 use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
 use minikafka_bench::section::{
-    CLIENT_LATENCY, CLIENTS, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, REPLICATED, REPLICATED_LATENCY,
+    CLIENT_LATENCY, CLIENTS, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, RACK, REPLICATED, REPLICATED_LATENCY,
     REQUESTS, RESTART, STARTUP, Section, TLS, TRANSACTIONS,
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
 use minikafka_bench::{
-    floor, groups, idle, latency, profile, report, requests, restart, startup, tls, transactions,
+    floor, groups, idle, latency, profile, rack, report, requests, restart, startup, tls, transactions,
 };
 use minikafka_tests::setup;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -53,12 +55,31 @@ enum Command {
         #[arg(long, default_value = "profile.svg")]
         out: PathBuf,
     },
+    /// Measure each operation beside 1, 10 and 100 times as much of each thing that it does not touch
+    Ladder {
+        /// The number of things at the top step
+        #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(100..=200_000))]
+        top: u32,
+        /// Only cells whose name contains this text, as in produce-, -groups or commit-groups; can be repeated
+        #[arg(long, allow_hyphen_values = true)]
+        only: Vec<String>,
+        /// How long each operation is repeated at each step, in seconds
+        #[arg(long, default_value_t = 0.24)]
+        seconds: f64,
+        /// Directory for the data of the nodes
+        #[arg(long, default_value = "/dev/shm")]
+        data: PathBuf,
+    },
+    /// Compare with Apache Kafka by its own performance tools; writes a Markdown table and a picture
+    Compare(Compare),
     /// Run the floor server
     #[command(hide = true)]
     Floor {
-        /// Port on 127.0.0.1
+        /// The ports of all nodes, on 127.0.0.1
+        ports: Vec<u16>,
+        /// Which of them this one is, counted from 0
         #[arg(long)]
-        port: u16,
+        node: usize,
         /// Directory for its files
         #[arg(long)]
         data: PathBuf,
@@ -69,6 +90,34 @@ enum Command {
         /// The words of the job
         words: Vec<String>,
     },
+}
+
+#[derive(Args)]
+struct Compare {
+    /// Records of 1 KiB that the producer writes and the consumer reads in each cell
+    #[arg(long, default_value_t = 200_000, value_parser = clap::value_parser!(u64).range(1..))]
+    records: u64,
+    /// Records whose latency is measured in each cell
+    #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(2..))]
+    round_trips: u64,
+    /// The numbers of replicas: 1, 3, or both with a comma
+    #[arg(long, value_delimiter = ',', default_value = "1,3")]
+    replicas: Vec<usize>,
+    /// The numbers of partitions, with commas
+    #[arg(long, value_delimiter = ',', default_value = "1,100,10000")]
+    partitions: Vec<usize>,
+    /// Longest time for one tool, and for the creation of a topic, in seconds
+    #[arg(long, default_value_t = 60)]
+    limit: u64,
+    /// Do not measure start and fail-over
+    #[arg(long)]
+    tools_only: bool,
+    /// Directory for the data of the nodes; default: the temporary directory
+    #[arg(long)]
+    data: Option<PathBuf>,
+    /// Directory for the results; default: bench/results
+    #[arg(long)]
+    results: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -113,7 +162,7 @@ struct Run {
     /// Only cells with this number of connections
     #[arg(long)]
     connections: Option<usize>,
-    /// Only cells with this number of partitions
+    /// Only cells with this number of partitions; also the size of the idle cluster
     #[arg(long)]
     partitions: Option<usize>,
     /// Only cells with this number of open requests on each connection
@@ -157,14 +206,15 @@ fn main() -> ExitCode {
     let result = match cli.command {
         None if cli.run.list => {
             cell::table().iter().for_each(|cell| println!("{cell}"));
-            other_cells().iter().for_each(|(name, _)| println!("{name}"));
+            other_cells(None).iter().for_each(|(name, _)| println!("{name}"));
             Ok(())
         }
         None => measure(&cli.run),
         Some(Command::Profile { cell, seconds, out }) => flame_graph(&cell, seconds, &out),
-        Some(Command::Floor { port, data }) => {
-            TcpListener::bind(("127.0.0.1", port)).and_then(|listener| floor::serve(listener, data))
-        }
+        Some(Command::Ladder { top, only, seconds, data }) => keep_data_in(&data)
+            .and_then(|()| Ladder { top: top as usize, time: Duration::from_secs_f64(seconds), only }.run()),
+        Some(Command::Compare(options)) => compare(options),
+        Some(Command::Floor { ports, node, data }) => serve_floor(&ports, node, data),
         Some(Command::ClientJob { words }) => client_job(&words),
     };
     match result {
@@ -174,6 +224,42 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn compare(options: Compare) -> io::Result<()> {
+    let Compare { records, round_trips, replicas, mut partitions, limit, tools_only, data, results } =
+        options;
+    if replicas.iter().any(|count| ![1, 3].contains(count)) || partitions.contains(&0) {
+        return Err(io::Error::other("a topic has 1 or 3 replicas, and at least one partition"));
+    }
+    // Without Apache Kafka's jars this ends the run and says how to get them, before any cell fails for that reason.
+    setup::class_path(setup::KAFKA);
+    data.as_deref().map_or(Ok(()), keep_data_in)?;
+    partitions.sort_unstable();
+    let (limit, others) = (Duration::from_secs(limit), !tools_only);
+    Comparison { records, round_trips, replicas, partitions, limit, others }.run(&begin_results(results)?)
+}
+
+fn begin_results(dir: Option<PathBuf>) -> io::Result<Results> {
+    let words: Vec<String> = std::env::args().skip(1).collect();
+    Results::begin(&dir.unwrap_or_else(|| setup::root().join("bench/results")), &words.join(" "))
+}
+
+/// All servers get their directories in this one.
+fn keep_data_in(dir: &std::path::Path) -> io::Result<()> {
+    if !dir.is_dir() {
+        return Err(io::Error::other(format!("--data {} is no directory", dir.display())));
+    }
+    tempfile::env::override_temp_dir(dir).map_err(|_| io::Error::other("the directory is set already"))
+}
+
+fn serve_floor(ports: &[u16], node: usize, data: PathBuf) -> io::Result<()> {
+    if node >= ports.len() {
+        return Err(io::Error::other(format!("node {node} has no port")));
+    }
+    let mut others: Vec<_> = ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))).collect();
+    let listener = TcpListener::bind(others.remove(node))?;
+    floor::serve(listener, data, floor::Place { node, others })
 }
 
 fn client_job(words: &[String]) -> io::Result<()> {
@@ -196,11 +282,14 @@ enum Other {
     /// Clean and unclean restarts. They share the same data.
     Restart,
     ReplicatedLatency(u64),
+    Rack,
+    IdleReplicated(usize),
     Client(clients::Cell),
     ClientLatency,
 }
 
-fn other_cells() -> Vec<(String, Other)> {
+/// `partitions` replaces the number of partitions of the idle cluster.
+fn other_cells(partitions: Option<usize>) -> Vec<(String, Other)> {
     let latency = RATES.map(|rate| (format!("latency-{rate}"), Other::Latency(rate)));
     let idle = idle::CELLS.map(|(p, c)| (format!("idle-{p}p-{c}c"), Other::Idle(p, c)));
     let mut cells = Vec::from(latency);
@@ -211,9 +300,12 @@ fn other_cells() -> Vec<(String, Other)> {
     cells.push(("groups-failover".to_owned(), Other::GroupsFailover));
     cells.push(("startup".to_owned(), Other::Startup));
     cells.extend(idle);
+    let partitions = partitions.unwrap_or(idle::REPLICATED_PARTITIONS);
+    cells.push((format!("idle-replicated-{partitions}p"), Other::IdleReplicated(partitions)));
     cells.push(("restart".to_owned(), Other::Restart));
     let replicated = format!("replicated-latency-{REPLICATED_RATE}");
     cells.push((replicated, Other::ReplicatedLatency(REPLICATED_RATE)));
+    cells.push(("replicated-rack".to_owned(), Other::Rack));
     cells.extend(clients::table().into_iter().map(|cell| (cell.to_string(), Other::Client(cell))));
     cells.push(("client-latency-1000".to_owned(), Other::ClientLatency));
     cells
@@ -271,13 +363,13 @@ impl Run {
             Other::Tls => What::Tls,
             Other::Groups | Other::GroupsFailover => What::Groups,
             Other::Startup => What::Startup,
-            Other::Idle(..) => What::Idle,
+            Other::Idle(..) | Other::IdleReplicated(_) => What::Idle,
             Other::Restart => What::Restart,
-            Other::ReplicatedLatency(_) => What::Replicated,
+            Other::ReplicatedLatency(_) | Other::Rack => What::Replicated,
             Other::Client(_) | Other::ClientLatency => What::Client,
         };
         let chosen = |(name, other): &(String, Other)| self.wants(what(*other)) && self.named(name);
-        other_cells().into_iter().filter(chosen).collect()
+        other_cells(self.partitions).into_iter().filter(chosen).collect()
     }
 }
 
@@ -322,9 +414,7 @@ fn measure(run: &Run) -> io::Result<()> {
     let _pinned = Pinned::to(run.placement)?;
     let mut sides = vec![Side::Ours];
     sides.extend(run.vs.iter().filter(|_| !run.alone));
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let dir = run.results.clone().unwrap_or_else(|| setup::root().join("bench/results"));
-    let results = Results::begin(&dir, &words.join(" "))?;
+    let results = begin_results(run.results.clone())?;
     let mut bench = Bench { placement: run.placement, sides, results, section: "" };
     let (plan, others) = (run.plan(), run.others());
     let (replicated, cells): (Vec<Cell>, Vec<Cell>) =
@@ -340,7 +430,7 @@ fn measure(run: &Run) -> io::Result<()> {
         measure_other(&mut bench, &plan, &name, other)?;
     }
     if !replicated.is_empty() {
-        let sides = bench.without_floor();
+        let sides = bench.sides.clone();
         let clusters = clusters(&sides)?;
         for cell in &replicated {
             let rounds = requests::run(cell, &plan, &clusters)?;
@@ -393,9 +483,16 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
             bench.show(&RESTART, "restart-unclean", &sides, &unclean)
         }
         Other::ReplicatedLatency(rate) => {
-            let sides = bench.without_floor();
             let rounds = latency::run(rate, plan, &clusters(&sides)?)?;
             bench.show(&REPLICATED_LATENCY, name, &sides, &rounds)
+        }
+        Other::Rack => {
+            let sides = bench.without_floor();
+            bench.show(&RACK, name, &sides, &rack::run(plan, &sides)?)
+        }
+        Other::IdleReplicated(partitions) => {
+            let sides = bench.without_floor();
+            bench.show(&IDLE, name, &sides, &idle::replicated(partitions, plan, &sides)?)
         }
         Other::Client(cell) => {
             let rounds = clients::run(&cell, plan, &Server::start(Side::Ours)?)?;
