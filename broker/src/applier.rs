@@ -100,8 +100,8 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
         change.partition.end_waits();
     }
     if !delta.changes.topics_deleted.is_empty() {
-        ctx.groups.topics_deleted();
-        ctx.share_states.topics_deleted();
+        ctx.groups.topics_deleted(delta);
+        ctx.share_states.topics_deleted(delta);
     }
 }
 

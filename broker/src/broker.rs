@@ -282,6 +282,15 @@ impl Broker {
         self.ctx.metadata.wait_for(offset).await;
     }
 
+    /// Returns when a coordinator has freed much memory, which the allocator may still keep.
+    pub async fn memory_freed(&self) {
+        tokio::select! {
+            () = self.ctx.groups.memory_freed() => {}
+            () = self.ctx.transactions.memory_freed() => {}
+            () = self.ctx.share_states.memory_freed() => {}
+        }
+    }
+
     /// Completes when all log directories have failed.
     pub async fn failed(&self) {
         let mut failures = self.ctx.replicas.dir_failures();

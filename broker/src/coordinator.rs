@@ -21,10 +21,15 @@ mod reply;
 mod runtime;
 pub(crate) mod timers;
 
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::Arc;
+
 use bytes::{Bytes, BytesMut};
 use protocol::ErrorCode;
 use protocol::wire::DecodeError;
 use storage::{ProducerArgs, VerificationGuard};
+use uuid::Uuid;
 
 use crate::transaction_marker::TransactionMarker;
 
@@ -55,11 +60,17 @@ pub trait Shard: Send + Sized + 'static {
     /// The log has been read up to `end_offset`. The shard is ready for use.
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
 
+    /// Topics were deleted. The next [`Shard::drop_deleted_topics`] must look at them.
+    fn note_deleted(&mut self, _topics: &DeletedTopics) {}
+
     /// Removes what the shard keeps for topics that are deleted. The runtime calls it after the load and after each deletion of
-    /// topics, and again after an error.
+    /// topics, and again after an error. Only the call after the load looks at all topics.
     fn drop_deleted_topics(&mut self, _cx: &mut Cx<'_, Self::Response>) -> Result<(), ErrorCode> {
         Ok(())
     }
+
+    /// Frees the room in maps that have lost most of their entries. Returns whether much of the shard's state has gone.
+    fn shrink(&mut self) -> bool;
 
     /// The leadership is lost. Every parked request gets `error`.
     fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Self::Response)>);
@@ -70,6 +81,24 @@ pub trait Shard: Send + Sized + 'static {
     /// Processes the high watermark and due timers. The runtime calls it after
     /// each use of the shard, when the high watermark moves, and when timers are due.
     fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
+}
+
+/// Topics that were deleted together. Other topics may have their names by now.
+#[derive(Debug, Default)]
+pub struct DeletedTopics {
+    /// Their names.
+    pub names: Vec<Arc<str>>,
+    /// Their ids, as far as they are known.
+    pub ids: Vec<Uuid>,
+}
+
+/// Frees the room of a map that is three quarters empty, and returns whether it was. The removals have paid for the copy.
+pub(crate) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V>) -> bool {
+    let is_sparse = map.capacity() > 32 && map.len() < map.capacity() / 4;
+    if is_sparse {
+        map.shrink_to(2 * map.len());
+    }
+    is_sparse
 }
 
 /// The context of one call to a shard.

@@ -29,6 +29,7 @@ mod consumer;
 mod coordinator;
 mod hash_order;
 mod member_memory;
+mod name_counts;
 mod newer;
 mod offsets;
 mod records;
@@ -36,6 +37,7 @@ mod shard;
 mod share;
 mod streams;
 mod subscription;
+mod topic_changes;
 mod topic_identity;
 mod uncommitted;
 

@@ -272,9 +272,7 @@ impl Probe {
         snapshot.dirs = ctx.replicas.dirs().iter().map(DirSnapshot::of).collect();
         snapshot.fetch_sessions = ctx.sessions.size();
         snapshot.fetch_session_evictions = ctx.sessions.evictions();
-        for group in ctx.groups.list().unwrap_or_default() {
-            *snapshot.groups.entry((group.group_type, group.state)).or_default() += 1;
-        }
+        snapshot.groups = ctx.groups.counts();
         snapshot.transactions = transactions(&ctx, &snapshot.partitions);
         snapshot.shares = ctx.shares.snapshot();
         snapshot.waiting_produces = self.metrics.waiting(ApiKey::PRODUCE);

@@ -1,12 +1,14 @@
 //! This process on its machine: the limits of memory and file descriptors, and the file of the program.
 
+use std::convert::Infallible;
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
-use broker::Capacity;
+use broker::{Broker, Capacity};
 
 pub(crate) use crate::platform::unload_code;
-use crate::platform::{memory_limit, raise_open_files};
+use crate::platform::{memory_limit, raise_open_files, trim_heap};
 
 /// Requests in flight may use one part in this many of the memory.
 const REQUEST_SHARE: u64 = 4;
@@ -14,6 +16,8 @@ const REQUEST_SHARE: u64 = 4;
 const MIN_REQUEST_BYTES: u64 = 32 * 1024 * 1024;
 /// Of eight file descriptors, connections may use six and segments one. The last one is for everything else.
 const EIGHTHS_FOR_CONNECTIONS: usize = 6;
+/// The shards of a coordinator free their memory at about the same time. After this pause, one look at the heap serves all.
+const TRIM_PAUSE: Duration = Duration::from_secs(1);
 
 /// Raises the limit of open files as far as the system allows, like a JVM. Gives segments their part of it, and returns
 /// the limits for the broker.
@@ -24,6 +28,17 @@ pub(crate) fn capacity() -> Capacity {
     Capacity {
         request_bytes: usize::try_from(request_bytes).unwrap_or(usize::MAX),
         files: eighth * EIGHTHS_FOR_CONNECTIONS,
+    }
+}
+
+/// Gives memory back to the system whenever the broker has freed much.
+pub(crate) async fn give_back_memory(broker: Option<&Broker>) -> Infallible {
+    let Some(broker) = broker else { return std::future::pending().await };
+    loop {
+        broker.memory_freed().await;
+        tokio::time::sleep(TRIM_PAUSE).await;
+        // This fails only while the runtime stops.
+        let _ = tokio::task::spawn_blocking(trim_heap).await;
     }
 }
 

@@ -233,6 +233,7 @@ async fn serve(
         }
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
         () = dirs_failed(broker.as_ref()) => Err(NodeError::NoLogDir),
+        never = machine::give_back_memory(broker.as_ref()) => match never {},
     };
     wait_for_turn(shared.siblings).await;
     if let Some(broker) = broker {

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use dashmap::DashMap;
+use metadata::delta::MetadataDelta;
 use parking_lot::{Mutex, MutexGuard};
 use protocol::ErrorCode;
 use protocol::batch::{BatchBuilder, NO_SEQUENCE};
@@ -26,7 +27,10 @@ use tokio_util::sync::CancellationToken;
 use crate::patient_lock;
 
 use super::partition::partition_for;
-use super::{Appended, Cx, Entry, Load, Now, Reply, Shard, ShardLog, Token, TopicLog, TransactionalBatch};
+use super::{
+    Appended, Cx, DeletedTopics, Entry, Load, Now, Reply, Shard, ShardLog, Token, TopicLog,
+    TransactionalBatch,
+};
 
 /// How long a request waits for the lock of a shard while the disk responds.
 const LOCK_PATIENCE: Duration = Duration::from_millis(500);
@@ -45,6 +49,7 @@ pub struct Coordinator<S: Shard> {
     /// (tick, partition): the time of the next timer of each shard.
     alarms: Mutex<BTreeSet<(i64, i32)>>,
     alarm_changed: Notify,
+    memory_freed: Notify,
 }
 
 pub(crate) struct Cell<S: Shard> {
@@ -54,6 +59,8 @@ pub(crate) struct Cell<S: Shard> {
     taken_in: AtomicI64,
     /// Topics were deleted, and the shard has not looked at that yet.
     has_deleted_topics: AtomicBool,
+    /// These topics. They are here before `has_deleted_topics` is set.
+    deleted_topics: Mutex<Vec<Arc<DeletedTopics>>>,
     inner: Mutex<Inner<S>>,
 }
 
@@ -161,6 +168,7 @@ impl<S: Shard> Coordinator<S> {
             started: Instant::now(),
             alarms: Mutex::new(BTreeSet::new()),
             alarm_changed: Notify::new(),
+            memory_freed: Notify::new(),
         })
     }
 
@@ -187,6 +195,11 @@ impl<S: Shard> Coordinator<S> {
                 () = sleep_until(wake) => self.fire_alarms().await,
             }
         }
+    }
+
+    /// Returns when a shard, or much of its state, has gone since the last call.
+    pub async fn memory_freed(&self) {
+        self.memory_freed.notified().await;
     }
 
     async fn fire_alarms(&self) {
@@ -322,6 +335,7 @@ impl<S: Shard> Coordinator<S> {
         let mut answers = Vec::new();
         if let CellState::Active { shard, .. } = state {
             shard.unload(ErrorCode::NOT_COORDINATOR, &mut answers);
+            self.memory_freed.notify_one();
         }
         self.release(&cell, inner, answers);
     }
@@ -336,8 +350,17 @@ impl<S: Shard> Coordinator<S> {
     }
 
     /// Topics were deleted. Each shard drops them as soon as its lock is free. This method never waits for a lock.
-    pub fn topics_deleted(&self) {
+    pub fn topics_deleted(&self, delta: &MetadataDelta) {
+        let deleted = delta.changes.topics_deleted.iter();
+        let (ids, names) = deleted.map(|(id, topic)| (*id, Arc::from(topic.0.name.as_str()))).unzip();
+        self.drop_topics(DeletedTopics { names, ids });
+    }
+
+    /// Like [`Coordinator::topics_deleted`], without a change of the metadata.
+    pub(crate) fn drop_topics(&self, topics: DeletedTopics) {
+        let topics = Arc::new(topics);
         for cell in self.cells() {
+            cell.deleted_topics.lock().push(topics.clone());
             cell.has_deleted_topics.store(true, Ordering::SeqCst);
             self.catch_up(&cell);
         }
@@ -407,6 +430,8 @@ impl<S: Shard> Coordinator<S> {
         let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, answers: &mut answers };
         let is_due = inner.drop_again.is_some_and(|at| at <= cx.now.ticks_ms);
         if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_due {
+            let deleted = std::mem::take(&mut *cell.deleted_topics.lock());
+            deleted.iter().for_each(|topics| shard.note_deleted(topics));
             let failed = shard.drop_deleted_topics(&mut cx).err();
             if let Some(error) = failed.filter(|_| inner.drop_again.is_none()) {
                 let (partition, error) = (cell.partition, error.name());
@@ -420,6 +445,9 @@ impl<S: Shard> Coordinator<S> {
         }
         shard.settle(high_watermark, &mut cx);
         cell.taken_in.store(high_watermark, Ordering::SeqCst);
+        if shard.shrink() {
+            self.memory_freed.notify_one();
+        }
         // An alarm that is too early costs only one look at the shard, so the alarm does not move to a later time.
         if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.drop_again).min()
             && inner.alarm.is_none_or(|at| next < at)
@@ -453,6 +481,8 @@ impl<S: Shard> Coordinator<S> {
         {
             let Some(mut inner) = cell.inner.try_lock() else { return };
             if !matches!(inner.state, CellState::Active { .. }) {
+                // After its load, a shard looks at all topics.
+                cell.deleted_topics.lock().clear();
                 return;
             }
             let answers = self.settle(cell, &mut inner);
@@ -479,6 +509,7 @@ impl<S: Shard> Cell<S> {
             high_watermark: AtomicI64::new(0),
             taken_in: AtomicI64::new(0),
             has_deleted_topics: AtomicBool::new(false),
+            deleted_topics: Mutex::default(),
             inner: Mutex::new(Inner {
                 state: CellState::Resigned { epoch: -1 },
                 waiting: HashMap::new(),

@@ -55,6 +55,13 @@ impl<K: Clone + Eq + Hash> Timers<K> {
         }
     }
 
+    /// Frees the room of timers that have ended, if most have.
+    pub(crate) fn shrink(&mut self) {
+        if super::shrink(&mut self.armed) | super::shrink(&mut self.keys) {
+            self.heap.shrink_to(2 * self.heap.len());
+        }
+    }
+
     /// Whether the timer of `key` is running.
     pub(crate) fn is_set(&self, key: &K) -> bool {
         self.armed.contains_key(key)

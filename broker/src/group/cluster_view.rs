@@ -12,6 +12,7 @@ use crate::metadata_source::SourceRules;
 
 use super::consumer::Settings;
 use super::newer::View;
+use super::topic_changes::{Followed, TopicChanges};
 use super::topic_identity::KnownTopics;
 use super::{Now, TopicLookup, share, streams};
 
@@ -22,7 +23,7 @@ pub(crate) struct ClusterView {
     pub(super) known: RwLock<KnownTopics>,
     /// Takes the names of topics that have offsets, and whose deletion the source of the metadata must confirm.
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
-    topics_changed: AtomicI64,
+    changes: RwLock<TopicChanges>,
     topics_created: AtomicI64,
 }
 
@@ -41,25 +42,35 @@ impl ClusterView {
             rules,
             missing: OnceLock::new(),
             topics,
-            topics_changed: AtomicI64::new(-1),
+            changes: RwLock::new(TopicChanges::new()),
             topics_created: AtomicI64::new(-1),
         }
     }
 
-    /// The metadata has changed. The groups look at their topics again when their next heartbeats come.
+    /// The metadata has changed. The groups whose topics have changed look at them again when their next heartbeats come.
     pub(super) fn note(&self, delta: &MetadataDelta) {
         let (changes, offset) = (&delta.changes, delta.after().provenance.last_offset);
         if !changes.topics_created.is_empty() {
             self.topics_created.store(offset, Ordering::Release);
         }
-        if !changes.partitions.is_empty() || !changes.topics_deleted.is_empty() {
-            self.topics_changed.store(offset, Ordering::Release);
-        }
+        let changed = changes.partitions.keys().filter_map(|id| delta.after().topics.by_id(*id));
+        let deleted = changes.topics_deleted.values().map(|topic| topic.0.name.as_str());
+        self.changes.write().note(changed.map(|topic| topic.name.as_str()).chain(deleted), offset);
     }
 
+    /// The cluster, for somebody to whom all topics matter.
     pub(super) fn look(&self) -> Seen {
+        self.look_for(&mut Followed::default(), |_| true)
+    }
+
+    /// The cluster, for a group that has followed the changes so far. `matters` tells whether it depends on any of some topics.
+    pub(super) fn look_for(
+        &self,
+        followed: &mut Followed,
+        matters: impl FnOnce(&[Arc<str>]) -> bool,
+    ) -> Seen {
         // The order matters: a change that is noted must be in the metadata.
-        let topics_changed = self.topics_changed.load(Ordering::Acquire);
+        let topics_changed = self.changes.read().follow(followed, matters);
         let topics_created = self.topics_created.load(Ordering::Acquire);
         Seen { metadata: self.topics.metadata(), topics_changed, topics_created }
     }

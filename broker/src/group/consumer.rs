@@ -42,6 +42,7 @@ use protocol::offsets::OffsetsRecord;
 use uuid::Uuid;
 
 use super::classic::ClassicGroup;
+use super::name_counts::NameCounts;
 use super::newer::{Applied, NewerGroup};
 
 pub use self::assignor::Assignor;
@@ -68,9 +69,9 @@ pub(crate) struct ConsumerGroup {
     /// The member that may still read each partition.
     holders: HashMap<(Uuid, i32), Arc<str>>,
     /// The number of members that name each topic.
-    topics: BTreeMap<Arc<str>, usize>,
+    topics: NameCounts,
     /// The number of members with each pattern.
-    patterns: BTreeMap<Arc<str>, usize>,
+    patterns: NameCounts,
     matches: BTreeMap<Arc<str>, Matches>,
     /// The log has a record that only brokers before 4.1 need. The next change deletes it.
     has_old_metadata: bool,
@@ -182,6 +183,8 @@ impl Refused {
 }
 
 impl NewerGroup for ConsumerGroup {
+    type Noted = Noted;
+
     fn new(id: Arc<str>) -> Self {
         Self {
             id,
@@ -192,8 +195,8 @@ impl NewerGroup for ConsumerGroup {
             static_members: HashMap::new(),
             targets: HashMap::new(),
             holders: HashMap::new(),
-            topics: BTreeMap::new(),
-            patterns: BTreeMap::new(),
+            topics: NameCounts::default(),
+            patterns: NameCounts::default(),
             matches: BTreeMap::new(),
             has_old_metadata: false,
             noted: Noted::default(),
@@ -254,6 +257,15 @@ impl NewerGroup for ConsumerGroup {
         Applied::Exists
     }
 
+    fn note(&mut self, noted: Noted) -> bool {
+        self.noted = noted;
+        false
+    }
+
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool {
+        topics.iter().any(|topic| self.is_subscribed_to(topic))
+    }
+
     fn tombstones(&self) -> Vec<OffsetsRecord> {
         self.tombstone_records()
     }
@@ -272,11 +284,6 @@ impl ConsumerGroup {
         }
     }
 
-    /// Keeps what a change has found out. The records of the change are written and applied.
-    pub(crate) fn note(&mut self, noted: Noted) {
-        self.noted = noted;
-    }
-
     /// The id as the maps hold it, so that its copies share the memory.
     fn key_of(&self, member_id: &str) -> Arc<str> {
         self.members.get_key_value(member_id).map_or_else(|| member_id.into(), |(id, _)| id.clone())
@@ -287,23 +294,15 @@ impl ConsumerGroup {
         if let Some(instance) = &metadata.instance_id {
             self.static_members.insert(instance.clone(), id.clone());
         }
-        for topic in &metadata.topics {
-            *self.topics.entry(topic.clone()).or_default() += 1;
-        }
-        if let Some(pattern) = metadata.pattern() {
-            *self.patterns.entry(pattern.clone()).or_default() += 1;
-        }
+        self.topics.add(&metadata.topics);
+        self.patterns.add(metadata.pattern());
         let before = std::mem::replace(&mut self.members.entry(id).or_default().metadata, metadata);
         self.forget_subscription(&before);
     }
 
     fn forget_subscription(&mut self, metadata: &MemberMetadata) {
-        let forget = |counts: &mut BTreeMap<Arc<str>, usize>, name: &Arc<str>| match counts.get_mut(name) {
-            Some(users) if *users > 1 => *users -= 1,
-            _ => drop(counts.remove(name)),
-        };
-        metadata.topics.iter().for_each(|topic| forget(&mut self.topics, topic));
-        metadata.pattern().into_iter().for_each(|pattern| forget(&mut self.patterns, pattern));
+        self.topics.remove(&metadata.topics);
+        self.patterns.remove(metadata.pattern());
     }
 
     fn set_current(&mut self, member_id: &str, current: Current) {

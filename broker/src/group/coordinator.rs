@@ -26,8 +26,8 @@ use super::cluster_view::ClusterView;
 use super::consumer::{Refused, look_up};
 use super::member_memory::MemberMemory;
 use super::shard::{
-    CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, ListedGroup, Shard,
-    ShardResponse, Wait,
+    CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, GroupCounts,
+    ListedGroup, Shard, ShardResponse, Wait,
 };
 use super::{ClientContext, GroupConfig, Groups, TopicLookup};
 
@@ -225,6 +225,16 @@ impl GroupCoordinator {
         group_id: &str,
     ) -> Result<DescribedConsumerGroup, (ErrorCode, Option<String>)> {
         self.describe_kind(group_id, CONSUMER, |shard| shard.describe_consumer(group_id))
+    }
+
+    /// The number of groups in the shards that are loaded, for the metrics.
+    pub(crate) fn counts(&self) -> GroupCounts {
+        let mut counts = GroupCounts::new();
+        for cell in self.cells() {
+            // A shard that is not available adds nothing.
+            let _ = self.with(&cell, |shard, _| (shard.count(&mut counts), None));
+        }
+        counts
     }
 
     /// All groups of this broker. Returns COORDINATOR_LOAD_IN_PROGRESS while a partition is being loaded.

@@ -20,6 +20,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::coordinator::shrink;
+
 use super::ClientContext;
 
 /// The parts of the limit, in the order in which a charge tries them: the largest charge, and the size in eighths.
@@ -81,6 +83,7 @@ impl Part {
                 _ => drop(self.held.remove(account)),
             }
         }
+        shrink(&mut self.held);
     }
 }
 

@@ -12,6 +12,9 @@ use super::Now;
 
 /// A group whose members get their assignment from the coordinator.
 pub(in crate::group) trait NewerGroup {
+    /// What a group remembers without a record.
+    type Noted;
+
     /// Creates a group without members. It exists once it has a record.
     fn new(id: Arc<str>) -> Self;
 
@@ -23,6 +26,13 @@ pub(in crate::group) trait NewerGroup {
 
     /// Applies a record of this group that is in the log.
     fn apply(&mut self, record: OffsetsRecord) -> Applied;
+
+    /// Keeps what a change has found out. The records of the change are written and applied. Returns whether this may change
+    /// the state that administrators see.
+    fn note(&mut self, noted: Self::Noted) -> bool;
+
+    /// Whether the assignment depends on any of these topics.
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool;
 
     /// The records that delete the group.
     fn tombstones(&self) -> Vec<OffsetsRecord>;
@@ -40,7 +50,7 @@ pub(crate) enum Applied {
 pub(crate) struct View<'a, Settings> {
     pub(crate) now: Now,
     pub(crate) metadata: &'a MetadataImage,
-    /// The offset of the last metadata that changed a topic.
+    /// The offset of the last metadata that may have changed a topic of the group.
     pub(crate) topics_changed: i64,
     /// The offset of the last metadata that created a topic.
     pub(crate) topics_created: i64,

@@ -2,6 +2,7 @@
 //!
 //! Invariants:
 //! - There is no entry for a group, a topic or a producer without an offset.
+//! - `readers` has a group under a topic exactly if the group has a committed or pending offset for it.
 //! - The offsets of a transaction are invisible until its marker.
 //! - If a transaction and a plain commit both wrote an offset for a partition, the later
 //!   record in the log wins, not the later marker. Compaction keeps the same record.
@@ -10,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use uuid::Uuid;
+
+use crate::coordinator::shrink;
 
 /// The committed offset of a group for one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +55,8 @@ pub(super) struct Offsets {
     pending: BTreeMap<i64, ByGroup>,
     /// Producers with pending offsets, by group.
     open: HashMap<Arc<str>, BTreeSet<i64>>,
+    /// Groups with offsets, by topic.
+    readers: BTreeMap<Arc<str>, BTreeSet<Arc<str>>>,
 }
 
 impl Offsets {
@@ -88,12 +93,41 @@ impl Offsets {
             .collect()
     }
 
-    /// All committed and pending offsets, with their groups and topics.
-    pub(super) fn by_topic(
+    /// The topics that have offsets.
+    pub(super) fn topics(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.readers.keys()
+    }
+
+    /// Whether any group has an offset for the topic.
+    pub(super) fn has_topic(&self, topic: &str) -> bool {
+        self.readers.contains_key(topic)
+    }
+
+    /// Calls `visit` with the group and the partition of each committed and pending offset of a topic.
+    pub(super) fn visit_topic(
         &mut self,
-    ) -> impl Iterator<Item = (&Arc<str>, &Arc<str>, &mut BTreeMap<i32, CommittedOffset>)> {
-        let all = self.committed.iter_mut().chain(self.pending.values_mut().flatten());
-        all.flat_map(|(group, topics)| topics.iter_mut().map(move |(topic, offsets)| (group, topic, offsets)))
+        topic: &str,
+        mut visit: impl FnMut(&Arc<str>, i32, &mut CommittedOffset),
+    ) {
+        for group in self.readers.get(topic).into_iter().flatten() {
+            let mut visit_in = |groups: &mut ByGroup| {
+                let offsets = groups.get_mut(group).and_then(|topics| topics.get_mut(topic));
+                offsets
+                    .into_iter()
+                    .flatten()
+                    .for_each(|(partition, offset)| visit(group, *partition, offset));
+            };
+            visit_in(&mut self.committed);
+            for producer in self.open.get(group).into_iter().flatten() {
+                self.pending.get_mut(producer).into_iter().for_each(&mut visit_in);
+            }
+        }
+    }
+
+    /// Frees the room of groups that have gone. Returns whether most have.
+    pub(super) fn shrink(&mut self) -> bool {
+        shrink(&mut self.open);
+        shrink(&mut self.committed)
     }
 
     /// The committed offset and the pending offsets of a partition.
@@ -115,7 +149,11 @@ impl Offsets {
         partition: i32,
         offset: CommittedOffset,
     ) -> Option<CommittedOffset> {
-        put(&mut self.committed, group, topic, partition, offset)
+        let before = put(&mut self.committed, group, topic, partition, offset);
+        if before.is_none() {
+            self.add_reader(group, topic);
+        }
+        before
     }
 
     /// Stores an offset from a commit in the open transaction of a producer.
@@ -129,12 +167,19 @@ impl Offsets {
     ) {
         put(self.pending.entry(producer_id).or_default(), group, topic, partition, offset);
         self.open.entry(group.clone()).or_default().insert(producer_id);
+        self.add_reader(group, topic);
     }
 
     /// Removes the committed and the pending offset of a partition. Returns the committed one.
     pub(super) fn remove(&mut self, group: &str, topic: &str, partition: i32) -> Option<CommittedOffset> {
         let before = take(&mut self.committed, group, topic, partition);
-        let Some(producers) = self.open.get_mut(group) else { return before };
+        self.remove_pending(group, topic, partition);
+        self.check_reader(group, topic);
+        before
+    }
+
+    fn remove_pending(&mut self, group: &str, topic: &str, partition: i32) {
+        let Some(producers) = self.open.get_mut(group) else { return };
         producers.retain(|producer| {
             let Some(groups) = self.pending.get_mut(producer) else { return false };
             take(groups, group, topic, partition);
@@ -147,7 +192,6 @@ impl Offsets {
         if producers.is_empty() {
             self.open.remove(group);
         }
-        before
     }
 
     /// Applies the marker of a transaction. Its offsets become visible, or are dropped. Returns the offsets that a later
@@ -191,9 +235,31 @@ impl Offsets {
                         });
                     }
                 }
+                self.check_reader(&group, &topic);
             }
         }
         replaced
+    }
+
+    fn add_reader(&mut self, group: &Arc<str>, topic: &str) {
+        match self.readers.get_mut(topic) {
+            Some(groups) => drop(groups.insert(group.clone())),
+            None => drop(self.readers.insert(topic.into(), BTreeSet::from([group.clone()]))),
+        }
+    }
+
+    /// Takes a group from the readers of a topic if its last offset for it has gone.
+    fn check_reader(&mut self, group: &str, topic: &str) {
+        let has_offsets = |topics: &GroupOffsets| topics.contains_key(topic);
+        if self.committed.get(group).is_some_and(has_offsets) || self.pending_of(group).any(has_offsets) {
+            return;
+        }
+        if let Some(groups) = self.readers.get_mut(topic)
+            && groups.remove(group)
+            && groups.is_empty()
+        {
+            self.readers.remove(topic);
+        }
     }
 
     fn pending_of<'a>(&'a self, group: &'a str) -> impl Iterator<Item = &'a GroupOffsets> {
@@ -286,7 +352,11 @@ mod tests {
         offsets.commit_pending(7, &group, "t", 0, offset(5, 10));
         offsets.commit_pending(8, &group, "t", 1, offset(5, 12));
         assert_eq!(offsets.partitions("g").len(), 2);
-        assert_eq!(offsets.by_topic().count(), 3);
+        offsets.commit_pending(9, &group, "aborted", 0, offset(5, 13));
+        let mut visited = Vec::new();
+        offsets.visit_topic("t", |_, _, offset| visited.push(offset.record_offset));
+        assert_eq!(visited, [1, 10, 12]);
+        offsets.end_transaction(9, false, 20);
         offsets.remove("g", "t", 0);
         assert!(offsets.has_open_transactions("g"));
         offsets.remove("g", "t", 1);

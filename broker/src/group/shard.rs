@@ -11,6 +11,7 @@
 //! - A group exists if it has offsets.
 
 mod charges;
+mod classic_groups;
 mod commits;
 mod consumers;
 mod expiry;
@@ -24,7 +25,7 @@ mod topic_ids;
 mod transactions;
 mod view;
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use protocol::ErrorCode;
@@ -32,14 +33,18 @@ use protocol::offsets::OffsetsRecord;
 use protocol::wire::DecodeError;
 
 use charges::Charges;
+use classic_groups::ClassicGroups;
 pub(super) use commits::FetchRequest;
 pub use commits::{CommitRequest, FetchedOffset, FetchedTopics, PartitionCommit};
 use served::ServedGroups;
 pub(super) use served::{CLASSIC, CONSUMER, SHARE, STREAMS};
+pub(super) use view::GroupCounts;
 pub use view::{DescribedGroup, DescribedMember, ListedGroup};
 
 use crate::coordinator::timers::Timers;
-use crate::coordinator::{self, Appended, Entry, Now, StoredRecord, Token, TransactionalBatch, write_error};
+use crate::coordinator::{
+    self, Appended, DeletedTopics, Entry, Now, StoredRecord, Token, TransactionalBatch, write_error,
+};
 
 use super::classic::{AfterWrite, ClassicGroup, Effect, JoinReply, Settings, SyncReply, Timer};
 use super::cluster_view::ClusterView;
@@ -107,12 +112,14 @@ enum Deferred {
 pub struct Shard {
     config: Arc<GroupConfig>,
     cluster: Arc<ClusterView>,
-    groups: HashMap<Arc<str>, ClassicGroup>,
+    groups: ClassicGroups,
     consumers: ServedGroups<ConsumerGroup>,
     shares: ServedGroups<ShareGroup>,
     streams: ServedGroups<StreamsGroup>,
     charges: Charges,
     offsets: Offsets,
+    /// The topics whose offsets may be those of a deleted topic. `None` means all, as after the load.
+    in_doubt: Option<BTreeSet<Arc<str>>>,
     without_id: WithoutId,
     /// The changes in `offsets` that can still be lost.
     uncommitted: Uncommitted,
@@ -174,13 +181,29 @@ impl coordinator::Shard for Shard {
         self.arm_retention(cx.now);
     }
 
+    fn note_deleted(&mut self, topics: &DeletedTopics) {
+        if let Some(in_doubt) = &mut self.in_doubt {
+            in_doubt.extend(topics.names.iter().filter(|name| self.offsets.has_topic(name)).cloned());
+        }
+    }
+
     fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         self.drop_lost_offsets(cx)?;
         self.write_topic_ids(cx)
     }
 
-    fn unload(mut self, error: ErrorCode, answers: &mut Vec<(Token, ShardResponse)>) {
-        for group in self.groups.values_mut() {
+    fn shrink(&mut self) -> bool {
+        self.timers.shrink();
+        self.charges.shrink();
+        self.groups.shrink()
+            | self.consumers.shrink()
+            | self.shares.shrink()
+            | self.streams.shrink()
+            | self.offsets.shrink()
+    }
+
+    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, ShardResponse)>) {
+        for mut group in self.groups.into_groups() {
             let mut out = Vec::new();
             group.unload(error, &mut out);
             for effect in out {
@@ -235,12 +258,13 @@ impl Shard {
         Self {
             config,
             cluster,
-            groups: HashMap::new(),
+            groups: ClassicGroups::default(),
             consumers: ServedGroups::default(),
             shares: ServedGroups::default(),
             streams: ServedGroups::default(),
             charges: Charges::new(memory),
             offsets: Offsets::default(),
+            in_doubt: None,
             without_id: WithoutId::new(),
             uncommitted: Uncommitted::default(),
             ending: VecDeque::new(),
@@ -324,10 +348,9 @@ impl Shard {
         event: impl FnOnce(&mut ClassicGroup, Now, &Settings, &mut Vec<Effect>) -> R,
     ) -> Option<R> {
         let settings = self.settings();
-        let group = self.groups.get_mut(id)?;
         let mut effects = Vec::new();
-        let before = group.state();
-        let result = event(group, cx.now, &settings, &mut effects);
+        let (before, result) =
+            self.groups.change(id, |group| (group.state(), event(group, cx.now, &settings, &mut effects)))?;
         if !effects.is_empty() {
             self.run(id, effects, cx);
         }
@@ -369,9 +392,9 @@ impl Shard {
                         Err(error) => Err(write_error(error)),
                     };
                     let settings = self.settings();
-                    let Some(group) = self.groups.get_mut(id) else { continue };
                     let mut more = Vec::new();
-                    group.written(after, outcome, cx.now, &settings, &mut more);
+                    self.groups
+                        .change(id, |group| group.written(after, outcome, cx.now, &settings, &mut more));
                     queue.extend(more);
                 }
             }

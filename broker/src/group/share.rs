@@ -25,6 +25,7 @@ use std::sync::Arc;
 use protocol::offsets::OffsetsRecord;
 
 use super::consumer::Partitions;
+use super::name_counts::NameCounts;
 use super::newer::{Applied, NewerGroup};
 
 pub(crate) use self::heartbeat::Beat;
@@ -41,6 +42,8 @@ pub(crate) struct ShareGroup {
     members: BTreeMap<Arc<str>, Member>,
     /// The partitions that each member should have.
     targets: HashMap<Arc<str>, Partitions>,
+    /// The number of members that name each topic.
+    topics: NameCounts,
     states: StatePartitions,
     noted: Noted,
 }
@@ -103,6 +106,8 @@ pub(crate) struct Change<T> {
 }
 
 impl NewerGroup for ShareGroup {
+    type Noted = Noted;
+
     fn new(id: Arc<str>) -> Self {
         Self {
             id,
@@ -111,6 +116,7 @@ impl NewerGroup for ShareGroup {
             assignment_epoch: 0,
             members: BTreeMap::new(),
             targets: HashMap::new(),
+            topics: NameCounts::default(),
             states: StatePartitions::default(),
             noted: Noted::default(),
         }
@@ -139,9 +145,16 @@ impl NewerGroup for ShareGroup {
             }
             OffsetsRecord::ShareGroup(_, None) => return Applied::IsGone,
             OffsetsRecord::ShareGroupMember(key, Some(value)) => {
-                self.member_mut(&key.member_id).metadata = MemberMetadata::from_record(value);
+                let metadata = MemberMetadata::from_record(value);
+                self.topics.add(&metadata.topics);
+                let before = std::mem::replace(&mut self.member_mut(&key.member_id).metadata, metadata);
+                self.topics.remove(&before.topics);
             }
-            OffsetsRecord::ShareGroupMember(key, None) => drop(self.members.remove(&*key.member_id)),
+            OffsetsRecord::ShareGroupMember(key, None) => {
+                if let Some(member) = self.members.remove(&*key.member_id) {
+                    self.topics.remove(&member.metadata.topics);
+                }
+            }
             OffsetsRecord::ShareGroupTarget(_, value) => {
                 self.assignment_epoch = value.map_or(0, |value| value.assignment_epoch);
             }
@@ -163,6 +176,15 @@ impl NewerGroup for ShareGroup {
         Applied::Exists
     }
 
+    fn note(&mut self, noted: Noted) -> bool {
+        self.noted = noted;
+        false
+    }
+
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool {
+        topics.iter().any(|topic| self.topics.contains_key(topic))
+    }
+
     fn tombstones(&self) -> Vec<OffsetsRecord> {
         self.tombstone_records()
     }
@@ -172,11 +194,6 @@ impl ShareGroup {
     /// The change that only answers.
     fn unchanged<T>(&self, answer: T) -> Change<T> {
         Change { records: Vec::new(), noted: self.noted, answer }
-    }
-
-    /// Keeps what a change has found out. The records of the change are written and applied.
-    pub(crate) fn note(&mut self, noted: Noted) {
-        self.noted = noted;
     }
 
     fn member_mut(&mut self, id: &str) -> &mut Member {

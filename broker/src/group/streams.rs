@@ -131,14 +131,6 @@ pub(crate) enum IfMissing {
 }
 
 impl StreamsGroup {
-    /// Keeps what a change has found out. The records of the change are written and applied.
-    pub(crate) fn note(&mut self, noted: Noted) {
-        self.noted = noted;
-        if self.members.is_empty() {
-            self.noted.shutdown_by = None;
-        }
-    }
-
     fn member_mut(&mut self, id: &str) -> &mut Member {
         let id = self.members.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
         self.members.entry(id).or_default()
@@ -146,6 +138,8 @@ impl StreamsGroup {
 }
 
 impl NewerGroup for StreamsGroup {
+    type Noted = Noted;
+
     fn new(id: Arc<str>) -> Self {
         Self {
             id,
@@ -203,6 +197,21 @@ impl NewerGroup for StreamsGroup {
             _ => {}
         }
         Applied::Exists
+    }
+
+    fn note(&mut self, noted: Noted) -> bool {
+        let configured = |noted: &Noted| noted.configured.as_ref().map(Arc::as_ptr);
+        let has_looked = configured(&self.noted) != configured(&noted);
+        self.noted = noted;
+        if self.members.is_empty() {
+            self.noted.shutdown_by = None;
+        }
+        has_looked
+    }
+
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool {
+        let required = self.topology.as_deref().map(topology::required_topics).unwrap_or_default();
+        topics.iter().any(|topic| required.contains(&**topic))
     }
 
     fn tombstones(&self) -> Vec<OffsetsRecord> {

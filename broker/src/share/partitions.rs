@@ -7,7 +7,7 @@
 //! Nobody tells the leader when an administrator changes the offsets of a group or deletes it, and a session can outlive its
 //! member. But the group has no members then. So the leader asks the share coordinator when somebody begins to fetch again.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -73,7 +73,8 @@ pub(crate) struct SharePartitions {
     pub(crate) sessions: ShareSessions,
     /// The sessions whose connection has ended. Only [`SharePartitions::run`] reads it.
     abandoned: tokio::sync::Mutex<mpsc::UnboundedReceiver<(Member, u64)>>,
-    open: DashMap<ShareKey, Arc<OnceCell<Arc<SharePartition>>>>,
+    /// By group. No group is without a partition.
+    open: DashMap<Arc<str>, OfGroup>,
     started: Instant,
     /// When the next lock of each share partition ends.
     alarms: Mutex<Timers<ShareKey>>,
@@ -196,15 +197,21 @@ impl SharePartitions {
 
     /// A share partition that is loaded already.
     pub(crate) fn get(&self, key: &ShareKey) -> Option<Arc<SharePartition>> {
-        self.open.get(key)?.get().cloned()
+        self.open.get(&key.group)?.get(&(key.topic, key.partition))?.get().cloned()
     }
 
     /// A share partition, which may have to be loaded first.
     pub(crate) async fn load(&self, key: &ShareKey) -> Result<Arc<SharePartition>, ErrorCode> {
-        let cell = self.open.entry(key.clone()).or_default().clone();
+        let place = (key.topic, key.partition);
+        let cell = self.open.entry(key.group.clone()).or_default().entry(place).or_default().clone();
         let loaded = cell.get_or_try_init(|| self.begin(key)).await.cloned();
         if loaded.is_err() {
-            self.open.remove_if(key, |_, cell| !cell.initialized());
+            self.open.remove_if_mut(&key.group, |_, open| {
+                if open.get(&place).is_some_and(|cell| !cell.initialized()) {
+                    open.remove(&place);
+                }
+                open.is_empty()
+            });
         }
         loaded
     }
@@ -238,7 +245,7 @@ impl SharePartitions {
         let is_replaced =
             state.state_epoch != state_epoch || state.start_offset < 0 || state.leader_epoch > leader_epoch;
         if is_replaced && self.get(&partition.key).is_some_and(|known| Arc::ptr_eq(&known, &partition)) {
-            self.forget(|key| *key == partition.key);
+            self.forget(&partition.key);
         }
     }
 
@@ -350,10 +357,12 @@ impl SharePartitions {
     /// What members do now, for the metrics.
     pub(crate) fn snapshot(&self) -> ShareSnapshot {
         let image = self.metadata.image();
-        let open = self.open.iter().filter_map(|entry| {
-            let partition = entry.value().get()?;
+        let cells: Vec<_> =
+            self.open.iter().flat_map(|group| Vec::from_iter(group.values().cloned())).collect();
+        let open = cells.iter().filter_map(|cell| {
+            let partition = cell.get()?;
             let (records, ranges) = partition.records.lock().as_ref()?.size();
-            let ShareKey { group, topic, partition } = entry.key().clone();
+            let ShareKey { group, topic, partition } = partition.key.clone();
             let topic = image.topics.by_id(topic)?.name.to_string();
             Some(SharePartitionSnapshot { group, topic, partition, records, ranges })
         });
@@ -385,7 +394,7 @@ impl SharePartitions {
                 let _ = write.await;
             }
             // An administrator can change the offsets of a group without members, and nobody tells the leaders.
-            this.sessions.if_unused(&group, || this.forget(|key| key.group == group));
+            this.sessions.if_unused(&group, || this.forget_of(&group, |_| true));
         });
     }
 
@@ -437,7 +446,7 @@ impl SharePartitions {
             );
             if error == ErrorCode::NOT_LEADER_OR_FOLLOWER {
                 // Somebody else has begun to lead, or the state was replaced. The next fetch loads it again.
-                self.forget(|key| *key == partition.key);
+                self.forget(&partition.key);
             }
         }
         written.map(|_: PartitionState| ())
@@ -446,20 +455,31 @@ impl SharePartitions {
     /// This broker no longer leads these partitions.
     pub(crate) fn resign(&self, lost: &HashSet<TopicPartition>) {
         if !lost.is_empty() && !self.open.is_empty() {
-            self.forget(|key| lost.contains(&(key.topic, key.partition)));
+            self.open.retain(|_, open| forget_in(open, |partition| lost.contains(partition)));
         }
     }
 
-    fn forget(&self, is_meant: impl Fn(&ShareKey) -> bool) {
-        self.open.retain(|key, cell| {
-            let goes = is_meant(key);
-            if let Some(partition) = cell.get().filter(|_| goes) {
-                partition.records.lock().take();
-                partition.waiters.wake_all();
-            }
-            !goes
-        });
+    fn forget(&self, key: &ShareKey) {
+        self.forget_of(&key.group, |partition| *partition == (key.topic, key.partition));
     }
+
+    fn forget_of(&self, group: &str, is_meant: impl Fn(&TopicPartition) -> bool) {
+        self.open.remove_if_mut(group, |_, open| !forget_in(open, is_meant));
+    }
+}
+
+/// The share partitions of one group, loaded or being loaded.
+type OfGroup = HashMap<TopicPartition, Arc<OnceCell<Arc<SharePartition>>>>;
+
+/// Forgets some partitions of a group. Returns whether any is left.
+fn forget_in(open: &mut OfGroup, is_meant: impl Fn(&TopicPartition) -> bool) -> bool {
+    for (_, cell) in open.extract_if(|partition, _| is_meant(partition)) {
+        if let Some(partition) = cell.get() {
+            partition.records.lock().take();
+            partition.waiters.wake_all();
+        }
+    }
+    !open.is_empty()
 }
 
 /// The search for a time has failed.

@@ -2,7 +2,7 @@
 //!
 //! Invariant: if the connection that opened a session ends, the session ends too, and other members get its records.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -20,7 +20,7 @@ pub(crate) const ENDS: i32 = -1;
 pub(crate) type TopicPartition = (Uuid, i32);
 
 /// A member of a share group.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Member {
     pub(crate) group: Arc<str>,
     pub(crate) id: Arc<str>,
@@ -57,7 +57,7 @@ struct Session {
 pub(crate) struct ShareSessions {
     /// `group.share.max.share.sessions`.
     limit: usize,
-    open: Mutex<HashMap<Member, Session>>,
+    open: Mutex<BTreeMap<Member, Session>>,
     /// The number of the next session. A number is never used again.
     next_number: AtomicU64,
     abandoned: mpsc::UnboundedSender<(Member, u64)>,
@@ -127,7 +127,8 @@ impl ShareSessions {
     /// Calls `then` if the group has no session. Meanwhile none can be opened.
     pub(super) fn if_unused(&self, group: &str, then: impl FnOnce()) {
         let open = self.open.lock();
-        if !open.keys().any(|member| *member.group == *group) {
+        let first = Member { group: group.into(), id: "".into() };
+        if open.range(first..).next().is_none_or(|(member, _)| *member.group != *group) {
             then();
         }
     }
@@ -158,7 +159,7 @@ impl ShareSessions {
 
 /// Takes the next request of a session.
 fn next<'a>(
-    open: &'a mut HashMap<Member, Session>,
+    open: &'a mut BTreeMap<Member, Session>,
     member: &Member,
     epoch: i32,
 ) -> Result<&'a mut Session, ErrorCode> {

@@ -18,9 +18,12 @@ use protocol::share_state::{
     SharePartitionKey, ShareSnapshotValue, ShareStateRecord, ShareUpdateValue, StateBatch,
 };
 use protocol::wire::DecodeError;
+use uuid::Uuid;
 
 use crate::config::{BrokerSettings, codec};
-use crate::coordinator::{self, Appended, Entry, Shard, StoredRecord, Token, write_error};
+use crate::coordinator::{
+    self, Appended, DeletedTopics, Entry, Shard, StoredRecord, Token, shrink, write_error,
+};
 use crate::metadata_cache::MetadataCache;
 
 use super::ranges::Ranges;
@@ -110,6 +113,10 @@ struct Cut {
 pub(crate) struct StateShard {
     common: Arc<ShareStates>,
     kept: HashMap<ShareKey, Kept>,
+    /// The keys of `kept`, by topic.
+    by_topic: BTreeMap<Uuid, BTreeSet<ShareKey>>,
+    /// The topics that may be deleted. `None` means all, as after the load.
+    in_doubt: Option<BTreeSet<Uuid>>,
     /// The last snapshot of each state, in the order of the log.
     snapshots: BTreeSet<(i64, ShareKey)>,
     /// By the offset that commits them, and a unique number.
@@ -131,6 +138,8 @@ impl Shard for StateShard {
         Self {
             common: common.clone(),
             kept: HashMap::new(),
+            by_topic: BTreeMap::new(),
+            in_doubt: None,
             snapshots: BTreeSet::new(),
             waiting: BTreeMap::new(),
             end_offset: 0,
@@ -154,13 +163,26 @@ impl Shard for StateShard {
         (self.end_offset, self.high_watermark) = (end_offset, high_watermark);
     }
 
+    fn note_deleted(&mut self, topics: &DeletedTopics) {
+        if let Some(in_doubt) = &mut self.in_doubt {
+            in_doubt.extend(topics.ids.iter().filter(|id| self.by_topic.contains_key(id)));
+        }
+    }
+
     fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
-        let keys = self.kept.keys().filter(|key| self.common.metadata.is_topic_deleted(key.topic));
+        let in_doubt = self.in_doubt.get_or_insert_with(|| self.by_topic.keys().copied().collect());
+        let deleted = in_doubt.iter().filter(|id| self.common.metadata.is_topic_deleted(**id));
+        let keys = deleted.filter_map(|id| self.by_topic.get(id)).flatten();
         let records: Vec<_> = keys.map(|key| ShareStateRecord::Snapshot(stored_key(key), None)).collect();
         for chunk in records.chunks(SNAPSHOTS_AT_ONCE) {
             self.write(chunk.to_vec(), cx)?;
         }
+        self.in_doubt = Some(BTreeSet::new());
         Ok(())
+    }
+
+    fn shrink(&mut self) -> bool {
+        shrink(&mut self.kept)
     }
 
     fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Answer)>) {
@@ -308,7 +330,15 @@ impl StateShard {
                 if let Some(before) = &before {
                     self.snapshots.remove(&(before.snapshot_at, key.clone()));
                 }
-                let Some(value) = value else { return };
+                let of_topic = self.by_topic.entry(key.topic).or_default();
+                let Some(value) = value else {
+                    of_topic.remove(&key);
+                    if of_topic.is_empty() {
+                        self.by_topic.remove(&key.topic);
+                    }
+                    return;
+                };
+                of_topic.insert(key.clone());
                 let highest = before.map_or(0, |before| before.highest_leader).max(value.leader_epoch);
                 let kept = Kept {
                     snapshot_epoch: value.snapshot_epoch,

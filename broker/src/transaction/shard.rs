@@ -11,7 +11,7 @@
 //! - One write at a time for each id.
 //! - A transaction that is decided has an order, or one is due when the log has committed what was loaded.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
 use planted::Bug;
@@ -20,7 +20,7 @@ use protocol::batch::NO_SEQUENCE;
 use protocol::transactions::{decode_key, decode_value};
 use protocol::wire::DecodeError;
 
-use crate::coordinator::{self, Shard, StoredRecord, Token, write_error};
+use crate::coordinator::{self, Shard, StoredRecord, Token, shrink, write_error};
 
 use super::records;
 use super::state::{End, Init, Next, Outcome, Partitions, Producer, State, Transaction, TransactionVersion};
@@ -78,6 +78,8 @@ const TOMBSTONES_PER_BATCH: usize = 1_000;
 pub(crate) struct TransactionShard {
     common: Arc<Transactions>,
     transactions: HashMap<Arc<str>, Transaction>,
+    /// The ids whose transaction is open. Only these can be late.
+    open: BTreeSet<Arc<str>>,
     /// The number of the order for each transaction that is ending.
     orders: HashMap<Arc<str>, u64>,
     held: HashMap<Arc<str>, Vec<Held>>,
@@ -105,6 +107,7 @@ impl Shard for TransactionShard {
         Self {
             common: common.clone(),
             transactions: HashMap::new(),
+            open: BTreeSet::new(),
             orders: HashMap::new(),
             held: HashMap::new(),
             hold_ends: VecDeque::new(),
@@ -132,6 +135,10 @@ impl Shard for TransactionShard {
     fn loaded(&mut self, end_offset: i64, high_watermark: i64, _cx: &mut Cx<'_>) {
         self.high_watermark = high_watermark;
         self.loaded_end = Some(end_offset);
+    }
+
+    fn shrink(&mut self) -> bool {
+        shrink(&mut self.transactions)
     }
 
     fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Answer)>) {
@@ -358,7 +365,7 @@ impl TransactionShard {
                     epoch = next.producer.epoch,
                     "transaction"
                 );
-                self.arm(next.state, cx);
+                self.arm(&id, next.state, cx);
                 self.transactions.insert(id.clone(), *next);
                 self.order_markers(&id, cx);
                 self.release(&id, cx);
@@ -392,7 +399,7 @@ impl TransactionShard {
     fn resume(&mut self, cx: &Cx<'_>) {
         let ids: Vec<_> = self.transactions.iter().map(|(id, current)| (id.clone(), current.state)).collect();
         for (id, state) in ids {
-            self.arm(state, cx);
+            self.arm(&id, state, cx);
             self.order_markers(&id, cx);
         }
     }
@@ -417,10 +424,13 @@ impl TransactionShard {
     }
 
     /// Starts the timers that an id in this state needs.
-    fn arm(&mut self, state: State, cx: &Cx<'_>) {
+    fn arm(&mut self, id: &Arc<str>, state: State, cx: &Cx<'_>) {
         let config = &self.common.config;
         if state == State::Ongoing {
             self.next_abort_ms.get_or_insert(cx.now.ticks_ms + config.abort_interval_ms);
+            self.open.insert(id.clone());
+        } else {
+            self.open.remove(id);
         }
         self.next_expiry_ms.get_or_insert(cx.now.ticks_ms + config.expiry_interval_ms);
     }
@@ -428,7 +438,7 @@ impl TransactionShard {
     fn abort_late(&mut self, cx: &mut Cx<'_>) {
         let cluster = self.common.version();
         let mut late = Vec::new();
-        for (id, transaction) in &self.transactions {
+        for (id, transaction) in self.open.iter().filter_map(|id| self.transactions.get_key_value(id)) {
             if transaction.is_late(cx.now.wall_ms) {
                 late.push((id.clone(), transaction.fenced(cluster, cx.now.wall_ms)));
             }
@@ -443,7 +453,7 @@ impl TransactionShard {
                 tracing::warn!(id = &*id, error = error.name(), "cannot abort a transaction now");
             }
         }
-        if self.transactions.values().any(|transaction| transaction.state == State::Ongoing) {
+        if !self.open.is_empty() {
             self.next_abort_ms = Some(cx.now.ticks_ms + self.common.config.abort_interval_ms);
         }
     }

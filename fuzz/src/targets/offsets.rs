@@ -11,6 +11,7 @@ use broker::group::{
     Appended, CommitRequest, GroupConfig, GroupCoordinator, PartitionCommit, TopicLog, TopicLookup,
 };
 use bytes::BytesMut;
+use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
@@ -102,6 +103,6 @@ fn partition(bytes: &[u8]) {
         ));
         drop(groups.delete_group(&group.group_id));
     }
-    groups.topics_deleted();
+    groups.topics_deleted(&MetadataDelta::new(MetadataImage::empty()));
     groups.resign(0, None);
 }

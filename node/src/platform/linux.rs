@@ -88,6 +88,16 @@ pub(crate) fn unload_code() {
     }
 }
 
+/// Gives the free memory of the allocator back to the system. By itself, glibc does that only at the end of a heap.
+pub(crate) fn trim_heap() {
+    #[cfg(target_env = "gnu")]
+    #[expect(unsafe_code, reason = "the standard library has no call for this")]
+    // SAFETY: any thread may make this call at any time, and it touches no memory that is in use.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 /// The start and the length of a range, if this line of `/proc/self/maps` is for code of `program`.
 fn code_of(line: &str, program: &Path) -> Option<(usize, usize)> {
     let mut words = line.split_ascii_whitespace();

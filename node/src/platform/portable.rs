@@ -58,3 +58,6 @@ pub(crate) fn memory_limit() -> u64 {
 
 /// The code stays in memory until the system needs the room.
 pub(crate) fn unload_code() {}
+
+/// The allocator decides when free memory goes back to the system.
+pub(crate) fn trim_heap() {}

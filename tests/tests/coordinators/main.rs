@@ -3,6 +3,7 @@
 mod applications;
 mod consumer_groups;
 mod deleted_topics;
+mod expired_groups;
 mod group_requests;
 mod group_rules;
 mod late_requests;

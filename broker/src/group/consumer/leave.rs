@@ -58,15 +58,38 @@ impl ConsumerGroup {
             return Change { records, alarms, classic: Some(Box::new(classic)), ..self.unchanged(answer) };
         }
         let mut records: Vec<_> = gone.iter().flat_map(|id| self.removal(id)).collect();
-        let subscriptions = Subscriptions::of(self, gone.iter().copied(), None, &self.matches);
-        let unused = self.matches.keys().filter(|pattern| !subscriptions.has_pattern(pattern));
-        records.extend(unused.map(|pattern| self.pattern_record(pattern, None)));
-        records.push(self.epoch_record(self.epoch + 1, subscriptions.hash(view.metadata)));
+        let mut noted = self.noted;
+        let hash = if matches!(gone, [id] if self.keeps_hash_without(id, view)) {
+            self.metadata_hash
+        } else {
+            let subscriptions = Subscriptions::of(self, gone.iter().copied(), None, &self.matches);
+            let unused = self.matches.keys().filter(|pattern| !subscriptions.has_pattern(pattern));
+            records.extend(unused.map(|pattern| self.pattern_record(pattern, None)));
+            // The look of a heartbeat also deletes the old record.
+            if !self.has_old_metadata {
+                noted.checked_at = Some(view.metadata.provenance.last_offset);
+            }
+            subscriptions.hash(view.metadata)
+        };
+        records.push(self.epoch_record(self.epoch + 1, hash));
         Change {
             records,
+            noted,
             alarms: gone.iter().flat_map(|id| stop_timers(id)).collect(),
             ..self.unchanged(answer)
         }
+    }
+
+    /// Whether the hash is up to date, and the group subscribes to the same existing topics without this member. It looks only at
+    /// what the member names.
+    fn keeps_hash_without(&self, member_id: &str, view: &View<'_>) -> bool {
+        let Some(Member { metadata, .. }) = self.members.get(member_id) else { return false };
+        let stays =
+            |topic: &Arc<str>| view.metadata.topics.by_name(topic).is_none() || self.topics.is_shared(topic);
+        self.noted.checked_at.is_some_and(|at| at >= view.topics_changed)
+            && self.members.len() > 1
+            && metadata.pattern().is_none_or(|pattern| self.patterns.is_shared(pattern))
+            && metadata.topics.iter().all(stays)
     }
 
     /// A timer of a member has fired. `None` if the member need not go.

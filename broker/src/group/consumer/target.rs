@@ -97,7 +97,9 @@ pub(super) fn most_wanted<'a>(members: impl Iterator<Item = &'a MemberMetadata>)
 
 fn partition_counts(candidates: &[Candidate<'_>], topics: &TopicsImage) -> PartitionCounts {
     let mut counts = PartitionCounts::new();
-    for id in candidates.iter().flat_map(|candidate| candidate.topics.iter()) {
+    // Members with the same subscription share their list.
+    let lists = candidates.chunk_by(|a, b| Rc::ptr_eq(&a.topics, &b.topics));
+    for id in lists.flat_map(|alike| alike[0].topics.iter()) {
         counts.entry(*id).or_insert_with(|| {
             topics.by_id(*id).and_then(|topic| i32::try_from(topic.partitions.len()).ok()).unwrap_or(0)
         });

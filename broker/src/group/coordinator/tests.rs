@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::api;
-use crate::coordinator::Appended;
+use crate::coordinator::{Appended, DeletedTopics};
 use crate::group::ClientContext;
 
 const CLIENT: ClientContext<'static> = ClientContext::local("g-classic-client");
@@ -192,6 +192,10 @@ async fn what_was_loaded_is_shown_when_it_is_known_to_be_committed() {
     assert_eq!(read.await.unwrap()[0].1[0].offset, 5);
 }
 
+fn deleted() -> DeletedTopics {
+    DeletedTopics { names: vec![commit(0).offsets[0].topic.into()], ids: Vec::new() }
+}
+
 /// The coordinator gets metadata without topics.
 async fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
     let delta = MetadataDelta::new(MetadataImage::empty());
@@ -203,7 +207,7 @@ async fn a_busy_shard_drops_deleted_topics_when_it_is_free() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     delete_all_topics(&coordinator).await;
-    coordinator.with_id("g", |_, _| (coordinator.topics_deleted(), None)).unwrap();
+    coordinator.with_id("g", |_, _| (coordinator.drop_topics(deleted()), None)).unwrap();
     assert_eq!(log.end.lock()[&coordinator.partition_for("g")], 2, "the offset and its tombstone");
 }
 
@@ -213,7 +217,7 @@ async fn a_shard_that_cannot_write_drops_deleted_topics_later() {
     coordinator.commit("g", commit(5)).await.unwrap();
     *log.fails.lock() = true;
     delete_all_topics(&coordinator).await;
-    coordinator.topics_deleted();
+    coordinator.drop_topics(deleted());
     for records in [1, 2] {
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(log.end.lock()[&coordinator.partition_for("g")], records);
@@ -230,7 +234,7 @@ async fn topics_that_go_during_a_load_leave_no_offsets() {
     let mut load = coordinator.begin_load(partition, 2).unwrap();
     log.partitions.lock()[&partition].iter().for_each(|batch| load.batches(batch).unwrap());
     delete_all_topics(&coordinator).await;
-    coordinator.topics_deleted();
+    coordinator.drop_topics(deleted());
     assert!(coordinator.begin_load(partition, 3).is_none(), "the same load continues in the new epoch");
     assert!(coordinator.is_wanted(&load));
     coordinator.finish_load(load, 1);

@@ -8,7 +8,7 @@ use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use tokio::sync::mpsc;
 
-use crate::coordinator::Reply;
+use crate::coordinator::{DeletedTopics, Reply};
 use crate::metadata_source::SourceRules;
 
 use super::GroupCoordinator;
@@ -61,7 +61,7 @@ async fn look_for_missing(
             has_news |= groups.shared.cluster.known.write().confirm_deleted(name);
         }
         if has_news {
-            groups.topics_deleted();
+            groups.drop_topics(DeletedTopics { names: deleted, ids: Vec::new() });
         }
     }
 }

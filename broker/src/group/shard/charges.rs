@@ -9,7 +9,7 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use protocol::offsets::{OffsetsRecord, StreamsGroupTopologyValue};
 
-use crate::coordinator::{Now, Token};
+use crate::coordinator::{Now, Token, shrink};
 
 use super::super::ClientContext;
 use super::super::classic::{JoinReply, JoinRequest, SyncReply, SyncRequest};
@@ -38,6 +38,11 @@ pub(super) struct Charges {
 impl Charges {
     pub(super) fn new(memory: Arc<MemberMemory>) -> Self {
         Self { memory, held: HashMap::new(), warned_ms: None }
+    }
+
+    /// Frees the room of groups that have gone.
+    pub(super) fn shrink(&mut self) {
+        shrink(&mut self.held);
     }
 
     /// Whether no member has any memory.

@@ -372,20 +372,29 @@ impl Shard {
         partitions: &[(Arc<str>, i32)],
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
-        let (mut left, mut most) = (partitions, TOMBSTONES_PER_BATCH);
+        let key = |(topic, partition): &(Arc<str>, i32)| (Arc::from(group_id), topic.clone(), *partition);
+        self.tombstone(&partitions.iter().map(key).collect::<Vec<_>>(), cx)
+    }
+
+    /// Writes and applies tombstones for offsets, by group, topic and partition. Many groups share a batch.
+    pub(super) fn tombstone(
+        &mut self,
+        keys: &[(Arc<str>, Arc<str>, i32)],
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let (mut left, mut most) = (keys, TOMBSTONES_PER_BATCH);
         while !left.is_empty() {
             let entries: Result<Vec<_>, _> = left
                 .iter()
                 .take(most)
-                .map(|(topic, partition)| records::offset_tombstone(group_id, topic, *partition))
+                .map(|(group, topic, partition)| records::offset_tombstone(group, topic, *partition))
                 .collect();
             let (appended, count) = cx.append_first(&entries?)?;
             self.note_append(appended);
             let (chunk, rest) = left.split_at(count);
             (left, most) = (rest, count);
-            let group: Arc<str> = group_id.into();
-            for (topic, partition) in chunk {
-                self.change(&group, (topic, *partition), None, cx.now);
+            for (group, topic, partition) in chunk {
+                self.change(group, (topic, *partition), None, cx.now);
             }
         }
         Ok(())

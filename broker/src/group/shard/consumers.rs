@@ -89,9 +89,7 @@ impl Shard {
         if let Err(error) = self.carry_out(&id, Vec::new(), change, cx) {
             tracing::warn!(group = group_id, error = error.name(), "cannot write the topics of a pattern");
             // The next heartbeat looks them up again.
-            if let Some(served) = self.consumers.get_mut(&id) {
-                served.group.note(noted);
-            }
+            self.consumers.note(&id, noted);
         }
     }
 
@@ -136,9 +134,7 @@ impl Shard {
         if has_written {
             self.consumers.written(id, self.end_offset);
         }
-        if let Some(served) = self.consumers.get_mut(id) {
-            served.group.note(noted);
-        }
+        self.consumers.note(id, noted);
         // The members of a group that changes its kind keep their memory: they are in the classic group before their timers stop.
         let is_classic = classic.map(|classic| self.groups.insert(id.clone(), *classic)).is_some();
         self.set_alarms(id, alarms, cx.now);
@@ -173,8 +169,8 @@ impl Shard {
         }
     }
 
-    fn surroundings(&self, group_id: &str, now: Now) -> Surroundings<Settings> {
-        let seen = self.cluster.look();
+    fn surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+        let seen = self.consumers.look(group_id, &self.cluster);
         Surroundings { settings: seen.settings(group_id, self.config.consumer), seen, now }
     }
 }

@@ -1,6 +1,6 @@
 //! Automatic deletion: expired offsets, groups without offsets, and offsets of deleted topics.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
@@ -80,37 +80,42 @@ impl Shard {
     }
 
     /// Deletes the offsets of topics that no longer exist. The other offsets learn the ids of their topics.
+    ///
+    /// It visits only the topics in `in_doubt`. A topic stays there until all its offsets have its id, and all others are deleted.
     pub(super) fn drop_lost_offsets(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let known = self.cluster.known.read();
         let stores_ids = self.cluster.rules.offset_version() >= VERSION_WITH_TOPIC_ID;
-        let (mut lost, mut missing) = (BTreeSet::new(), BTreeSet::new());
-        for (group, topic, offsets) in self.offsets.by_topic() {
+        let in_doubt = self.in_doubt.get_or_insert_with(|| self.offsets.topics().cloned().collect());
+        let (mut lost, mut missing, mut undecided) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for topic in &*in_doubt {
             let named = known.named(topic);
-            for (partition, offset) in offsets {
+            self.offsets.visit_topic(topic, |group, partition, offset| {
                 if named.has_lost(offset) {
-                    lost.insert((group.clone(), topic.clone(), *partition));
+                    lost.insert((group.clone(), topic.clone(), partition));
                 } else if let Some(id) = named.certain_id() {
                     if std::mem::replace(&mut offset.topic_id, id).is_nil() && stores_ids {
-                        self.without_id.entry(group.clone()).or_default().push((topic.clone(), *partition));
+                        self.without_id.entry(group.clone()).or_default().push((topic.clone(), partition));
                     }
-                } else if named == Named::Missing {
-                    missing.insert(topic.clone());
+                } else if offset.topic_id.is_nil() {
+                    undecided.insert(topic.clone());
+                    missing.extend((named == Named::Missing).then(|| topic.clone()));
                 }
-            }
+            });
         }
-        let mut by_group: BTreeMap<Arc<str>, Vec<(Arc<str>, i32)>> = BTreeMap::new();
-        for (group, topic, partition) in lost {
+        lost.retain(|(group, topic, partition)| {
             // A tombstone would also delete an offset that a transaction has for the next topic of this name.
-            let named = known.named(&topic);
-            if self.offsets.all_of(&group, &topic, partition).all(|offset| named.has_lost(offset)) {
-                by_group.entry(group).or_default().push((topic, partition));
-            }
-        }
+            let named = known.named(topic);
+            let goes = self.offsets.all_of(group, topic, *partition).all(|offset| named.has_lost(offset));
+            undecided.extend((!goes).then(|| topic.clone()));
+            goes
+        });
         drop(known);
         if let Some(lookups) = self.cluster.missing.get().filter(|_| !missing.is_empty()) {
             // The receiver is gone only while the node stops.
             let _ = lookups.send(missing.into_iter().collect());
         }
-        by_group.iter().try_for_each(|(group, partitions)| self.tombstone_offsets(group, partitions, cx))
+        self.tombstone(&Vec::from_iter(lost), cx)?;
+        self.in_doubt = Some(undecided);
+        Ok(())
     }
 }

@@ -1,17 +1,19 @@
 //! The groups of one newer protocol in a shard, and what they all need: their writes, and timers.
 
-use std::collections::HashMap;
-use std::ops::{Deref, DerefMut};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
 use protocol::offsets::OffsetsRecord;
 
-use crate::coordinator::{Entry, Now, Token, write_error};
+use crate::coordinator::{Entry, Now, Token, shrink, write_error};
 
+use super::super::cluster_view::{ClusterView, Seen};
 use super::super::consumer::{Alarm, MemberTimer, Refused, When};
 use super::super::newer::{Applied, NewerGroup};
 use super::super::records;
+use super::super::topic_changes::Followed;
 use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
 
 /// The kinds of groups, as ListGroups names them.
@@ -28,14 +30,24 @@ pub(in crate::group) struct Served<G> {
     pub(in crate::group) group: G,
     /// The end of the last write of this group.
     end_offset: i64,
+    followed: Followed,
+    /// The state under which the group is counted.
+    counted_as: Option<&'static str>,
 }
 
 /// All groups of one protocol, by their ids.
-pub(in crate::group) struct ServedGroups<G>(HashMap<Arc<str>, Served<G>>);
+pub(in crate::group) struct ServedGroups<G> {
+    groups: HashMap<Arc<str>, Served<G>>,
+    /// The number of groups in each state, without those in `uncounted`.
+    counts: BTreeMap<&'static str, u64>,
+    /// The groups that have changed since they were counted. The state of a group depends on all its members, so it is found
+    /// out only when somebody asks.
+    uncounted: BTreeSet<Arc<str>>,
+}
 
 impl<G> Default for ServedGroups<G> {
     fn default() -> Self {
-        Self(HashMap::new())
+        Self { groups: HashMap::new(), counts: BTreeMap::new(), uncounted: BTreeSet::new() }
     }
 }
 
@@ -43,13 +55,7 @@ impl<G> Deref for ServedGroups<G> {
     type Target = HashMap<Arc<str>, Served<G>>;
 
     fn deref(&self) -> &Self::Target {
-        &self.0
-    }
-}
-
-impl<G> DerefMut for ServedGroups<G> {
-    fn deref_mut(&mut self) -> &mut Self::Target {
-        &mut self.0
+        &self.groups
     }
 }
 
@@ -57,38 +63,88 @@ impl<G: NewerGroup> ServedGroups<G> {
     /// Applies a record that is in the log. Returns the id of the group if the record has created it.
     pub(super) fn apply(&mut self, record: OffsetsRecord) -> Option<Arc<str>> {
         let group_id = G::id_in(&record)?;
-        let (id, created) = match self.0.get_key_value(group_id) {
+        let (id, created) = match self.groups.get_key_value(group_id) {
             Some((id, _)) => (id.clone(), None),
             None if record.is_tombstone() => return None,
             None => {
                 let id: Arc<str> = group_id.into();
-                let served = Served { group: G::new(id.clone()), end_offset: 0 };
-                self.0.insert(id.clone(), served);
+                let (group, followed) = (G::new(id.clone()), Followed::default());
+                self.groups.insert(id.clone(), Served { group, end_offset: 0, followed, counted_as: None });
+                self.uncounted.insert(id.clone());
                 (id.clone(), Some(id))
             }
         };
-        let served = self.0.get_mut(&id)?;
-        if served.group.apply(record) == Applied::IsGone {
-            self.0.remove(&id);
+        self.uncount(&id);
+        if self.groups.get_mut(&id)?.group.apply(record) == Applied::IsGone {
+            self.remove(&id);
         }
         created
     }
 
+    /// Lets a group keep what a change has found out without a record.
+    pub(super) fn note(&mut self, id: &Arc<str>, noted: G::Noted) {
+        if self.groups.get_mut(id).is_some_and(|served| served.group.note(noted)) {
+            self.uncount(id);
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: &str) {
+        if let Some(state) = self.groups.remove(id).and_then(|served| served.counted_as) {
+            self.counts.entry(state).and_modify(|count| *count -= 1);
+        }
+        self.uncounted.remove(id);
+    }
+
+    fn uncount(&mut self, id: &Arc<str>) {
+        if let Some(state) = self.groups.get_mut(id).and_then(|served| served.counted_as.take()) {
+            self.counts.entry(state).and_modify(|count| *count -= 1);
+            self.uncounted.insert(id.clone());
+        }
+    }
+
+    /// The number of groups in each state. It looks only at those that have changed since the last call.
+    pub(super) fn counts(
+        &mut self,
+        mut state_of: impl FnMut(&G) -> &'static str,
+    ) -> Vec<(&'static str, u64)> {
+        for id in std::mem::take(&mut self.uncounted) {
+            let Some(served) = self.groups.get_mut(&id) else { continue };
+            let state = served.counted_as.insert(state_of(&served.group));
+            *self.counts.entry(state).or_default() += 1;
+        }
+        self.counts.iter().map(|(state, count)| (*state, *count)).collect()
+    }
+
+    /// The cluster as one group sees it: changes of other groups' topics are no news.
+    pub(super) fn look(&mut self, id: &str, cluster: &ClusterView) -> Seen {
+        match self.groups.get_mut(id) {
+            Some(Served { group, followed, .. }) => {
+                cluster.look_for(followed, |topics| group.depends_on(topics))
+            }
+            None => cluster.look(),
+        }
+    }
+
+    /// Frees the room of groups that have gone. Returns whether most have.
+    pub(super) fn shrink(&mut self) -> bool {
+        shrink(&mut self.groups)
+    }
+
     /// The group has written up to this offset.
     pub(super) fn written(&mut self, id: &str, end_offset: i64) {
-        if let Some(served) = self.0.get_mut(id) {
+        if let Some(served) = self.groups.get_mut(id) {
             served.end_offset = end_offset;
         }
     }
 
     /// The end of the last write of a group. `None` if the group does not exist.
     pub(super) fn end_offset(&self, id: &str) -> Option<i64> {
-        self.0.get(id).map(|served| served.end_offset)
+        self.groups.get(id).map(|served| served.end_offset)
     }
 
     /// The records that delete a group. None if no group of this kind has the id.
     pub(super) fn tombstones(&self, id: &str) -> Result<Vec<Entry>, ErrorCode> {
-        let tombstones = self.0.get(id).into_iter().flat_map(|served| served.group.tombstones());
+        let tombstones = self.groups.get(id).into_iter().flat_map(|served| served.group.tombstones());
         tombstones.map(|record| records::entry(&record)).collect()
     }
 }

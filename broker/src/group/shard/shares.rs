@@ -105,9 +105,7 @@ impl Shard {
         if let Some(end_offset) = self.write(records, cx)? {
             self.shares.written(id, end_offset);
         }
-        if let Some(served) = self.shares.get_mut(id) {
-            served.group.note(noted);
-        }
+        self.shares.note(id, noted);
         Ok(answer)
     }
 
@@ -121,8 +119,8 @@ impl Shard {
         }
     }
 
-    fn share_surroundings(&self, group_id: &str, now: Now) -> Surroundings<Settings> {
-        let seen = self.cluster.look();
+    fn share_surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+        let seen = self.shares.look(group_id, &self.cluster);
         Surroundings { settings: seen.share_settings(group_id, self.config.share), seen, now }
     }
 }

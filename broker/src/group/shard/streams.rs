@@ -79,9 +79,7 @@ impl Shard {
         if let Some(end_offset) = self.write(records, cx)? {
             self.streams.written(id, end_offset);
         }
-        if let Some(served) = self.streams.get_mut(id) {
-            served.group.note(noted);
-        }
+        self.streams.note(id, noted);
         self.set_alarms(id, alarms, cx.now);
         Ok(answer)
     }
@@ -96,8 +94,8 @@ impl Shard {
         }
     }
 
-    fn streams_surroundings(&self, group_id: &str, now: Now) -> Surroundings<Settings> {
-        let seen = self.cluster.look();
+    fn streams_surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+        let seen = self.streams.look(group_id, &self.cluster);
         Surroundings { settings: seen.streams_settings(group_id, self.config.streams), seen, now }
     }
 

@@ -2,6 +2,7 @@
 
 mod charges;
 mod consumers;
+mod costs;
 mod deleted_topics;
 mod readers;
 mod streams;
@@ -131,6 +132,12 @@ impl World {
         for group in self.shard.groups.values() {
             group.check();
         }
+        let (mut counted, mut listed) = (GroupCounts::new(), GroupCounts::new());
+        self.shard.count(&mut counted);
+        for group in self.shard.list() {
+            *listed.entry((group.group_type, group.state)).or_default() += 1;
+        }
+        assert_eq!(counted, listed);
         result
     }
 
@@ -491,7 +498,7 @@ fn compare(replayed: &Shard, shard: &Shard) {
     assert_eq!(replayed.offsets, shard.offsets);
     let ids = |shard: &Shard| shard.groups.keys().cloned().collect::<BTreeSet<_>>();
     assert_eq!(ids(replayed), ids(shard));
-    for (id, group) in &shard.groups {
+    for (id, group) in shard.groups.iter() {
         let (mut is, mut was) = (group.stored(), replayed.groups[id].stored());
         (is.state_since_ms, was.state_since_ms) = (0, 0);
         match group.state() {

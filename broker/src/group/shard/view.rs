@@ -1,11 +1,15 @@
 //! Groups as administrators see them: ListGroups, DescribeGroups and ConsumerGroupDescribe.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::super::classic::State;
-use super::{CLASSIC, CONSUMER, SHARE, STREAMS, Shard};
+use super::{CLASSIC, CONSUMER, SHARE, STREAMS, Shard, ShareGroup, StreamsGroup};
+
+/// The number of groups, by their kind and the name of their state. No number is 0.
+pub(in crate::group) type GroupCounts = BTreeMap<(&'static str, &'static str), u64>;
 
 /// One group in the response to ListGroups.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,6 +74,21 @@ impl Shard {
         let shares = self.shares.iter().map(|(id, served)| newer(id, SHARE, served.group.state()));
         let streams = self.streams.iter().map(|(id, served)| newer(id, STREAMS, served.group.state()));
         classic.chain(consumers).chain(shares).chain(streams).collect()
+    }
+
+    /// Adds the groups of this shard to `counts`.
+    pub(in crate::group) fn count(&mut self, counts: &mut GroupCounts) {
+        let kinds = [
+            (CLASSIC, self.groups.counts().to_vec()),
+            (CONSUMER, self.consumers.counts(|group| group.state().name())),
+            (SHARE, self.shares.counts(ShareGroup::state)),
+            (STREAMS, self.streams.counts(StreamsGroup::state)),
+        ];
+        for (kind, states) in kinds {
+            for (state, count) in states.into_iter().filter(|(_, count)| *count > 0) {
+                *counts.entry((kind, state)).or_default() += count;
+            }
+        }
     }
 
     /// A classic group. `None` if no classic group has this id.

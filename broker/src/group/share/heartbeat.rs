@@ -53,10 +53,10 @@ impl ShareGroup {
         let id: &str = &request.member_id;
         let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
         if request.member_epoch == LEAVES {
-            self.known(id)?;
+            let member = self.known(id)?;
             let response = response.with_member_epoch(LEAVES);
             let beat = Beat { response, initialize: Partitions::default(), epoch: self.epoch };
-            return Ok(self.without(id, view, beat));
+            return Ok(self.without((id, member), view, beat));
         }
         self.check_room(id, view)?;
         let new = Member::default();
@@ -69,7 +69,7 @@ impl ShareGroup {
         if let Cow::Owned(metadata) = &metadata {
             records.push(self.member_record(id, Some(metadata)));
         }
-        let Looked { epoch, noted, record, missing } = self.look(id, member, &metadata, view);
+        let Looked { epoch, noted, record, missing } = self.look(member, &metadata, view);
         records.extend(record);
         let target = match epoch > self.assignment_epoch {
             true => Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records)),
@@ -95,20 +95,18 @@ impl ShareGroup {
 
     /// Looks at the topics, if there may be news. The epoch rises when members subscribe to other topics, when the
     /// topics themselves change, and when there are partitions that the members do not have yet.
-    fn look(&self, id: &str, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> Looked {
+    fn look(&self, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> Looked {
         let mut looked =
             Looked { epoch: self.epoch, noted: self.noted, record: None, missing: Partitions::default() };
         let has_changed = self.epoch == 0 || member.metadata.topics != metadata.topics;
-        let is_current = self.noted.checked_at.is_some_and(|at| at >= view.topics_changed);
         let asks_again =
             self.noted.asked_ms.is_some_and(|at| view.now.ticks_ms.saturating_sub(at) >= ASK_AGAIN_MS);
-        if !has_changed && is_current && !asks_again {
+        if !has_changed && self.has_current_hash(view) && !asks_again {
             return looked;
         }
         looked.noted.checked_at = Some(view.metadata.provenance.last_offset);
-        let others = self.members.iter().filter(|(other, _)| ***other != *id);
-        let topics = others.flat_map(|(_, other)| &other.metadata.topics).chain(&metadata.topics);
-        let topics: BTreeSet<&str> = topics.map(|topic| &**topic).collect();
+        let topics: BTreeSet<&str> =
+            self.topics_without(member).chain(metadata.topics.iter().map(|topic| &**topic)).collect();
         let is_waiting = self.noted.asked_ms.is_some() && !asks_again;
         looked.missing = self.states.missing(&topics, is_waiting, view);
         if !looked.missing.is_empty() {
@@ -120,6 +118,19 @@ impl ShareGroup {
             looked.record = Some(self.epoch_record(looked.epoch, hash));
         }
         looked
+    }
+
+    /// Whether no topic of the group has changed since the last look.
+    fn has_current_hash(&self, view: &View<'_>) -> bool {
+        self.noted.checked_at.is_some_and(|at| at >= view.topics_changed)
+    }
+
+    /// The topics that the other members subscribe to, sorted by name.
+    fn topics_without<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a str> {
+        let topics = self.topics.iter();
+        let kept =
+            topics.filter(|(topic, members)| **members > 1 || !member.metadata.topics.contains(*topic));
+        kept.map(|(topic, _)| &**topic)
     }
 
     /// Whether nobody reads a partition that somebody could read, or somebody reads one that is gone.
@@ -176,18 +187,21 @@ impl ShareGroup {
     }
 
     /// The group without a member. The others get its partitions with their next heartbeats.
-    fn without<T>(&self, member_id: &str, view: &View<'_>, answer: T) -> Change<T> {
+    fn without<T>(&self, (member_id, member): (&str, &Member), view: &View<'_>, answer: T) -> Change<T> {
         let mut records = self.removal(member_id).to_vec();
-        let others = self.members.iter().filter(|(id, _)| ***id != *member_id);
-        let topics: BTreeSet<&str> =
-            others.flat_map(|(_, member)| &member.metadata.topics).map(|topic| &**topic).collect();
-        records.push(self.epoch_record(self.epoch + 1, hash_of_topics(topics, view.metadata)));
+        let stays =
+            |topic: &Arc<str>| view.metadata.topics.by_name(topic).is_none() || self.topics.is_shared(topic);
+        let hash = match self.has_current_hash(view) && member.metadata.topics.iter().all(stays) {
+            true => self.metadata_hash,
+            false => hash_of_topics(self.topics_without(member), view.metadata),
+        };
+        records.push(self.epoch_record(self.epoch + 1, hash));
         Change { records, ..self.unchanged(answer) }
     }
 
     /// A member has been silent for too long. `None` if it has gone already.
     pub(crate) fn expired(&self, member_id: &str, view: &View<'_>) -> Option<Change<()>> {
-        self.members.contains_key(member_id).then(|| self.without(member_id, view, ()))
+        self.members.get(member_id).map(|member| self.without((member_id, member), view, ()))
     }
 }
 

@@ -254,8 +254,26 @@ fn a_new_coordinator_drops_the_states_of_deleted_topics() {
     assert_eq!(world.shard.kept.len(), 1, "without metadata, no topic is deleted");
     let mut image = metadata::MetadataImage::empty();
     image.provenance.last_offset = 1;
+    world.fail_over();
     world.shard.common.metadata.announce(Arc::new(image));
     world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
     world.fail_over();
-    assert!(world.shard.kept.is_empty());
+    assert!(world.shard.kept.is_empty() && world.shard.by_topic.is_empty());
+}
+
+#[test]
+fn a_deletion_visits_only_the_states_of_its_topic() {
+    let mut world = World::new();
+    world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
+    let other = ShareKey { topic: Uuid::from_u128(4711), ..key(0) };
+    for key in [&key(0), &key(1), &other] {
+        world.ask(key, &BEGIN).unwrap().unwrap();
+    }
+    // This image has no topic, so every state that is visited goes.
+    let mut image = metadata::MetadataImage::empty();
+    image.provenance.last_offset = 1;
+    world.shard.common.metadata.announce(Arc::new(image));
+    world.shard.note_deleted(&DeletedTopics { names: Vec::new(), ids: vec![key(0).topic] });
+    world.call(|shard, cx| shard.drop_deleted_topics(cx).unwrap());
+    assert!(world.shard.kept.keys().eq([&other]));
 }

@@ -36,6 +36,7 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
         total += usize::try_from(count).unwrap_or(0);
     }
     let mut shares = Shares { least: total / members.len(), larger: total % members.len() };
+    let topics: HashSet<Uuid> = topics.into_iter().collect();
     let mut kept: Vec<(Partitions, usize)> = Vec::with_capacity(members.len());
     for (index, member) in members.iter().enumerate() {
         kept.push(keep(member.before, &topics, members.len() - index, &mut shares, &mut free));
@@ -51,7 +52,7 @@ pub(super) fn assign(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec
 /// What a member keeps, and how many partitions it lacks. The partitions above its share become free.
 fn keep(
     before: &Partitions,
-    topics: &[Uuid],
+    topics: &HashSet<Uuid>,
     members_left: usize,
     shares: &mut Shares,
     free: &mut Vec<(Uuid, i32)>,

@@ -43,7 +43,7 @@ pub(super) fn world_with(partitions: i32) -> World {
     world
 }
 
-fn heartbeat(member_id: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
+pub(super) fn heartbeat(member_id: &str, epoch: i32) -> ConsumerGroupHeartbeatRequest {
     let request = ConsumerGroupHeartbeatRequest::default()
         .with_group_id(GroupId("g".into()))
         .with_member_id(member_id.to_owned().into())
@@ -65,7 +65,7 @@ fn has(partitions: &[i32]) -> Option<Vec<TopicPartitions>> {
 }
 
 impl World {
-    fn beat(
+    pub(super) fn beat(
         &mut self,
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Result<(ConsumerGroupHeartbeatResponse, Wait), Refused> {

@@ -72,6 +72,8 @@ struct Broker {
     topics: Arc<Changing>,
     /// How far the clock that dates the topics is ahead.
     skew_ms: i64,
+    /// The deleted topics that the shard has not heard of.
+    untold: Vec<Arc<str>>,
 }
 
 impl Broker {
@@ -80,8 +82,9 @@ impl Broker {
         let topics = Arc::new(Changing { image: ArcSwap::default(), is_told });
         let mut world = World::new();
         world.shard.cluster = Arc::new(ClusterView::new(topics.clone()));
-        let mut broker = Self { world, topics, skew_ms };
+        let mut broker = Self { world, topics, skew_ms, untold: Vec::new() };
         [OFFSETS_TOPIC, "t", "u"].into_iter().for_each(|name| broker.create(name));
+        broker.load();
         broker
     }
 
@@ -137,9 +140,13 @@ impl Broker {
     fn delete(&mut self, name: &str) {
         let topic_id = self.topics.metadata().topics.by_name(name).unwrap().id;
         self.change(&Record::RemoveTopic(RemoveTopicRecord { topic_id }));
+        self.untold.push(name.into());
     }
 
     fn tell(&mut self) -> Result<(), ErrorCode> {
+        self.world
+            .shard
+            .note_deleted(&DeletedTopics { names: std::mem::take(&mut self.untold), ids: Vec::new() });
         self.world.run(|shard, cx| shard.drop_deleted_topics(cx))
     }
 
@@ -393,4 +400,32 @@ fn an_old_offset_is_not_written_over_that_of_an_open_transaction() {
     let mut shard = broker.world.replayed();
     shard.replay_marker(1, true);
     assert_eq!(shard.offsets.get("g", "t", 0).unwrap().offset, 8);
+}
+
+#[test]
+fn a_deletion_visits_only_the_offsets_of_its_topic() {
+    for mut broker in both_modes() {
+        // The shard does not hear of this deletion. So the offset of `u` goes if it is visited.
+        broker.delete("u");
+        broker.untold.clear();
+        broker.delete("t");
+        broker.tell().unwrap();
+        assert_eq!((broker.stored(), &broker.world.shard.in_doubt), ([-1, 6], &Some(BTreeSet::new())));
+    }
+}
+
+#[test]
+fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
+    let mut broker = Broker::new(true, 0).with_offsets();
+    let image = broker.topics.metadata();
+    broker.delete("t");
+    broker.load();
+    assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::from(["t".into()])));
+    // The image has only lacked the topic for a while.
+    broker.skew_ms = -1_000;
+    broker.follow(&MetadataDelta::between((*broker.topics.metadata()).clone(), (*image).clone()));
+    broker.tell().unwrap();
+    let id = broker.world.shard.offsets.get("g", "t", 0).map(|offset| offset.topic_id);
+    assert_eq!(id, image.topics.by_name("t").map(|topic| topic.id));
+    assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::new()));
 }

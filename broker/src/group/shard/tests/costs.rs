@@ -1,0 +1,95 @@
+//! An event pays only for what it touches, and what has gone keeps no memory.
+
+use metadata::delta::MetadataDelta;
+use protocol::messages::{GroupId, TopicName};
+use protocol::records::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use uuid::Uuid;
+
+use super::consumers::{TOPIC, heartbeat, world_with};
+use super::*;
+
+/// The hash in the last record of the consumer group's epoch.
+fn last_hash(world: &World) -> i64 {
+    let records = world.log.records.borrow();
+    let hash = |entry: &Entry| match OffsetsRecord::decode(&entry.key, entry.value.as_deref()) {
+        Ok(OffsetsRecord::ConsumerGroup(_, Some(value))) => Some(value.metadata_hash),
+        _ => None,
+    };
+    records.iter().rev().find_map(hash).unwrap()
+}
+
+/// Tells the groups of a change, and leaves the metadata as it is.
+fn note(world: &World, offset: i64, records: &[Record]) {
+    let mut image = MetadataImage::clone(&world.shard.cluster.look().metadata);
+    image.provenance.last_offset = offset;
+    let mut delta = MetadataDelta::new(image);
+    records.iter().for_each(|record| delta.replay(record).unwrap());
+    world.shard.cluster.note(&delta);
+}
+
+#[test]
+fn a_count_looks_only_at_the_groups_that_have_changed() {
+    let mut world = world_with(1);
+    for group in 0..50 {
+        world.beat(&heartbeat("m", 0).with_group_id(GroupId(format!("g{group}").into()))).unwrap();
+    }
+    let mut answers = Vec::new();
+    let mut cx = Cx { now: Now::default(), leader_epoch: 0, log: &world.log, answers: &mut answers };
+    for (group, epoch) in [("g1", 1), ("g2", -1)] {
+        let request = heartbeat("m", epoch).with_group_id(GroupId(group.into()));
+        let client = crate::group::ClientContext::local("c");
+        world.shard.consumer_heartbeat(&request, client, Token(0), &mut cx).unwrap();
+    }
+    let mut visited = 0;
+    let counts = world.shard.consumers.counts(|group| {
+        visited += 1;
+        group.state().name()
+    });
+    assert_eq!((counts, visited), (vec![("Empty", 1), ("Stable", 49)], 1));
+}
+
+#[test]
+fn only_changes_of_its_own_topics_are_news_for_a_group() {
+    let mut world = world_with(1);
+    world.beat(&heartbeat("m", 0)).unwrap();
+    let news = |world: &mut World| world.shard.consumers.look("g", &world.shard.cluster).topics_changed;
+    assert_eq!(news(&mut world), -1);
+    let (topic_id, ids) = (Uuid::from_u128(8), vec![1]);
+    let partition =
+        PartitionRecord { topic_id, replicas: ids.clone(), isr: ids, leader: 1, ..Default::default() };
+    let topic = TopicRecord { name: "other".into(), topic_id };
+    note(&world, 5, &[Record::Topic(topic), Record::Partition(partition.clone())]);
+    assert_eq!(news(&mut world), -1);
+    note(&world, 6, &[Record::Partition(PartitionRecord { topic_id: TOPIC, partition_id: 1, ..partition })]);
+    assert_eq!(news(&mut world), 6);
+    note(&world, 7, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: TOPIC })]);
+    assert_eq!(news(&mut world), 7);
+}
+
+#[test]
+fn a_member_that_goes_causes_a_new_hash_only_if_it_takes_a_topic_along() {
+    let mut world = world_with(1);
+    for (member, topic) in [("a", "t"), ("b", "t"), ("c", "none"), ("d", "nothing")] {
+        let topics = Some(vec![TopicName(topic.into())]);
+        world.beat(&heartbeat(member, 0).with_subscribed_topic_names(topics)).unwrap();
+    }
+    let hash = last_hash(&world);
+    // Nobody hears that the topic has more partitions. So only a new hash shows it.
+    world.shard.cluster = world_with(2).shard.cluster;
+    for (member, expected) in [("a", hash), ("c", hash), ("b", 0)] {
+        world.beat(&heartbeat(member, -1)).unwrap();
+        assert_eq!(last_hash(&world), expected, "{member}");
+    }
+}
+
+#[test]
+fn the_maps_of_expired_groups_shrink() {
+    let mut world = World::new();
+    for group in 0..200 {
+        world.commit(&format!("g{group}"), "t", 1).unwrap();
+    }
+    assert!(!world.shard.shrink());
+    world.pass(2 * 3_600_000);
+    assert!(world.shard.shrink() && !world.shard.shrink());
+    assert_eq!((world.shard.groups.capacity(), &world.shard.offsets), (0, &Offsets::default()));
+}
