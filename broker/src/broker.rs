@@ -452,15 +452,16 @@ async fn catch_up(
     source: &mut dyn MetadataSource,
     offset: i64,
 ) -> Result<(), StartError> {
-    let mut change: Option<Arc<MetadataDelta>> = None;
-    while change.as_ref().map_or(-1, |change| change.after().provenance.last_offset) < offset {
+    let (mut first, mut last): (_, Option<Arc<MetadataDelta>>) = (None, None);
+    while last.as_ref().map_or(-1, |last| last.after().provenance.last_offset) < offset {
         let delta = source.next().await.ok_or(StartError::NoMetadata)?;
-        change = Some(match change {
-            None => delta,
-            Some(first) => Arc::new(MetadataDelta::between(first.before().clone(), delta.after().clone())),
-        });
+        first = first.or(last.replace(delta));
     }
-    if let Some(change) = change {
+    if let Some(last) = last {
+        let change = match first {
+            None => last,
+            Some(first) => Arc::new(MetadataDelta::between(first.before().clone(), last.after().clone())),
+        };
         tokio::task::block_in_place(|| {
             // Up to this point, the logs are unchanged since the last stop.
             remove_marks(&ctx.replicas);
