@@ -14,6 +14,7 @@ mod audit;
 mod checks;
 mod configs;
 mod patterns;
+mod shared_map;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -28,6 +29,7 @@ use protocol::acl::{CLUSTER, Operation, PatternType, Permission, ResourceType, W
 use protocol::records::AccessControlEntryRecord;
 
 use self::patterns::Patterns;
+use self::shared_map::SharedMap;
 use crate::config::authorizer::AuthorizerSettings;
 
 /// The client that a decision is about.
@@ -95,22 +97,27 @@ impl Rule<'_> {
     }
 }
 
-/// All ACLs, arranged for fast decisions. It never changes: other ACLs need a new authorizer.
-#[derive(Debug)]
+/// All ACLs, arranged for fast decisions. It never changes: other ACLs need a new authorizer, which shares what is the same.
+#[derive(Clone, Debug)]
 pub struct Authorizer {
     settings: Arc<AuthorizerSettings>,
     /// The ACLs of a principal, by its type and its name.
-    principals: HashMap<String, HashMap<String, Grants, RandomState>, RandomState>,
-    /// The resources that some ACL names. Empty if the settings do not ask for it.
-    named: Grants<()>,
+    principals: SharedMap<SharedMap<Arc<Grants>>>,
+    /// How many ACLs name each resource. Empty if the settings do not ask for it.
+    named: Grants<usize>,
+    /// How many ACLs were removed. Each may have left an empty entry.
+    removed: usize,
     is_loaded: bool,
 }
+
+/// The ACLs of an image.
+type Acls = imbl::OrdMap<uuid::Uuid, Arc<AccessControlEntryRecord>>;
 
 /// What some ACLs say, by the type of the resource and its name.
 type Grants<T = Vec<Entry>> = HashMap<ResourceType, Patterns<T>, RandomState>;
 
 /// One ACL.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Entry {
     host: Host,
     operation: Operation,
@@ -119,7 +126,7 @@ struct Entry {
 }
 
 /// The hosts of an ACL.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 enum Host {
     Any,
     Address(IpAddr),
@@ -175,10 +182,15 @@ impl Authorizer {
         settings: Arc<AuthorizerSettings>,
         acls: impl IntoIterator<Item = &'a Arc<AccessControlEntryRecord>>,
     ) -> Self {
-        let mut new =
-            Self { settings, principals: HashMap::default(), named: Grants::default(), is_loaded: true };
+        let mut new = Self {
+            settings,
+            principals: SharedMap::default(),
+            named: Grants::default(),
+            removed: 0,
+            is_loaded: true,
+        };
         for acl in acls {
-            new.add(acl);
+            new.set(acl, true);
         }
         new
     }
@@ -193,18 +205,42 @@ impl Authorizer {
         self.is_loaded
     }
 
-    fn add(&mut self, acl: &Arc<AccessControlEntryRecord>) {
+    /// The authorizer for the ACLs `new`, if this one has `old`. Only those that differ are arranged.
+    fn changed(&self, old: &Acls, new: &Acls) -> Self {
+        let mut changed = self.clone();
+        // Not `OrdMap::diff`: it can miss an entry that follows a part which both maps share.
+        let mut old = old.iter().peekable();
+        for (id, acl) in new {
+            let mut is_known = false;
+            while let Some((_, known)) = old.next_if(|(known, _)| *known <= id) {
+                is_known = Arc::ptr_eq(known, acl);
+                if !is_known {
+                    changed.set(known, false);
+                }
+            }
+            if !is_known {
+                changed.set(acl, true);
+            }
+        }
+        old.for_each(|(_, gone)| changed.set(gone, false));
+        if changed.removed > new.len() { Self::new(changed.settings, new.values()) } else { changed }
+    }
+
+    /// Adds an ACL, or removes one that was added.
+    fn set(&mut self, acl: &Arc<AccessControlEntryRecord>, is_added: bool) {
+        self.removed += usize::from(!is_added);
         let types = (ResourceType::from_code(acl.resource_type), PatternType::from_code(acl.pattern_type));
         let (Some(kind), Some(pattern)) = types else { return };
         if self.settings.allow_everyone_if_no_acl_found {
-            self.named.entry(kind).or_default().entry(pattern, &acl.resource_name);
+            let count = self.named.entry(kind).or_default().entry(pattern, &acl.resource_name);
+            *count = if is_added { *count + 1 } else { *count - 1 };
         }
         let (Some(principal), Some(entry)) = (Principal::parse(&acl.principal), Entry::new(acl)) else {
             return;
         };
-        let names = self.principals.entry(principal.kind).or_default();
-        let grants = names.entry(principal.name).or_default();
-        grants.entry(kind).or_default().entry(pattern, &acl.resource_name).push(entry);
+        let grants = self.principals.entry(principal.kind.as_bytes()).entry(principal.name.as_bytes());
+        let entries = Arc::make_mut(grants).entry(kind).or_default().entry(pattern, &acl.resource_name);
+        if is_added { entries.push(entry) } else { entries.retain(|entry| entry.acl.id != acl.id) }
     }
 
     /// Whether `who` may do `operation` with `resource`, and why.
@@ -267,7 +303,7 @@ impl Authorizer {
         principal: &Principal,
         kind: ResourceType,
     ) -> impl Iterator<Item = &Patterns<Vec<Entry>>> {
-        let of = |kind: &str, name: &str| self.principals.get(kind)?.get(name);
+        let of = |kind: &str, name: &str| self.principals.get(kind.as_bytes())?.get(name.as_bytes());
         let both = [of(&principal.kind, &principal.name), of("User", WILDCARD)];
         both.into_iter().flatten().filter_map(move |grants| grants.get(&kind))
     }
@@ -275,7 +311,7 @@ impl Authorizer {
     fn without_acl(&self, resource: Resource<'_>) -> Rule<'_> {
         let mut is_allowed = self.is_loaded && self.settings.allow_everyone_if_no_acl_found;
         if let Some(named) = self.named.get(&resource.kind).filter(|_| is_allowed) {
-            named.each_that_names(resource.name, |()| is_allowed = false);
+            named.each_that_names(resource.name, |count| is_allowed &= *count == 0);
         }
         Rule::Default { is_allowed }
     }

@@ -3,24 +3,27 @@
 use metadata::image::TopicsImage;
 
 /// A topic that exists and differs from `name` only in `.` and `_`, which metric names do not tell apart.
-pub(super) fn collision<'a>(topics: &'a TopicsImage, name: &str) -> Option<&'a str> {
-    let prefix = &name[..name.find(['.', '_'])?];
-    let unify = |name: &str| name.replace('.', "_");
-    let wanted = unify(name);
-    let nearby = topics.iter_from(prefix).map(|topic| topic.name.as_str());
-    nearby.take_while(|other| other.starts_with(prefix)).find(|other| unify(other) == wanted)
+pub(super) fn collision(topics: &TopicsImage, name: &str) -> Option<String> {
+    spelled(topics, name, |letter| if matches!(letter, '.' | '_') { ['.', '_'] } else { [letter; 2] })
 }
 
-/// A topic that has this name if letter case is ignored. The search follows only those spellings with which some topic begins.
+/// A topic that has this name if letter case is ignored.
 pub(super) fn in_any_case(topics: &TopicsImage, name: &str) -> Option<String> {
+    spelled(topics, name, |letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()])
+}
+
+/// A topic that has one of the `forms` of each letter of `name`. The search follows only those spellings with which some topic begins.
+fn spelled(topics: &TopicsImage, name: &str, forms: impl Fn(char) -> [char; 2]) -> Option<String> {
     let is_used =
         |start: &String| topics.iter_from(start).next().is_some_and(|topic| topic.name.starts_with(start));
     let mut starts = vec![String::new()];
-    for letter in name.chars() {
-        let mut cases = vec![letter.to_ascii_lowercase(), letter.to_ascii_uppercase()];
-        cases.dedup();
-        let longer = starts.iter().flat_map(|start| cases.iter().map(move |case| format!("{start}{case}")));
-        starts = longer.filter(is_used).collect();
+    for [one, other] in name.chars().map(forms) {
+        if one == other {
+            starts.iter_mut().for_each(|start| start.push(one));
+        } else {
+            let longer = starts.iter().flat_map(|start| [one, other].map(|form| format!("{start}{form}")));
+            starts = longer.filter(is_used).collect();
+        }
     }
     starts.into_iter().find(|spelling| topics.by_name(spelling).is_some())
 }
@@ -34,16 +37,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_found_in_any_letter_case() {
+    fn a_name_is_found_in_any_spelling() {
         let topic = |(name, id): (&str, u128)| {
             Record::Topic(TopicRecord { name: name.into(), topic_id: Uuid::from_u128(id) })
         };
-        let records: Vec<_> = ["ORDERS-10", "Orders-1", "order"].into_iter().zip(1..).map(topic).collect();
+        let records: Vec<_> =
+            ["ORDERS-10", "Orders-1", "order", "a.b_c", "a_b.d"].into_iter().zip(1..).map(topic).collect();
         let mut delta = MetadataDelta::new(MetadataImage::empty());
         delta.replay_all(&records).unwrap();
         let find = |name| in_any_case(&delta.after().topics, name);
         assert_eq!(find("oRDERS-1").as_deref(), Some("Orders-1"));
         assert_eq!(find("ORDER").as_deref(), Some("order"));
         assert_eq!([find("orders"), find("orders-100"), find("x")], [None, None, None]);
+        let collides = |name| collision(&delta.after().topics, name);
+        assert_eq!(collides("a_b.c").as_deref(), Some("a.b_c"));
+        assert_eq!([collides("a_b"), collides("a.b.cd"), collides("A_b_c")], [None, None, None]);
     }
 }

@@ -55,7 +55,7 @@ impl NodeAuthorizer {
         Self { settings, current: ArcSwap::from_pointee(Arranged { acls: OrdMap::new(), authorizer }) }
     }
 
-    /// The authorizer with the ACLs of this image. It is made anew only if they have changed.
+    /// The authorizer with the ACLs of this image. It is the same as long as they are.
     pub fn at(&self, image: &MetadataImage) -> Arc<Authorizer> {
         let current = self.current.load();
         let is_loaded = image.provenance.last_offset >= 0;
@@ -65,7 +65,8 @@ impl NodeAuthorizer {
         if !is_loaded {
             return Arc::new(Authorizer::loading(self.settings.clone()));
         }
-        let authorizer = Arc::new(Authorizer::new(self.settings.clone(), image.acls.values()));
+        let authorizer =
+            Arc::new(Authorizer { is_loaded, ..current.authorizer.changed(&current.acls, &image.acls) });
         let arranged = Arranged { acls: image.acls.clone(), authorizer: authorizer.clone() };
         self.current.store(Arc::new(arranged));
         authorizer

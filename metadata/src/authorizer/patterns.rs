@@ -1,37 +1,35 @@
 //! Values by the names of resources, and by the beginnings of names.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 
-use foldhash::fast::RandomState;
 use protocol::acl::{PatternType, WILDCARD};
 
-/// Values by the bytes of a name.
-type Names<T> = HashMap<Box<[u8]>, T, RandomState>;
+use super::shared_map::SharedMap;
 
 /// Values by literal names and by prefixes.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Patterns<T> {
-    literal: Names<T>,
-    prefixed: Names<T>,
+    literal: SharedMap<T>,
+    prefixed: SharedMap<T>,
     /// The lengths that prefixes have. Only these beginnings of a name are looked up.
     lengths: BTreeSet<usize>,
 }
 
 impl<T> Default for Patterns<T> {
     fn default() -> Self {
-        Self { literal: Names::default(), prefixed: Names::default(), lengths: BTreeSet::new() }
+        Self { literal: SharedMap::default(), prefixed: SharedMap::default(), lengths: BTreeSet::new() }
     }
 }
 
-impl<T: Default> Patterns<T> {
+impl<T: Clone + Default> Patterns<T> {
     /// The value of a pattern. It is made if there is none.
     pub(super) fn entry(&mut self, pattern: PatternType, name: &str) -> &mut T {
-        let name: Box<[u8]> = name.as_bytes().into();
+        let name = name.as_bytes();
         match pattern {
-            PatternType::Literal => self.literal.entry(name).or_default(),
+            PatternType::Literal => self.literal.entry(name),
             PatternType::Prefixed => {
                 self.lengths.insert(name.len());
-                self.prefixed.entry(name).or_default()
+                self.prefixed.entry(name)
             }
         }
     }

@@ -129,3 +129,54 @@ fn time_of_a_decision() {
     }
     println!("{:?} for each decision, {allowed} allowed", began.elapsed() / 1_000_000);
 }
+
+#[test]
+fn a_changed_authorizer_decides_like_a_new_one() {
+    let settings =
+        Arc::new(AuthorizerSettings { super_users: Vec::new(), allow_everyone_if_no_acl_found: true });
+    let (mut acls, mut authorizer) = (Acls::new(), Authorizer::new(settings.clone(), []));
+    let mut random = (1_u64..).map(|n| n.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29) % 1_000_003);
+    for round in 0..100 {
+        let old = acls.clone();
+        for n in random.by_ref().take(10) {
+            let id = uuid::Uuid::from_u128((n % 300).into());
+            let (name, user) = (format!("t{}", n % 97), format!("User:u{}", n % 11));
+            let (pattern, permission) = (["LITERAL", "PREFIXED"], ["ALLOW", "DENY", "ALLOW"]);
+            let (pattern, permission) = (pattern[usize::from(n % 13 == 0)], permission[(n % 7 % 3) as usize]);
+            let acl = acl(["TOPIC", pattern, &name, &user, "*", "READ", permission]);
+            if round > 50 && n % 17 < 12 {
+                acls.remove(&id);
+            } else {
+                acls.insert(id, Arc::new(AccessControlEntryRecord { id, ..(*acl).clone() }));
+            }
+        }
+        authorizer = authorizer.changed(&old, &acls);
+        let new = Authorizer::new(settings.clone(), acls.values());
+        for n in (0..11 * 97).filter(|_| round % 10 == 9) {
+            let (principal, name) = (Principal::user(format!("u{}", n % 11)), format!("t{}", n % 97));
+            let who = Who { principal: &principal, host: [127, 0, 0, 1].into() };
+            let may = |by: &Authorizer| by.decide(who, Operation::Read, Resource::topic(&name)).is_allowed();
+            assert_eq!(may(&authorizer), may(&new), "{principal:?} {name} in round {round}");
+        }
+    }
+}
+
+#[test]
+fn one_more_acl_leaves_the_others_where_they_are() {
+    let settings =
+        Arc::new(AuthorizerSettings { super_users: Vec::new(), allow_everyone_if_no_acl_found: false });
+    let numbered = |n| {
+        (
+            uuid::Uuid::from_u128(n),
+            acl(["TOPIC", "LITERAL", &n.to_string(), "User:ann", "*", "READ", "ALLOW"]),
+        )
+    };
+    let [old, mut new]: [Acls; 2] = [(0..500).map(numbered).collect(), [numbered(500)].into_iter().collect()];
+    new.extend(old.clone());
+    let before = Authorizer::new(settings, old.values());
+    let _after = before.changed(&old, &new);
+    assert!(
+        new.values().all(|acl| Arc::strong_count(acl) <= 3),
+        "two maps, and one entry for both authorizers"
+    );
+}
