@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
-use metadata::image::MetadataImage;
 use protocol::versions::ApiKey;
 
 use crate::clock;
@@ -225,7 +224,8 @@ impl Probe {
             }
             Some(_) => {}
         }
-        let (here, wanted) = (ctx.replicas.all().len(), replicas_of(&image, ctx.config.node_id));
+        let (here, wanted) =
+            (ctx.replicas.all().len(), image.topics.counts().of(ctx.config.node_id).replicas);
         match ctx.replicas.unavailable() {
             0 if here < wanted => reasons.push(format!("{} of {wanted} replicas are loaded", here)),
             0 => {}
@@ -282,7 +282,7 @@ impl Probe {
         snapshot.request_memory = (ctx.config.memory.used(), ctx.config.memory.limit());
         snapshot.cleaning = self.metrics.cleaning.counts();
         let image = ctx.metadata.image();
-        snapshot.reassigning = reassigning(&image, ctx.config.node_id);
+        snapshot.reassigning = image.topics.counts().of(ctx.config.node_id).reassigning;
         snapshot.applied_offset = image.provenance.last_offset;
         snapshot.applied_timestamp_ms = image.provenance.last_timestamp_ms;
         Some(snapshot)
@@ -301,18 +301,6 @@ fn transactions(ctx: &Context, partitions: &[PartitionSnapshot]) -> TransactionS
         backlog: ctx.metrics.marker_backlog.counts(),
         verifications: ctx.transaction_check.verifications.counts(),
     }
-}
-
-/// The number of replicas that the metadata assigns to a node.
-fn replicas_of(image: &MetadataImage, node_id: i32) -> usize {
-    let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
-    partitions.filter(|partition| partition.replicas.contains(&node_id)).count()
-}
-
-/// The number of partitions that a node leads while their replicas are being moved.
-fn reassigning(image: &MetadataImage, node_id: i32) -> usize {
-    let partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
-    partitions.filter(|partition| partition.leader() == Some(node_id) && partition.is_reassigning()).count()
 }
 
 impl PartitionSnapshot {

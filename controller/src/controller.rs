@@ -120,6 +120,8 @@ struct Active {
     /// The remaining steps of large changes, each with the request that waits for its end. One change ends before the
     /// next begins: one may elect the very leaders that another takes away.
     unfinished: VecDeque<(Event, Option<oneshot::Sender<DecidedAnswer>>)>,
+    /// See [`crate::decide::View::resume_at`].
+    resume_at: Option<(uuid::Uuid, i32)>,
     held: Held,
     looks: CloserLooks,
     /// When the controller looks for silent brokers.
@@ -270,26 +272,18 @@ impl<S: MetadataStore> Controller<S> {
             StoreEvent::Observed(batches) if self.active.is_some() => self.on_foreign(batches)?,
             StoreEvent::Observed(batches) => {
                 for batch in batches {
-                    for (offset, record) in (batch.base_offset..).zip(&batch.records) {
-                        self.committed
-                            .replay(offset, batch.epoch, batch.timestamp_ms, record)
-                            .map_err(|error| format!("metadata log: {error}"))?;
-                    }
+                    self.committed
+                        .replay_batch(batch.base_offset, batch.epoch, batch.timestamp_ms, &batch.records)
+                        .map_err(|error| format!("metadata log: {error}"))?;
                     if batch.records.is_empty() {
                         self.committed.skip(batch.last_offset, batch.epoch, batch.timestamp_ms);
                     }
                 }
                 self.publish_committed();
             }
-            StoreEvent::Snapshot { provenance, records } => {
-                let mut image = MetadataDelta::new(MetadataImage::empty());
-                image.replay_all(&records).map_err(|error| format!("snapshot: {error}"))?;
+            StoreEvent::Snapshot(image) => {
+                let mut image = MetadataDelta::new(*image);
                 image.set_kraft_version(self.quorum().0);
-                image.set_provenance(
-                    provenance.last_offset,
-                    provenance.last_epoch,
-                    provenance.last_timestamp_ms,
-                );
                 let image = image.after().clone();
                 let before = MetadataImage::clone(&self.setup.publisher.image());
                 self.snapshot_offset = image.next_offset();
@@ -368,6 +362,7 @@ impl<S: MetadataStore> Controller<S> {
             tip,
             pending: VecDeque::new(),
             unfinished: VecDeque::new(),
+            resume_at: None,
             held: Held::default(),
             looks: CloserLooks::default(),
             quiet_at: self.setup.periods.quiet_ms.map(|period| now_ms + period),
@@ -579,6 +574,16 @@ impl<S: MetadataStore> Controller<S> {
         Ok(())
     }
 
+    /// Whether a broker comes or goes, and clients wait for new leaders. A snapshot would delay them.
+    fn is_moving_leaders(&self, now_ms: i64) -> bool {
+        let Some(active) = &self.active else { return false };
+        let expiry = active.liveness.next_expiry(active.tip.image(), self.setup.rules.session_timeout_ms);
+        let mut uncommitted = active.pending.iter().flat_map(|pending| &pending.deltas);
+        !active.unfinished.is_empty()
+            || expiry.is_some_and(|(at_ms, _)| at_ms <= now_ms)
+            || uncommitted.any(|delta| !delta.changes.brokers.is_empty())
+    }
+
     /// Writes a snapshot of the committed image if there are enough new records.
     fn maybe_snapshot(&mut self) {
         let image = self.committed.image();
@@ -595,12 +600,11 @@ impl<S: MetadataStore> Controller<S> {
         }
         let new_bytes = self.store.bytes_written().saturating_sub(self.snapshot_bytes);
         let too_old = self.snapshot_due_at.is_some_and(|at| at <= now_ms);
-        if new_bytes < self.setup.periods.snapshot_bytes && !too_old {
+        if !too_old && (new_bytes < self.setup.periods.snapshot_bytes || self.is_moving_leaders(now_ms)) {
             return;
         }
-        let (end, timestamp_ms) = (image.next_offset(), image.provenance.last_timestamp_ms);
-        let records = metadata::snapshot::records(image);
-        self.store.write_snapshot(end, timestamp_ms, &records, image.features.metadata_version().0);
+        let end = image.next_offset();
+        self.store.write_snapshot(image);
         self.snapshot_offset = end;
         self.setup.metrics.set_snapshot_offset(end);
         self.snapshot_bytes = self.store.bytes_written();

@@ -27,6 +27,7 @@ mod producer_ids;
 mod reassignment;
 mod rules;
 mod scram;
+mod steps;
 mod tokens;
 mod topic_names;
 mod topic_rules;
@@ -38,6 +39,7 @@ use metadata::image::BrokerRegistration;
 use protocol::ErrorCode;
 use protocol::records::{NoOpRecord, Record};
 pub use rules::Rules;
+pub(crate) use steps::last_changed;
 pub(crate) use topic_rules::UNCLEAN_ELECTION;
 
 use crate::api_error::ApiError;
@@ -56,6 +58,8 @@ pub struct View<'a> {
     pub rules: &'a Rules,
     /// Now, in ms of any steady clock.
     pub now_ms: i64,
+    /// The topic and the partition at which the last step of a large change has stopped. The next one begins after it.
+    pub resume_at: Option<(uuid::Uuid, i32)>,
 }
 
 impl View<'_> {

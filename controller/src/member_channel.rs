@@ -300,7 +300,8 @@ impl MemberChannel {
         let changed = self.on_runtime(move |this| async move {
             let decide = |image: &MetadataImage| {
                 let liveness = Liveness::default();
-                let view = View { image, liveness: &liveness, rules: &rules, now_ms: steady_ms() };
+                let view =
+                    View { image, liveness: &liveness, rules: &rules, now_ms: steady_ms(), resume_at: None };
                 let decision = decide(view, &mut entropy.clone(), &event);
                 (decision.records, decision.reply)
             };

@@ -183,7 +183,7 @@ mod tests {
     use raft::{batch, control};
 
     use super::*;
-    use crate::store::kraft::snapshot_file::encode_record;
+    use crate::store::kraft::snapshot_file::encode_records;
 
     const LOG: &str = "__cluster_metadata-0/00000000000000000000.log";
     const SNAPSHOT: &str = "__cluster_metadata-0/00000000000000000009-0000000001.checkpoint";
@@ -194,7 +194,7 @@ mod tests {
 
     fn level(offset: i64, name: &str, feature_level: i16) -> Vec<u8> {
         let record = Record::FeatureLevel(FeatureLevelRecord { name: name.to_owned(), feature_level });
-        value(offset, &encode_record(&record, 27).unwrap())
+        value(offset, &encode_records([record], 27).unwrap()[0])
     }
 
     /// The refusal of a directory with these files; empty if there is none.

@@ -15,7 +15,7 @@ pub mod zookeeper;
 use std::collections::BTreeSet;
 use std::future::Future;
 
-use metadata::image::Provenance;
+use metadata::MetadataImage;
 use protocol::records::Record;
 use raft::Address;
 
@@ -77,12 +77,7 @@ pub enum StoreEvent {
     /// records that were appended before, and count when [`StoreEvent::Committed`] has passed them.
     Observed(Vec<CommittedBatch>),
     /// The committed state starts anew with this snapshot.
-    Snapshot {
-        /// The last record that the snapshot covers.
-        provenance: Provenance,
-        /// Its records.
-        records: Vec<Record>,
-    },
+    Snapshot(Box<MetadataImage>),
     /// Somebody has put a request into the store, and expects no answer. Only the active controller gets it.
     Asked(Event),
     /// This node is the active controller now. Everything that is committed was reported before.
@@ -126,14 +121,8 @@ pub trait MetadataStore {
     /// The next event. The caller may drop the future without loss.
     fn next(&mut self) -> impl Future<Output = StoreEvent>;
 
-    /// Writes a snapshot of the records below `end_offset`, which are committed. The log may then delete those records.
-    fn write_snapshot(
-        &mut self,
-        end_offset: i64,
-        last_timestamp_ms: i64,
-        records: &[Record],
-        metadata_version: i16,
-    );
+    /// Writes a snapshot of a committed image. The log may then delete its records. A store without a log needs none.
+    fn write_snapshot(&mut self, _image: &MetadataImage) {}
 
     /// The names of deleted topics that still have replicas. No topic of these names can be created.
     fn names_in_deletion(&self) -> BTreeSet<String> {

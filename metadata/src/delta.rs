@@ -4,12 +4,14 @@
 //! names it. A set may also name a resource that was changed and then changed back.
 
 mod replicas;
+mod shared_states;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use uuid::Uuid;
 
+use self::shared_states::SharedStates;
 use crate::image::{ConfigResource, MetadataImage, TopicImage};
 use crate::local::LocalChanges;
 
@@ -22,6 +24,7 @@ pub struct MetadataDelta {
     pub changes: Changes,
     /// The changes for the replicas of this broker, if they do not follow from the images.
     told: Option<Arc<LocalChanges>>,
+    pub(crate) shared: SharedStates,
 }
 
 /// The names of the resources that a delta has changed.
@@ -63,7 +66,13 @@ impl Eq for DeletedTopic {}
 impl MetadataDelta {
     /// A delta without changes, which starts from `before`.
     pub fn new(before: MetadataImage) -> Self {
-        Self { after: before.clone(), before, changes: Changes::default(), told: None }
+        Self {
+            after: before.clone(),
+            before,
+            changes: Changes::default(),
+            told: None,
+            shared: SharedStates::default(),
+        }
     }
 
     /// The delta between any two images. Needed after a snapshot is loaded.
@@ -92,14 +101,19 @@ impl MetadataDelta {
             }
             let partitions = match old {
                 Some(old) if Arc::ptr_eq(old, topic) => BTreeSet::new(),
-                Some(old) => changed_keys(&old.partitions, &topic.partitions),
+                Some(old) => {
+                    let gone = old.partitions.keys().filter(|id| !topic.partitions.contains_key(id));
+                    let changed =
+                        topic.partitions.iter().filter(|(id, new)| old.partitions.get(id) != Some(new));
+                    gone.chain(changed.map(|(id, _)| id)).copied().collect()
+                }
                 None => topic.partitions.keys().copied().collect(),
             };
             if !partitions.is_empty() {
                 changes.partitions.insert(topic.id, partitions);
             }
         }
-        Self { before, after, changes, told: None }
+        Self { before, after, changes, told: None, shared: SharedStates::default() }
     }
 
     /// The image before the changes.

@@ -5,8 +5,10 @@
 
 mod cluster;
 mod configs;
+mod counts;
 mod deletions;
 mod features;
+mod partitions;
 mod security;
 mod topics;
 
@@ -14,9 +16,11 @@ use std::sync::Arc;
 
 pub use cluster::{BrokerRegistration, ClusterImage, Endpoint, FeatureRange};
 pub use configs::{ConfigResource, ConfigsImage, resource_type};
+pub use counts::{BrokerCounts, PartitionCounts};
 pub use deletions::Deletions;
 pub use features::FeaturesImage;
 use imbl::OrdMap;
+pub use partitions::{Partitions, PartitionsIter};
 use protocol::records::{AccessControlEntryRecord, DelegationTokenRecord, UserScramCredentialRecord};
 pub use security::QuotaEntity;
 pub use topics::{TopicImage, TopicsImage};

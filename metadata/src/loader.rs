@@ -10,7 +10,7 @@ use protocol::records::Record;
 
 use crate::delta::MetadataDelta;
 use crate::image::MetadataImage;
-use crate::replay::ReplayError;
+use crate::replay::{ReplayError, topic_of};
 
 /// Replays records in order, and returns deltas at the ends of batches.
 #[derive(Clone, Debug)]
@@ -86,6 +86,32 @@ impl Loader {
             other => self.delta.replay(other).map_err(|source| LoadError::Replay { offset, source })?,
         }
         self.delta.set_provenance(offset, epoch, timestamp_ms);
+        Ok(())
+    }
+
+    /// Replays records from `base_offset` on. For partitions, this is much cheaper than one by one.
+    ///
+    /// # Errors
+    /// A record is wrong: no controller writes such a log.
+    pub fn replay_batch(
+        &mut self,
+        base_offset: i64,
+        epoch: i32,
+        timestamp_ms: i64,
+        records: &[Record],
+    ) -> Result<(), LoadError> {
+        let mut first = base_offset;
+        for run in records.chunk_by(|a, b| topic_of(a).is_some() && topic_of(a) == topic_of(b)) {
+            if let [record] = run {
+                self.replay(first, epoch, timestamp_ms, record)?;
+            } else {
+                let mut offset = first - 1;
+                let replayed = self.delta.replay_all(run.iter().inspect(|_| offset += 1));
+                replayed.map_err(|source| LoadError::Replay { offset, source })?;
+                self.delta.set_provenance(offset, epoch, timestamp_ms);
+            }
+            first += run.len() as i64;
+        }
         Ok(())
     }
 

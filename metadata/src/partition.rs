@@ -63,7 +63,7 @@ pub enum PartitionError {
 }
 
 /// The state of one partition in the metadata (Kafka's `PartitionRegistration`).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PartitionRegistration {
     /// The replicas. The preferred leader comes first.
     pub replicas: Vec<i32>,

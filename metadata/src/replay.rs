@@ -1,17 +1,23 @@
 //! Applies metadata records to a delta. The meaning of every record type is defined here.
 
+mod partitions;
+
+use std::iter;
 use std::sync::Arc;
 
 use protocol::StrBytes;
 use protocol::records::{
     BrokerRegistrationChangeRecord, ClearElrRecord, ClientQuotaRecord, FeatureLevelRecord,
-    PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
+    PartitionChangeRecord, Record, RegisterBrokerRecord, RemoveTopicRecord, TopicRecord,
 };
 use uuid::Uuid;
 
+pub(crate) use self::partitions::topic_of;
 use crate::delta::{DeletedTopic, MetadataDelta};
-use crate::image::{BrokerRegistration, ConfigResource, Endpoint, FeatureRange, QuotaEntity, TopicImage};
-use crate::partition::{PartitionError, PartitionRegistration};
+use crate::image::{
+    BrokerRegistration, ConfigResource, Endpoint, FeatureRange, Partitions, QuotaEntity, TopicImage,
+};
+use crate::partition::PartitionError;
 use protocol::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 
 /// The record contradicts the image.
@@ -51,7 +57,7 @@ pub enum ReplayError {
 }
 
 impl MetadataDelta {
-    /// Applies several records. Stops at the first error.
+    /// Applies several records. Stops at the first error, and takes no record after it.
     ///
     /// # Errors
     /// A record contradicts the image. No controller writes such a log.
@@ -59,7 +65,16 @@ impl MetadataDelta {
         &mut self,
         records: impl IntoIterator<Item = &'a Record>,
     ) -> Result<(), ReplayError> {
-        records.into_iter().try_for_each(|record| self.replay(record))
+        let mut records = records.into_iter().peekable();
+        while let Some(record) = records.next() {
+            let Some(topic) = topic_of(record) else {
+                self.replay(record)?;
+                continue;
+            };
+            let neighbours = iter::from_fn(|| records.next_if(|next| topic_of(next) == Some(topic)));
+            self.replay_partitions(topic, iter::once(record).chain(neighbours))?;
+        }
+        Ok(())
     }
 
     /// Applies one record.
@@ -78,14 +93,14 @@ impl MetadataDelta {
                 self.changes.brokers.insert(record.broker_id);
             }
             Record::Topic(record) => self.create_topic(record)?,
-            Record::Partition(record) => self.put_partition(record)?,
+            Record::Partition(new) => self.replay_partitions(new.topic_id, iter::once(record))?,
             Record::Config(record) => {
                 let resource =
                     ConfigResource { kind: record.resource_type, name: record.resource_name.clone() };
                 self.after.configs.set(&resource, &record.name, record.value.as_deref());
                 self.changes.configs.insert(resource);
             }
-            Record::PartitionChange(record) => self.change_partition(record)?,
+            Record::PartitionChange(change) => self.replay_partitions(change.topic_id, iter::once(record))?,
             Record::FenceBroker(record) => {
                 self.change_broker(record.id, record.epoch, |broker| broker.fenced = true)?
             }
@@ -229,7 +244,7 @@ impl MetadataDelta {
             return Err(ReplayError::DuplicateTopic(record.name.clone(), record.topic_id));
         }
         let name = StrBytes::from_string(record.name.clone());
-        self.after.topics.put(TopicImage { name, id: record.topic_id, partitions: imbl::OrdMap::new() });
+        self.after.topics.add(TopicImage { name, id: record.topic_id, partitions: Partitions::default() });
         self.changes.topics_created.insert(record.topic_id);
         Ok(())
     }
@@ -250,41 +265,13 @@ impl MetadataDelta {
         Ok(())
     }
 
-    fn put_partition(&mut self, record: &PartitionRecord) -> Result<(), ReplayError> {
-        let (topic, id) = (record.topic_id, record.partition_id);
-        let state = PartitionRegistration::from_record(record)
-            .map_err(|error| ReplayError::Partition(topic, id, error))?;
-        self.set_partition(topic, id, state)
-    }
-
-    fn change_partition(&mut self, record: &PartitionChangeRecord) -> Result<(), ReplayError> {
-        let (topic, id) = (record.topic_id, record.partition_id);
-        let image = self.after.topics.by_id(topic).ok_or(ReplayError::UnknownTopic(topic))?;
-        let old = image.partition(id).ok_or(ReplayError::UnknownPartition(topic, id))?;
-        let state = old.merge(record).map_err(|error| ReplayError::Partition(topic, id, error))?;
-        self.set_partition(topic, id, state)
-    }
-
-    fn set_partition(
-        &mut self,
-        topic: Uuid,
-        id: i32,
-        state: PartitionRegistration,
-    ) -> Result<(), ReplayError> {
-        let image = self.after.topics.by_id(topic).ok_or(ReplayError::UnknownTopic(topic))?;
-        let mut image = TopicImage::clone(image);
-        image.partitions.insert(id, Arc::new(state));
-        self.after.topics.put(image);
-        self.changes.partitions.entry(topic).or_default().insert(id);
-        Ok(())
-    }
-
     fn clear_elr(&mut self, record: &ClearElrRecord) -> Result<(), ReplayError> {
         let topics: Vec<_> = match record.topic_name.as_str() {
             "" => self.after.topics.iter().cloned().collect(),
             name => self.after.topics.by_name(name).cloned().into_iter().collect(),
         };
         for topic in topics {
+            let mut changes = Vec::new();
             for (id, partition) in &topic.partitions {
                 if partition.elr.is_empty() && partition.last_known_elr.is_empty() {
                     continue;
@@ -296,8 +283,9 @@ impl MetadataDelta {
                     last_known_elr: Some(Vec::new()),
                     ..PartitionChangeRecord::default()
                 };
-                self.change_partition(&change)?;
+                changes.push(Record::PartitionChange(change));
             }
+            self.replay_all(&changes)?;
         }
         Ok(())
     }

@@ -12,7 +12,19 @@ use protocol::features::{METADATA_VERSION, MetadataVersion};
 ///
 /// As in Kafka, fields and records that the finalized `metadata.version` does not support are left out.
 pub fn records(image: &MetadataImage) -> Vec<Record> {
+    stream(image).collect()
+}
+
+/// The same as [`records`], without having the records of all partitions in memory at once.
+pub fn stream(image: &MetadataImage) -> impl Iterator<Item = Record> {
     let version = image.features.metadata_version();
+    before_topics(image, version)
+        .into_iter()
+        .chain(topics(image, version))
+        .chain(after_topics(image, version))
+}
+
+fn before_topics(image: &MetadataImage, version: MetadataVersion) -> Vec<Record> {
     let mut out = Vec::new();
     features(image, &mut out);
     out.extend(
@@ -22,7 +34,11 @@ pub fn records(image: &MetadataImage) -> Vec<Record> {
         let controllers = image.cluster.controllers.values();
         out.extend(controllers.map(|controller| Record::RegisterController(controller.as_ref().clone())));
     }
-    topics(image, version, &mut out);
+    out
+}
+
+fn after_topics(image: &MetadataImage, version: MetadataVersion) -> Vec<Record> {
+    let mut out = Vec::new();
     configs(image, &mut out);
     quotas(image, &mut out);
     if image.next_producer_id > 0 {
@@ -55,16 +71,15 @@ fn features(image: &MetadataImage, out: &mut Vec<Record>) {
     }
 }
 
-fn topics(image: &MetadataImage, version: MetadataVersion, out: &mut Vec<Record>) {
-    let partition_version = partition_record_version(version);
-    for topic in image.topics.iter() {
-        out.push(Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id }));
-        out.extend(
-            topic.partitions.iter().map(|(id, partition)| {
-                Record::Partition(partition.to_record(topic.id, *id, partition_version))
-            }),
-        );
-    }
+fn topics(image: &MetadataImage, version: MetadataVersion) -> impl Iterator<Item = Record> {
+    let version = partition_record_version(version);
+    image.topics.iter().flat_map(move |topic| {
+        let partitions = topic.partitions.iter();
+        let partitions =
+            partitions.map(move |(id, state)| Record::Partition(state.to_record(topic.id, *id, version)));
+        let topic = Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id });
+        std::iter::once(topic).chain(partitions)
+    })
 }
 
 fn configs(image: &MetadataImage, out: &mut Vec<Record>) {

@@ -296,10 +296,9 @@ impl Knowledge {
     /// The step that the records make from here.
     fn replay(&self, records: &[Record]) -> MetadataDelta {
         let mut delta = MetadataDelta::new(self.image.clone());
-        for record in records {
-            if let Err(error) = delta.replay(record) {
-                tracing::error!("a change of the metadata is left out: {error}");
-            }
+        let mut records = records.iter();
+        while let Err(error) = delta.replay_all(&mut records) {
+            tracing::error!("a change of the metadata is left out: {error}");
         }
         let created = delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id));
         let paths: Vec<String> = created.filter_map(|topic| config_path(&topic.name)).collect();

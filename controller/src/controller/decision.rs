@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 
 use super::{Controller, Pending, refusal, send};
 use crate::api_error::ApiError;
-use crate::decide::{View, decide};
+use crate::decide::{View, decide, last_changed};
 use crate::event::DecidedAnswer;
 use crate::event::{Decision, Event};
 use crate::liveness::LivenessUpdate;
@@ -27,7 +27,8 @@ impl<S: MetadataStore> Controller<S> {
             let now_ms = self.now_ms();
             let Some(active) = &self.active else { return Ok(()) };
             let image = active.tip.image();
-            let view = View { image, liveness: &active.liveness, rules: &self.setup.rules, now_ms };
+            let (rules, resume_at) = (&self.setup.rules, active.resume_at);
+            let view = View { image, liveness: &active.liveness, rules, now_ms, resume_at };
             let mut decision = decide(view, &mut self.setup.entropy, event);
             if let Some((level, validate_only)) = decision.kraft_version
                 && let Err(error) = self.upgrade_kraft_version(level, validate_only)
@@ -97,8 +98,9 @@ impl<S: MetadataStore> Controller<S> {
         let Some(active) = &mut self.active else { return Ok(()) };
         let first_offset = active.tip.image().next_offset();
         let Decision { liveness, reply: response, rest, .. } = decision;
-        for (offset, record) in (first_offset..).zip(batches.iter().flatten()) {
-            let replayed = active.tip.replay(offset, active.epoch, now_ms, record);
+        for batch in batches {
+            let replayed =
+                active.tip.replay_batch(active.tip.image().next_offset(), active.epoch, now_ms, batch);
             replayed.map_err(|error| format!("replay of the controller's own decision: {error}"))?;
         }
         let last_offset = active.tip.image().next_offset() - 1;
@@ -112,6 +114,9 @@ impl<S: MetadataStore> Controller<S> {
         if wrote {
             active.liveness.retain(active.tip.image());
             active.idle_at = self.setup.periods.idle_ms.map(|period| now_ms + period);
+            if rest.is_some() || matches!(event, Event::SessionsDue) {
+                active.resume_at = last_changed(batches);
+            }
             log_decision(event, batches.iter().flatten(), first_offset);
         }
         let answer = match (rest, response) {

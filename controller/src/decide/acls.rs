@@ -23,8 +23,15 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
     if !view.rules.has_authorizer {
         return Decision::reply(cannot_create(request));
     }
+    let names: BTreeSet<_> =
+        request.creations.iter().map(|creation| creation.resource_name.as_str()).collect();
+    let principals: BTreeSet<_> =
+        request.creations.iter().map(|creation| creation.principal.as_str()).collect();
+    let similar = view.image.acls.values();
+    let similar =
+        similar.filter(|acl| names.contains(&*acl.resource_name) && principals.contains(&*acl.principal));
     let without_id = |acl: &AccessControlEntryRecord| (words(acl), texts(acl));
-    let mut known: HashSet<_> = view.image.acls.values().map(|acl| without_id(acl)).collect();
+    let mut known: HashSet<_> = similar.map(|acl| without_id(acl)).collect();
     let mut records = Vec::new();
     let results = request.creations.iter().map(|creation| {
         let result = match view.rules.acl_names_are_znodes && !is_znode_name(&creation.resource_name) {
@@ -183,7 +190,7 @@ mod tests {
     }
 
     fn view<'a>(image: &'a MetadataImage, rules: &'a Rules, liveness: &'a Liveness) -> View<'a> {
-        View { image, liveness, rules, now_ms: 0 }
+        View { image, liveness, rules, now_ms: 0, resume_at: None }
     }
 
     fn codes(decision: &Decision) -> Vec<i16> {

@@ -17,7 +17,8 @@ use protocol::{ErrorCode, StrBytes};
 use uuid::Uuid;
 
 use super::View;
-use super::partition_change::{Changes, PartitionChange, Turnover, leader_and_isr_updates};
+use super::partition_change::{PartitionChange, Turnover};
+use super::steps::{Changes, leader_and_isr_updates};
 use super::topic_rules::TopicRules;
 use crate::api_error::{ApiError, code_and_message};
 use crate::event::{Decision, Event};

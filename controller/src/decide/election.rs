@@ -8,6 +8,7 @@ use protocol::{ErrorCode, StrBytes};
 
 use super::View;
 use super::partition_change::PartitionChange;
+use super::steps::{Changes, step};
 use super::topic_rules::Election;
 use super::topic_rules::{Resolver, TopicRules};
 use super::topics::topic_name;
@@ -108,52 +109,56 @@ fn elect(
 
 /// Moves leaders back to the preferred replicas.
 pub(super) fn elect_preferred_everywhere(view: View<'_>) -> Decision {
-    one_round(view, Event::RebalanceDue, |_, state| {
-        (!state.has_preferred_leader()).then_some(Election::Preferred)
-    })
+    if view.image.topics.counts().imbalanced == 0 {
+        return Decision::default();
+    }
+    let is_imbalanced = |state: &PartitionRegistration| !state.has_preferred_leader();
+    let most = view.rules.partitions_per_step.min(MAX_ELECTIONS_PER_ROUND);
+    let changes =
+        step(view, most, is_imbalanced, |_, change| Some(electing(view, change, Election::Preferred)));
+    one_round(changes, Event::RebalanceDue)
 }
 
 /// Gives leaderless partitions a leader from outside the ISR where the topic allows it.
 pub(super) fn elect_uncleanly_where_allowed(view: View<'_>) -> Decision {
-    one_round(view, Event::UncleanElectionDue, |rules, state| {
-        (state.leader == NO_LEADER && rules.values.is_unclean_allowed).then_some(Election::Unclean)
-    })
+    if view.image.topics.counts().leaderless == 0 {
+        return Decision::default();
+    }
+    let is_leaderless = |state: &PartitionRegistration| state.leader == NO_LEADER;
+    let changes = step(view, view.rules.partitions_per_step, is_leaderless, |rules, change| {
+        rules.values.is_unclean_allowed.then(|| electing(view, change, Election::Unclean))
+    });
+    one_round(changes, Event::UncleanElectionDue)
 }
 
 /// Gives leaderless partitions a leader, as when one of their replicas comes back. In ZooKeeper mode a broker can be gone
 /// before the controller hears of it. It leaves every ISR here.
 pub(super) fn elect_where_there_is_no_leader(view: View<'_>) -> Decision {
-    one_round(view, Event::ElectionDue, |rules, state| {
-        let has_lost_member = || state.isr.iter().any(|id| !is_registered(view, *id));
-        (state.leader == NO_LEADER || has_lost_member()).then(|| rules.election())
-    })
+    let counts = view.image.topics.counts();
+    let gone: Vec<i32> = counts.brokers_in_sync().filter(|id| !is_registered(view, *id)).collect();
+    if counts.leaderless == 0 && gone.is_empty() {
+        return Decision::default();
+    }
+    let concerned = |state: &PartitionRegistration| {
+        state.leader == NO_LEADER || gone.iter().any(|id| state.isr.contains(id))
+    };
+    let changes = step(view, view.rules.partitions_per_step, concerned, |rules, change| {
+        Some(electing(view, change, rules.election()))
+    });
+    one_round(changes, Event::ElectionDue)
 }
 
 fn is_registered(view: View<'_>, broker: i32) -> bool {
     view.image.cluster.broker(broker).is_some()
 }
 
-/// Elects where `choose` wants it; what one round leaves is for the next, which `again` asks for.
-fn one_round(
-    view: View<'_>,
-    again: Event,
-    choose: impl Fn(&TopicRules<'_>, &PartitionRegistration) -> Option<Election>,
-) -> Decision {
-    let most = view.rules.partitions_per_step.min(MAX_ELECTIONS_PER_ROUND);
-    let resolver = Resolver::new(view);
-    let mut records = Vec::new();
-    for topic in view.image.topics.iter() {
-        let rules = resolver.rules(topic);
-        for (id, state) in &topic.partitions {
-            let Some(election) = choose(&rules, state) else { continue };
-            let mut change = PartitionChange::new(view, &rules, *id, state);
-            change.election = election;
-            change.isr.retain(|id| is_registered(view, *id));
-            records.extend(change.build());
-            if records.len() >= most {
-                return Decision::step(records, again);
-            }
-        }
-    }
-    Decision { records, ..Decision::default() }
+fn electing<'a>(view: View<'_>, mut change: PartitionChange<'a>, election: Election) -> PartitionChange<'a> {
+    change.election = election;
+    change.isr.retain(|id| is_registered(view, *id));
+    change
+}
+
+/// What one round leaves is for the next, which `again` asks for.
+fn one_round(Changes { records, is_last }: Changes, again: Event) -> Decision {
+    Decision { records, rest: (!is_last).then_some(again), ..Decision::default() }
 }

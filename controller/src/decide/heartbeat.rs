@@ -14,7 +14,8 @@ use protocol::records::{BrokerRegistrationChangeRecord, FenceBrokerRecord, Recor
 use uuid::Uuid;
 
 use super::View;
-use super::partition_change::{Changes, Turnover, leader_and_isr_updates};
+use super::partition_change::Turnover;
+use super::steps::{Changes, leader_and_isr_updates};
 use crate::event::{Decision, Event};
 use crate::liveness::LivenessUpdate;
 
@@ -124,10 +125,7 @@ fn is_caught_up(view: View<'_>, broker: &BrokerRegistration, request: &BrokerHea
 }
 
 fn leads_anything(view: View<'_>, broker: i32) -> bool {
-    view.image
-        .topics
-        .iter()
-        .any(|topic| topic.partitions.values().any(|partition| partition.leader == broker))
+    view.image.topics.counts().of(broker).leads > 0
 }
 
 /// Takes the broker out of every ISR, then fences it.

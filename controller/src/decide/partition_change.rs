@@ -3,14 +3,12 @@
 //! The order of the steps is Kafka's (`PartitionChangeBuilder`), and every cause of a change goes through it:
 //! complete the reassignment, keep the ELR, elect, bump the leader epoch where needed, name changed fields only.
 
-use std::collections::BTreeMap;
-
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use protocol::records::{PartitionChangeRecord, Record};
 use uuid::Uuid;
 
 use super::View;
-use super::topic_rules::{Election, Resolver, TopicRules};
+use super::topic_rules::{Election, TopicRules};
 
 /// Brokers whose state is about to change with the same records.
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,7 +40,8 @@ pub(super) struct PartitionChange<'a> {
     pub(super) adding: Vec<i32>,
     pub(super) recovery: LeaderRecoveryState,
     elr: Vec<i32>,
-    directories: BTreeMap<i32, Uuid>,
+    /// A broker, and the new directory of its replica.
+    moved: Option<(i32, Uuid)>,
 }
 
 impl<'a> PartitionChange<'a> {
@@ -54,7 +53,6 @@ impl<'a> PartitionChange<'a> {
         partition: &'a PartitionRegistration,
     ) -> Self {
         let min_isr = rules.values.min_insync_replicas.min(partition.replicas.len());
-        let directories = partition.replicas.iter().copied().zip(partition.directories.iter().copied());
         Self {
             view,
             partition,
@@ -71,7 +69,7 @@ impl<'a> PartitionChange<'a> {
             adding: partition.adding_replicas.clone(),
             recovery: partition.leader_recovery_state,
             elr: partition.elr.clone(),
-            directories: directories.collect(),
+            moved: None,
         }
     }
 
@@ -84,7 +82,7 @@ impl<'a> PartitionChange<'a> {
 
     /// Says in which directory `broker` keeps the replica.
     pub(super) fn with_directory(mut self, broker: i32, directory: Uuid) -> Self {
-        self.directories.insert(broker, directory);
+        self.moved = Some((broker, directory));
         self
     }
 
@@ -141,8 +139,8 @@ impl<'a> PartitionChange<'a> {
         let Some(registration) = cluster.broker(broker) else { return false };
         let active = turnover.arriving == Some(broker) || registration.is_active();
         let active = active || planted::is(planted::Bug::FencedLeader);
-        let directory = self.directories.get(&broker);
-        active && directory.is_none_or(|directory| registration.has_online_directory(*directory))
+        let directory = self.known_directory(broker);
+        active && directory.is_none_or(|directory| registration.has_online_directory(directory))
     }
 
     fn is_valid_leader(&self, broker: i32) -> bool {
@@ -299,7 +297,14 @@ impl<'a> PartitionChange<'a> {
 
     fn directory(&self, broker: i32) -> Uuid {
         let default = || default_directory(self.view, broker);
-        self.directories.get(&broker).copied().unwrap_or_else(default)
+        self.known_directory(broker).unwrap_or_else(default)
+    }
+
+    fn known_directory(&self, broker: i32) -> Option<Uuid> {
+        match self.moved {
+            Some((id, directory)) if id == broker => Some(directory),
+            _ => self.partition.directory(broker),
+        }
     }
 }
 
@@ -307,43 +312,6 @@ impl<'a> PartitionChange<'a> {
 pub(super) fn default_directory(view: View<'_>, broker: i32) -> Uuid {
     let registration = view.image.cluster.broker(broker);
     registration.map_or(metadata::directory::MIGRATING, |broker| broker.default_directory())
-}
-
-/// The changes that a turnover causes, or one step of them.
-#[derive(Debug)]
-pub(super) struct Changes {
-    pub(super) records: Vec<Record>,
-    /// Nothing is left to change.
-    pub(super) is_last: bool,
-}
-
-impl Default for Changes {
-    fn default() -> Self {
-        Self { records: Vec::new(), is_last: true }
-    }
-}
-
-/// One step of the changes that `turnover` causes in the partitions that `concerned` selects.
-pub(super) fn leader_and_isr_updates(
-    view: View<'_>,
-    turnover: Turnover,
-    concerned: impl Fn(&PartitionRegistration) -> bool,
-) -> Changes {
-    let resolver = Resolver::new(view);
-    let mut records = Vec::new();
-    for topic in view.image.topics.iter() {
-        let mut rules = None;
-        for (id, partition) in topic.partitions.iter().filter(|(_, partition)| concerned(partition)) {
-            let rules = rules.get_or_insert_with(|| resolver.rules(topic));
-            let mut change = PartitionChange::new(view, rules, *id, partition).with_turnover(turnover);
-            change.election = rules.election();
-            records.extend(change.build());
-            if records.len() >= view.rules.partitions_per_step {
-                return Changes { records, is_last: false };
-            }
-        }
-    }
-    Changes { records, is_last: true }
 }
 
 fn contains_all(list: &[i32], members: &[i32]) -> bool {

@@ -189,7 +189,8 @@ mod tests {
 
         fn event(&mut self, event: &Event, now_ms: i64) -> Decision {
             let liveness = Liveness::default();
-            let view = View { image: &self.image, liveness: &liveness, rules: &self.rules, now_ms };
+            let view =
+                View { image: &self.image, liveness: &liveness, rules: &self.rules, now_ms, resume_at: None };
             let decision = decide(view, &mut self.entropy, event);
             let mut delta = MetadataDelta::new(self.image.clone());
             delta.replay_all(&decision.records).unwrap();

@@ -29,7 +29,7 @@ pub(super) struct TopicRules<'a> {
 }
 
 /// The values in force.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Values {
     /// `min.insync.replicas`, not capped by the replicas of a partition.
     pub(super) min_insync_replicas: usize,

@@ -38,7 +38,7 @@ pub(crate) async fn until_it_leads<S: MetadataStore>(store: &mut S) -> Vec<Vec<R
             StoreEvent::Observed(batches) => {
                 observed.extend(batches.into_iter().map(|batch| batch.records));
             }
-            StoreEvent::Snapshot { records, .. } => observed = vec![records],
+            StoreEvent::Snapshot(image) => observed = vec![metadata::snapshot::records(&image)],
             StoreEvent::Leading { .. } => return Some(()),
             _ => {}
         }

@@ -21,7 +21,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use metadata::image::Provenance;
+use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
 use protocol::records::Record;
 use raft::{Log as _, OffsetAndEpoch, QuorumState};
@@ -234,11 +234,12 @@ impl<A: Access> KraftStore<A> {
                 None => return Err(format!("{name} is missing")),
             }
         }
-        let (records, last_timestamp_ms) =
-            snapshot_file::decode(&bytes).map_err(|error| format!("{name}: {error}"))?;
+        let mut image = MetadataDelta::new(MetadataImage::empty());
+        let last_timestamp_ms = snapshot_file::decode_each(&bytes, |records| Ok(image.replay_all(&records)?))
+            .map_err(|error| format!("{name}: {error}"))?;
         self.observed = id.offset;
-        let provenance = Provenance { last_offset: id.offset - 1, last_epoch: id.epoch, last_timestamp_ms };
-        Ok(Some(StoreEvent::Snapshot { provenance, records }))
+        image.set_provenance(id.offset - 1, id.epoch, last_timestamp_ms);
+        Ok(Some(StoreEvent::Snapshot(Box::new(image.after().clone()))))
     }
 }
 
@@ -264,9 +265,8 @@ fn committed_batch(batch: &raft::batch::Batch<'_>) -> Result<CommittedBatch, Str
 fn encode(batches: &[Vec<Record>], metadata_version: i16) -> Result<Vec<Vec<Bytes>>, AppendError> {
     let mut encoded = Vec::with_capacity(batches.len());
     for records in batches {
-        let values = records.iter().map(|record| snapshot_file::encode_record(record, metadata_version));
-        let values: Vec<Bytes> =
-            values.collect::<Result<_, _>>().map_err(|_| AppendError::Unrepresentable)?;
+        let values = snapshot_file::encode_records(records, metadata_version)
+            .map_err(|_| AppendError::Unrepresentable)?;
         let bytes: usize = values.iter().map(|value| value.len() + RECORD_OVERHEAD_MAX).sum();
         if bytes + BATCH_OVERHEAD > raft::batch::MAX_BATCH_BYTES {
             return Err(AppendError::TooLarge);
@@ -304,13 +304,8 @@ impl<A: Access> MetadataStore for KraftStore<A> {
         }
     }
 
-    fn write_snapshot(
-        &mut self,
-        end_offset: i64,
-        last_timestamp_ms: i64,
-        records: &[Record],
-        metadata_version: i16,
-    ) {
+    fn write_snapshot(&mut self, image: &MetadataImage) {
+        let (end_offset, last_timestamp_ms) = (image.next_offset(), image.provenance.last_timestamp_ms);
         let (id, timestamp_ms, (kraft_version, voters), write) = {
             let quorum = self.quorum.read();
             let id = OffsetAndEpoch { offset: end_offset, epoch: quorum.node().epoch_before(end_offset) };
@@ -324,9 +319,13 @@ impl<A: Access> MetadataStore for KraftStore<A> {
             kraft_version,
             voters: voters.as_ref(),
         };
-        let written = snapshot_file::encode(header, records, metadata_version)
-            .map_err(io::Error::other)
-            .and_then(|bytes| write(&bytes).map(|()| bytes));
+        let written = snapshot_file::encode(
+            header,
+            metadata::snapshot::stream(image),
+            image.features.metadata_version().0,
+        )
+        .map_err(io::Error::other)
+        .and_then(|bytes| write(&bytes).map(|()| bytes));
         let adopted =
             written.and_then(|bytes| self.quorum.write().adopt_snapshot(id, &bytes, last_timestamp_ms));
         if let Err(error) = adopted {

@@ -72,8 +72,6 @@ impl MetadataStore for MemoryStore {
         StoreEvent::Observed(vec![batch])
     }
 
-    fn write_snapshot(&mut self, _end: i64, _timestamp: i64, _records: &[Record], _metadata_version: i16) {}
-
     fn end_offset(&self) -> Option<i64> {
         Some(self.next_offset)
     }

@@ -29,11 +29,11 @@ mod succession;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use metadata::MetadataImage;
 use metadata::image::Provenance;
 use metadata::loader::Loader;
 use metadata::zookeeper::znode::{Place, TopicZnode};
 use metadata::zookeeper::{Op, Znode, diff, load, op};
-use metadata::{MetadataImage, snapshot};
 use net::client::ClientLimits;
 use net::steady_ms;
 use protocol::features::MetadataVersion;
@@ -288,7 +288,7 @@ impl ZooKeeperStore {
             last_timestamp_ms: steady_ms(),
         };
         image.provenance = provenance;
-        let records = snapshot::records(&image);
+        let loaded = StoreEvent::Snapshot(Box::new(image.clone()));
         let restarted = restarts::unnoticed(&image, &tree);
         self.tip = Loader::new(image);
         self.notifications = notifications;
@@ -296,7 +296,7 @@ impl ZooKeeperStore {
         self.begins = Some(epoch);
         let ids = new_ids.iter().filter_map(|(name, id)| id_op(name, tree.get(&TopicZnode::path(name)), *id));
         self.write_ids(self.tip.image().next_offset(), ids.collect());
-        self.events.push_back(StoreEvent::Snapshot { provenance, records });
+        self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
         orders::places().into_iter().for_each(|place| self.read(vec![place]));
@@ -467,11 +467,13 @@ impl MetadataStore for ZooKeeperStore {
         }
         let mut tip = self.tip.clone();
         let timestamp_ms = steady_ms();
-        for (offset, record) in (first_offset..).zip(batches.iter().flatten()) {
-            tip.replay(offset, author.epoch, timestamp_ms, record).map_err(|error| {
-                tracing::error!(%error, "A decision contradicts the metadata");
-                AppendError::Unrepresentable
-            })?;
+        for batch in batches {
+            tip.replay_batch(tip.image().next_offset(), author.epoch, timestamp_ms, batch).map_err(
+                |error| {
+                    tracing::error!(%error, "A decision contradicts the metadata");
+                    AppendError::Unrepresentable
+                },
+            )?;
         }
         let deltas = tip.publish();
         let mut multis = author.multis(&deltas)?;
@@ -518,10 +520,6 @@ impl MetadataStore for ZooKeeperStore {
                 },
             }
         }
-    }
-
-    /// ZooKeeper keeps the newest state only, so it needs no snapshots.
-    fn write_snapshot(&mut self, _end: i64, _timestamp_ms: i64, _records: &[Record], _metadata_version: i16) {
     }
 
     fn names_in_deletion(&self) -> BTreeSet<String> {

@@ -1,11 +1,16 @@
 //! Topics and partitions.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
-use imbl::{HashMap, OrdMap};
+use foldhash::fast::FixedState;
+use imbl::shared_ptr::DefaultSharedPtr;
+use imbl::{GenericHashMap, OrdMap};
 use protocol::StrBytes;
 use uuid::Uuid;
 
+use super::counts::PartitionCounts;
+use super::partitions::Partitions;
 use crate::partition::PartitionRegistration;
 
 /// One topic.
@@ -16,7 +21,7 @@ pub struct TopicImage {
     /// The id. It is never used again for another topic.
     pub id: Uuid,
     /// The partitions by their ids, which have no gaps.
-    pub partitions: OrdMap<i32, Arc<PartitionRegistration>>,
+    pub partitions: Partitions,
 }
 
 impl TopicImage {
@@ -30,7 +35,48 @@ impl TopicImage {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicsImage {
     by_name: OrdMap<StrBytes, Arc<TopicImage>>,
-    by_id: HashMap<Uuid, Arc<TopicImage>>,
+    /// Clients cannot choose ids, so a cheap hash is enough.
+    by_id: GenericHashMap<Uuid, Arc<TopicImage>, FixedState, DefaultSharedPtr>,
+    counts: Arc<PartitionCounts>,
+}
+
+/// A topic whose partitions are being changed.
+pub(crate) struct ChangingTopic<'a> {
+    topic: TopicImage,
+    counts: &'a mut PartitionCounts,
+    /// What `counts` lacks: states, and how many more partitions have each. Few states recur, so this saves most of the counting.
+    uncounted: Vec<(Arc<PartitionRegistration>, isize)>,
+}
+
+/// The most states that wait to be counted.
+const UNCOUNTED_MAX: usize = 16;
+
+impl ChangingTopic<'_> {
+    /// Adds or replaces a partition.
+    pub(crate) fn set(&mut self, id: i32, state: Arc<PartitionRegistration>) {
+        self.note(&state, 1);
+        if let Some(old) = self.topic.partitions.insert(id, state) {
+            self.note(&old, -1);
+        }
+    }
+
+    fn note(&mut self, state: &Arc<PartitionRegistration>, times: isize) {
+        if let Some((_, sum)) = self.uncounted.iter_mut().find(|(known, _)| Arc::ptr_eq(known, state)) {
+            *sum += times;
+        } else if self.uncounted.len() < UNCOUNTED_MAX {
+            self.uncounted.push((Arc::clone(state), times));
+        } else {
+            self.counts.add(state, times);
+        }
+    }
+}
+
+impl Deref for ChangingTopic<'_> {
+    type Target = TopicImage;
+
+    fn deref(&self) -> &TopicImage {
+        &self.topic
+    }
 }
 
 impl TopicsImage {
@@ -70,13 +116,38 @@ impl TopicsImage {
         self.by_name.is_empty()
     }
 
-    /// Number of partitions of all topics. Takes time, because it iterates over all topics.
-    pub fn partition_count(&self) -> usize {
-        self.iter().map(|topic| topic.partitions.len()).sum()
+    /// Sums over the partitions of all topics.
+    pub fn counts(&self) -> &PartitionCounts {
+        &self.counts
     }
 
-    /// Adds or replaces a topic, under its name and its id.
-    pub(crate) fn put(&mut self, topic: TopicImage) {
+    /// Adds a topic whose name and id are new.
+    pub(crate) fn add(&mut self, topic: TopicImage) {
+        self.count(&topic, 1);
+        self.put(topic);
+    }
+
+    /// Changes partitions of the topic with this id. `None` if there is no such topic.
+    pub(crate) fn change<T>(
+        &mut self,
+        id: Uuid,
+        change: impl FnOnce(&mut ChangingTopic<'_>) -> T,
+    ) -> Option<T> {
+        let topic = TopicImage::clone(self.by_id(id)?);
+        let mut changing =
+            ChangingTopic { topic, counts: Arc::make_mut(&mut self.counts), uncounted: Vec::new() };
+        let result = change(&mut changing);
+        let ChangingTopic { topic, counts, uncounted } = changing;
+        uncounted.iter().for_each(|(state, times)| counts.add(state, *times));
+        self.put(topic);
+        Some(result)
+    }
+
+    fn count(&mut self, topic: &TopicImage, times: isize) {
+        topic.partitions.values().for_each(|state| Arc::make_mut(&mut self.counts).add(state, times));
+    }
+
+    fn put(&mut self, topic: TopicImage) {
         let topic = Arc::new(topic);
         self.by_name.insert(topic.name.clone(), Arc::clone(&topic));
         self.by_id.insert(topic.id, topic);
@@ -85,6 +156,7 @@ impl TopicsImage {
     /// Removes the topic with this id.
     pub(crate) fn remove(&mut self, id: Uuid) -> Option<Arc<TopicImage>> {
         let topic = self.by_id.remove(&id)?;
+        self.count(&topic, -1);
         // A newer topic may have the same name, and stays.
         if self.by_name.get(topic.name.as_bytes()).is_some_and(|named| named.id == id) {
             self.by_name.remove(topic.name.as_bytes());

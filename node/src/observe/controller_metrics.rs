@@ -26,19 +26,14 @@ fn write_controller(text: &mut Text, controller: &ControllerSnapshot, image: &Me
         "Registered brokers that are not fenced.",
         count(image.cluster.brokers.len() - fenced),
     );
-    gauge("globaltopiccount", "Topics of the cluster.", count(image.topics.iter().count()));
-    let (mut all, mut offline, mut imbalanced) = (0, 0, 0);
-    for partition in image.topics.iter().flat_map(|topic| topic.partitions.values()) {
-        all += 1;
-        offline += i64::from(partition.leader().is_none());
-        imbalanced += i64::from(!partition.has_preferred_leader());
-    }
-    gauge("globalpartitioncount", "Partitions of the cluster.", all);
-    gauge("offlinepartitionscount", "Partitions without a leader.", offline);
+    gauge("globaltopiccount", "Topics of the cluster.", count(image.topics.len()));
+    let partitions = image.topics.counts();
+    gauge("globalpartitioncount", "Partitions of the cluster.", count(partitions.all));
+    gauge("offlinepartitionscount", "Partitions without a leader.", count(partitions.leaderless));
     gauge(
         "preferredreplicaimbalancecount",
         "Partitions that are not led by their preferred replica.",
-        imbalanced,
+        count(partitions.imbalanced),
     );
     gauge(
         "lastcommittedrecordoffset",

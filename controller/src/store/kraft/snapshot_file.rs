@@ -3,6 +3,8 @@
 //! A file has a control batch with the header, the data batches, and a control batch with the
 //! footer. Its offsets start at 0.
 
+use std::borrow::Borrow;
+
 use bytes::{Bytes, BytesMut};
 use protocol::control::ControlRecord;
 use protocol::records::Record;
@@ -40,6 +42,9 @@ pub enum SnapshotError {
     /// A record is of an unknown type or version.
     #[error("unknown record, which a newer release may have written: {0}")]
     Record(#[from] protocol::records::RecordError),
+    /// A record contradicts those before it.
+    #[error(transparent)]
+    Replay(#[from] metadata::replay::ReplayError),
     /// The header or the footer is missing.
     #[error("the snapshot has no {0}")]
     Incomplete(&'static str),
@@ -55,14 +60,19 @@ pub(crate) fn record_version(record: &Record, metadata_version: i16) -> i16 {
     }
 }
 
-/// Encodes `record` as a value of the metadata log.
-pub(crate) fn encode_record(
-    record: &Record,
+/// Encodes records as values of the metadata log. They share one buffer.
+pub(crate) fn encode_records(
+    records: impl IntoIterator<Item = impl Borrow<Record>>,
     metadata_version: i16,
-) -> Result<Bytes, protocol::wire::EncodeError> {
-    let mut value = BytesMut::new();
-    record.encode(record_version(record, metadata_version), &mut value)?;
-    Ok(value.freeze())
+) -> Result<Vec<Bytes>, protocol::wire::EncodeError> {
+    let (mut all, mut ranges) = (BytesMut::new(), Vec::new());
+    for record in records {
+        let (record, start) = (record.borrow(), all.len());
+        record.encode(record_version(record, metadata_version), &mut all)?;
+        ranges.push(start..all.len());
+    }
+    let all = all.freeze();
+    Ok(ranges.into_iter().map(|range| all.slice(range)).collect())
 }
 
 /// Decodes a value of the metadata log or of a snapshot.
@@ -73,7 +83,7 @@ pub(crate) fn decode_record(value: &[u8]) -> Result<Record, SnapshotError> {
 /// Encodes a complete snapshot.
 pub(crate) fn encode(
     header: Header<'_>,
-    records: &[Record],
+    records: impl IntoIterator<Item = impl Borrow<Record>>,
     metadata_version: i16,
 ) -> Result<Vec<u8>, protocol::wire::EncodeError> {
     let Header { epoch, timestamp_ms, last_contained_log_timestamp_ms, kraft_version, voters } = header;
@@ -86,9 +96,10 @@ pub(crate) fn encode(
     );
     let mut offset = batch::batches(&first).flatten().map(|batch| batch.next_offset()).last().unwrap_or(1);
     let mut out = first.to_vec();
-    for chunk in records.chunks(RECORDS_PER_BATCH) {
-        let values = chunk.iter().map(|record| Ok((None, encode_record(record, metadata_version)?)));
-        let values: Vec<KeyValue> = values.collect::<Result<_, _>>()?;
+    let mut records = records.into_iter().peekable();
+    while records.peek().is_some() {
+        let values = encode_records(records.by_ref().take(RECORDS_PER_BATCH), metadata_version)?;
+        let values: Vec<KeyValue> = values.into_iter().map(|value| (None, value)).collect();
         out.extend_from_slice(&batch::encode(offset, epoch, timestamp_ms, false, &values));
         offset += values.len() as i64;
     }
@@ -98,7 +109,19 @@ pub(crate) fn encode(
 
 /// The records of a complete snapshot, and `LastContainedLogTimestamp` of its header.
 pub(crate) fn decode(bytes: &[u8]) -> Result<(Vec<Record>, i64), SnapshotError> {
-    let mut records = Vec::new();
+    let mut all = Vec::new();
+    let last_timestamp_ms = decode_each(bytes, |records| {
+        all.extend(records);
+        Ok(())
+    })?;
+    Ok((all, last_timestamp_ms))
+}
+
+/// Like [`decode`], but gives the records to `take` batch by batch. They count only if the result is no error.
+pub(crate) fn decode_each(
+    bytes: &[u8],
+    mut take: impl FnMut(Vec<Record>) -> Result<(), SnapshotError>,
+) -> Result<i64, SnapshotError> {
     let (mut header, mut complete) = (None, false);
     for batch in batch::batches(bytes) {
         let batch = batch?;
@@ -112,15 +135,19 @@ pub(crate) fn decode(bytes: &[u8]) -> Result<(Vec<Record>, i64), SnapshotError> 
                     _ => {}
                 }
             }
-        } else {
-            for (_, value) in batch.records()? {
-                records.push(decode_record(value)?);
-            }
+        } else if header.is_some() {
+            take(
+                batch
+                    .records()?
+                    .into_iter()
+                    .map(|(_, value)| decode_record(value))
+                    .collect::<Result<_, _>>()?,
+            )?;
         }
         if header.is_none() {
             return Err(SnapshotError::Incomplete("header"));
         }
     }
     let header = header.ok_or(SnapshotError::Incomplete("header"))?;
-    if complete { Ok((records, header)) } else { Err(SnapshotError::Incomplete("footer")) }
+    if complete { Ok(header) } else { Err(SnapshotError::Incomplete("footer")) }
 }

@@ -436,8 +436,13 @@ impl World {
     }
 
     fn step(&mut self, event: &Event) -> (Vec<String>, Option<Event>) {
-        let view =
-            View { image: &self.image, liveness: &self.liveness, rules: &self.rules, now_ms: self.now_ms };
+        let view = View {
+            image: &self.image,
+            liveness: &self.liveness,
+            rules: &self.rules,
+            now_ms: self.now_ms,
+            resume_at: None,
+        };
         let decision = decide(view, &mut self.entropy, event);
         let mut delta = MetadataDelta::new(self.image.clone());
         let mut out = Vec::new();

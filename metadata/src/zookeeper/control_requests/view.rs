@@ -5,7 +5,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::UNKNOWN_BROKER_EPOCH;
-use crate::image::{BrokerRegistration, ClusterImage, MetadataImage, TopicImage, TopicsImage};
+use crate::image::{BrokerRegistration, ClusterImage, MetadataImage, Partitions, TopicImage, TopicsImage};
 use crate::partition::PartitionRegistration;
 
 /// The part of `image` that `broker` knows from control requests.
@@ -18,9 +18,9 @@ pub fn seen_by(image: &MetadataImage, broker: i32) -> MetadataImage {
     for topic in image.topics.iter() {
         let begun = topic.partitions.iter().filter(|(_, partition)| partition.partition_epoch >= 0);
         let partitions = begun.map(|(id, partition)| (*id, Arc::new(shown(partition))));
-        let partitions: imbl::OrdMap<_, _> = partitions.collect();
+        let partitions: Partitions = partitions.collect();
         if !partitions.is_empty() {
-            topics.put(TopicImage { partitions, ..TopicImage::clone(topic) });
+            topics.add(TopicImage { partitions, ..TopicImage::clone(topic) });
         }
     }
     let cluster = ClusterImage { brokers, ..ClusterImage::default() };

@@ -1,0 +1,169 @@
+//! One step of a change that may concern all partitions.
+//!
+//! A step goes on where the last one has stopped, and goes round to the first partition. So the steps together visit each
+//! partition about twice, and the last one has seen all partitions of one image: nothing that changed between steps is missed.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use metadata::image::{TopicImage, TopicsImage};
+use metadata::partition::PartitionRegistration;
+use protocol::records::Record;
+use uuid::Uuid;
+
+use super::View;
+use super::partition_change::{PartitionChange, Turnover};
+use super::topic_rules::{Resolver, TopicRules};
+
+/// The most states whose changes a step remembers.
+const REMEMBERED_MAX: usize = 4_096;
+
+/// The changes of one step.
+#[derive(Debug)]
+pub(super) struct Changes {
+    pub(super) records: Vec<Record>,
+    /// Nothing is left to change.
+    pub(super) is_last: bool,
+}
+
+impl Default for Changes {
+    fn default() -> Self {
+        Self { records: Vec::new(), is_last: true }
+    }
+}
+
+/// One step of the changes that `turnover` causes in the partitions that `concerned` selects.
+pub(super) fn leader_and_isr_updates(
+    view: View<'_>,
+    turnover: Turnover,
+    concerned: impl Fn(&PartitionRegistration) -> bool,
+) -> Changes {
+    step(view, view.rules.partitions_per_step, concerned, |rules, mut change| {
+        change.election = rules.election();
+        Some(change.with_turnover(turnover))
+    })
+}
+
+/// Changes at most `most` of the partitions that `concerned` selects. `adjust` says how. It must not depend on the name
+/// or the id of a partition: partitions that share their state and the values of their rules get the same change.
+pub(super) fn step<'a>(
+    view: View<'a>,
+    most: usize,
+    concerned: impl Fn(&PartitionRegistration) -> bool,
+    adjust: impl Fn(&TopicRules<'_>, PartitionChange<'a>) -> Option<PartitionChange<'a>>,
+) -> Changes {
+    let resolver = Resolver::new(view);
+    let (mut records, mut remembered) = (Vec::new(), BTreeMap::new());
+    for (topic, first, last) in round(&view.image.topics, view.resume_at) {
+        let mut rules = None;
+        for (id, state) in topic.partitions.range(first..) {
+            if *id > last {
+                break;
+            }
+            if !concerned(state) {
+                continue;
+            }
+            let rules = &*rules.get_or_insert_with(|| resolver.rules(topic));
+            let build = || adjust(rules, PartitionChange::new(view, rules, *id, state))?.build();
+            if remembered.len() == REMEMBERED_MAX {
+                remembered.clear();
+            }
+            let mut record = match Arc::strong_count(state) {
+                1 => build(),
+                _ => remembered.entry((Arc::as_ptr(state), rules.values)).or_insert_with(build).clone(),
+            };
+            if let Some(Record::PartitionChange(change)) = &mut record {
+                (change.topic_id, change.partition_id) = (topic.id, *id);
+            }
+            records.extend(record);
+            if records.len() >= most {
+                return Changes { records, is_last: false };
+            }
+        }
+    }
+    Changes { records, is_last: true }
+}
+
+/// Every partition once, from the one after `after` on: topics with a first and a last id.
+fn round(topics: &TopicsImage, after: Option<(Uuid, i32)>) -> impl Iterator<Item = (&TopicImage, i32, i32)> {
+    let split = after.and_then(|(topic, id)| Some((&**topics.by_id(topic)?, id)));
+    let name = split.map_or("", |(topic, _)| topic.name.as_str());
+    let later = topics.iter_from(name).skip(usize::from(split.is_some()));
+    let earlier = topics.iter().take_while(move |topic| topic.name.as_str() < name);
+    let rest = split.and_then(|(topic, id)| Some((topic, id.checked_add(1)?, i32::MAX)));
+    let others = later.chain(earlier).map(|topic| (&**topic, i32::MIN, i32::MAX));
+    rest.into_iter().chain(others).chain(split.map(|(topic, id)| (topic, i32::MIN, id)))
+}
+
+/// The last partition that these records change.
+pub(crate) fn last_changed(batches: &[Vec<Record>]) -> Option<(Uuid, i32)> {
+    batches.iter().flatten().rev().find_map(|record| match record {
+        Record::PartitionChange(change) => Some((change.topic_id, change.partition_id)),
+        _ => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use metadata::{MetadataDelta, MetadataImage};
+    use protocol::records::{ConfigRecord, PartitionRecord, TopicRecord};
+
+    use super::*;
+    use crate::decide::{Rules, UNCLEAN_ELECTION};
+    use crate::liveness::Liveness;
+
+    /// Ten topics with 300 partitions each, all with the same state.
+    fn cluster() -> MetadataDelta {
+        let mut records = Vec::<Record>::new();
+        for topic_id in (1..=10).map(Uuid::from_u128) {
+            records.push(TopicRecord { name: topic_id.to_string(), topic_id }.into());
+            let (replicas, isr) = (vec![1, 2], vec![1, 2]);
+            let state = PartitionRecord { topic_id, replicas, isr, leader: 1, ..Default::default() };
+            records.extend(
+                (0..300).map(|partition_id| PartitionRecord { partition_id, ..state.clone() }.into()),
+            );
+        }
+        let config = ConfigRecord {
+            resource_type: metadata::image::resource_type::TOPIC,
+            resource_name: Uuid::from_u128(1).to_string(),
+            name: UNCLEAN_ELECTION.to_owned(),
+            value: Some("true".to_owned()),
+        };
+        records.push(config.into());
+        let mut delta = MetadataDelta::new(MetadataImage::empty());
+        delta.replay_all(&records).unwrap();
+        delta
+    }
+
+    #[test]
+    fn steps_visit_each_partition_twice_and_decide_once_for_equal_ones() {
+        let (mut delta, rules) = (cluster(), Rules::default());
+        let liveness = Liveness::new(delta.after(), 0);
+        let (visits, decisions, mut steps) = (Cell::new(0), Cell::new(0), 0);
+        let mut resume_at = Some((Uuid::from_u128(4), 17));
+        loop {
+            let view =
+                View { image: delta.after(), liveness: &liveness, rules: &rules, now_ms: 0, resume_at };
+            let concerned = |state: &PartitionRegistration| {
+                visits.set(visits.get() + 1);
+                state.isr.contains(&2)
+            };
+            let Changes { records, is_last } = step(view, 70, concerned, |_, mut change| {
+                decisions.set(decisions.get() + 1);
+                change.isr.retain(|id| *id != 2);
+                Some(change)
+            });
+            delta.replay_all(&records).unwrap();
+            (resume_at, steps) = (last_changed(&[records]), steps + 1);
+            if is_last {
+                break;
+            }
+        }
+        let mut states = delta.after().topics.iter().flat_map(|topic| topic.partitions.values());
+        assert!(states.all(|state| state.isr == [1] && state.partition_epoch == 1));
+        assert_eq!((steps, visits.get()), (43, 42 * 70 + 3_000));
+        assert_eq!(decisions.get(), steps + 2, "two steps have topics with different rules");
+    }
+}

@@ -1,0 +1,70 @@
+//! What keeps an image with many partitions small, and its sums right.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use metadata::loader::{LoadError, Loader};
+use metadata::{MetadataDelta, MetadataImage, snapshot};
+use protocol::records::{PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use uuid::Uuid;
+
+fn topic(id: u128, partitions: i32) -> Vec<Record> {
+    let topic_id = Uuid::from_u128(id);
+    let partition = |partition_id: i32| {
+        let replicas = vec![partition_id % 3, (partition_id + 1) % 3];
+        let (leader, isr) = (replicas[0], replicas.clone());
+        PartitionRecord { topic_id, partition_id, replicas, isr, leader, ..Default::default() }.into()
+    };
+    let topic = TopicRecord { name: format!("t{id}"), topic_id };
+    std::iter::once(topic.into()).chain((0..partitions).map(partition)).collect()
+}
+
+fn change(topic: u128, partition_id: i32, leader: i32) -> PartitionChangeRecord {
+    PartitionChangeRecord { topic_id: Uuid::from_u128(topic), partition_id, leader, ..Default::default() }
+}
+
+fn states_in_memory(image: &MetadataImage) -> usize {
+    let states = image.topics.iter().flat_map(|topic| topic.partitions.values());
+    states.map(Arc::as_ptr).collect::<BTreeSet<_>>().len()
+}
+
+#[test]
+fn equal_partitions_share_their_state() {
+    let mut delta = MetadataDelta::new(MetadataImage::empty());
+    delta.replay_all(&[topic(1, 900), topic(2, 3)].concat()).unwrap();
+    assert_eq!(states_in_memory(delta.after()), 3);
+    let changes: Vec<Record> = (0..900).map(|id| change(1, id, -1).into()).collect();
+    delta.replay_all(&changes).unwrap();
+    assert_eq!(states_in_memory(delta.after()), 6);
+}
+
+#[test]
+fn the_sums_follow_every_change() {
+    let mut delta = MetadataDelta::new(MetadataImage::empty());
+    let moved = PartitionChangeRecord {
+        replicas: Some(vec![1, 2, 7]),
+        adding_replicas: Some(vec![7]),
+        isr: Some(vec![2]),
+        ..change(1, 1, 2)
+    };
+    let removed = RemoveTopicRecord { topic_id: Uuid::from_u128(2) };
+    let changes = vec![change(1, 0, -1).into(), moved.into(), change(2, 0, -1).into(), removed.into()];
+    delta.replay_all(&[topic(1, 3), topic(2, 5), topic(1, 3).split_off(3), changes].concat()).unwrap();
+    let counts = delta.after().topics.counts();
+    assert_eq!((counts.all, counts.leaderless, counts.imbalanced), (3, 1, 2));
+    let sums =
+        [0, 1, 2, 7].map(|id| counts.of(id)).map(|of| (of.replicas, of.in_sync, of.leads, of.reassigning));
+    assert_eq!(sums, [(2, 2, 0, 0), (2, 1, 0, 0), (2, 2, 2, 1), (1, 0, 0, 0)]);
+    assert!(counts.brokers_in_sync().eq([0, 1, 2]));
+    let mut loaded = MetadataDelta::new(MetadataImage::empty());
+    loaded.replay_all(&snapshot::records(delta.after())).unwrap();
+    assert_eq!(loaded.after().topics.counts(), counts);
+}
+
+#[test]
+fn a_wrong_record_in_a_batch_is_named_by_its_offset() {
+    let mut records = topic(1, 3);
+    records.extend([change(1, 0, 1), change(1, 9, 1), change(1, 1, 1)].map(Record::from));
+    let error = Loader::new(MetadataImage::empty()).replay_batch(100, 1, 0, &records).unwrap_err();
+    assert!(matches!(error, LoadError::Replay { offset: 105, .. }), "{error}");
+}
