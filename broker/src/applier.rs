@@ -94,7 +94,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     }
     if !delta.changes.brokers.is_empty() {
         // A fenced broker may not join an ISR. If it lacks records, writes no longer wait for it.
-        ctx.replicas.all().iter().for_each(|partition| partition.commit());
+        ctx.replicas.active().iter().for_each(|partition| partition.commit());
     }
     for change in changes.iter().filter(|change| change.is_deleted) {
         change.partition.end_waits();

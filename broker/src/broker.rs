@@ -3,11 +3,13 @@
 //!   bind listeners → open the logs → register → apply the metadata → be unfenced → load groups (short wait) → serve
 //!   leave the cluster → stop serving → flush and close the logs → leave the clean-shutdown marks
 //!
+//! A broker with very many logs may open most of them while it serves (`replica/manager/unopened.rs`).
+//!
 //! In ZooKeeper mode, the listeners open after the registration, and clients wait ([`crate::gate`]).
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use metadata::MetadataDelta;
@@ -56,7 +58,7 @@ use crate::metadata_source::MetadataSource;
 use crate::probe::{Probe, Stage};
 use crate::producer_ids::ProducerIds;
 use crate::replica::dir_state::DirState;
-use crate::replica::manager::load::load_logs;
+use crate::replica::manager::load::{Loaded, load_logs};
 use crate::replica::manager::{Inlets, ReplicaManager, channels};
 use crate::replica::partition::Partition;
 use crate::server::BrokerService;
@@ -74,6 +76,9 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How long a starting broker waits until its groups are loaded. Most groups are ready by then,
 /// and their members see no error. But other clients must not wait for a long log of offsets.
 const GROUPS_PATIENCE: Duration = Duration::from_millis(200);
+
+/// How long a broker with many logs waits for more metadata, to learn which of them it must open before it registers.
+const METADATA_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The request memory in bytes for each partition that fetch sessions may have. A partition uses about a tenth of it.
 const SESSION_PARTITION_SHARE: usize = 4096;
@@ -186,6 +191,30 @@ struct Opened {
     inlets: Inlets,
     /// The broker epoch at the last clean shutdown. -1 after a crash.
     previous_epoch: i64,
+    backlog: Backlog,
+}
+
+/// The metadata that was read, but is not applied yet.
+#[derive(Default)]
+struct Backlog {
+    last: Option<Arc<MetadataDelta>>,
+    has_earlier: bool,
+}
+
+impl Backlog {
+    fn image(&self) -> Option<&MetadataImage> {
+        self.last.as_ref().map(|delta| delta.after())
+    }
+
+    fn push(&mut self, delta: Arc<MetadataDelta>) {
+        self.has_earlier = self.last.replace(delta).is_some();
+    }
+
+    /// All of it as one change.
+    fn into_change(self) -> Option<Arc<MetadataDelta>> {
+        let all = |last: &MetadataDelta| MetadataDelta::between(MetadataImage::empty(), last.after().clone());
+        self.last.map(|last| if self.has_earlier { Arc::new(all(&last)) } else { last })
+    }
 }
 
 /// The parts of a start that must end if the start fails.
@@ -204,10 +233,10 @@ impl Broker {
         config: BrokerConfig,
         bound: BoundListeners,
         dirs: Vec<LockedDir>,
-        node: Surroundings,
+        mut node: Surroundings,
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
-        let opened = tokio::task::block_in_place(|| open(&config, dirs, &node))?;
+        let opened = open(&config, dirs, &mut node).await?;
         let (metadata, replicas) = (opened.metadata.clone(), opened.replicas.clone());
         let (begun, cancel) = (Begun::default(), node.cancel.clone());
         let started = tokio::select! {
@@ -235,7 +264,7 @@ impl Broker {
         mut node: Surroundings,
         begun: &Begun,
     ) -> Result<Self, StartError> {
-        let Opened { settings_source, metadata, replicas, inlets, previous_epoch } = opened;
+        let Opened { settings_source, metadata, replicas, inlets, previous_epoch, backlog } = opened;
         let probe = node.probe.clone();
         let watching = begun.watching.clone();
         watching
@@ -257,9 +286,9 @@ impl Broker {
         if ctx.told.is_some() {
             // The metadata comes in requests. The logs of deleted topics stay until the controller names them.
             serve(&ctx, listeners.take(), &serving);
-            catch_up(&ctx, &mut *node.metadata, 0).await?;
+            catch_up(&ctx, &mut *node.metadata, backlog, 0).await?;
         } else {
-            catch_up(&ctx, &mut *node.metadata, lifecycle.registered_at()).await?;
+            catch_up(&ctx, &mut *node.metadata, backlog, lifecycle.registered_at()).await?;
             tokio::task::block_in_place(|| ctx.replicas.mark_strays());
         }
         start_background(&ctx, &lifecycle, &background, node.metadata, inlets, &node.control);
@@ -268,6 +297,7 @@ impl Broker {
         ctx.loader.idle(GROUPS_PATIENCE).await;
         ctx.gate.open();
         serve(&ctx, listeners, &serving);
+        background.spawn(maintenance::open_logs(ctx.replicas.clone(), background.cancelled()));
         probe.enter(Stage::Running);
         Ok(Self { ctx, lifecycle, serving, background, watching, probe })
     }
@@ -322,12 +352,39 @@ impl Broker {
     }
 }
 
-/// Opens all logs. This blocks on file operations.
-fn open(config: &BrokerConfig, dirs: Vec<LockedDir>, node: &Surroundings) -> Result<Opened, StartError> {
+/// Reads the metadata until it has the partitions of all unopened logs, or until no more comes.
+async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog {
+    let mut backlog = Backlog::default();
+    // The metadata of a busy cluster never pauses. Its old changes come at once, and so do not count.
+    let mut patience = METADATA_PATIENCE;
+    while !backlog.image().is_some_and(|image| loaded.is_known_to(image)) {
+        let began = Instant::now();
+        let Ok(Some(delta)) = tokio::time::timeout(patience, source.next()).await else { break };
+        patience = patience.saturating_sub(began.elapsed());
+        backlog.push(delta);
+    }
+    backlog
+}
+
+/// Opens the logs that must be checked before the broker registers.
+async fn open(
+    config: &BrokerConfig,
+    dirs: Vec<LockedDir>,
+    node: &mut Surroundings,
+) -> Result<Opened, StartError> {
     let told = node.told.as_ref();
-    let dirs: Vec<_> = dirs.into_iter().map(|d| DirState::new(d.dir, d.id)).collect();
+    let dirs: Vec<_> =
+        tokio::task::block_in_place(|| dirs.into_iter().map(|d| DirState::new(d.dir, d.id)).collect());
     let settings_source = Arc::new(SettingsSource::new(config));
-    let loaded = load_logs(&dirs, &settings_source.default_topic().log);
+    let log_config = settings_source.default_topic().log;
+    let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, told.is_none()));
+    let mut backlog = Backlog::default();
+    if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
+        let looked = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
+        backlog = looked.await.ok_or(StartError::Cancelled)?;
+        let image = backlog.image().cloned().unwrap_or_else(MetadataImage::empty);
+        tokio::task::block_in_place(|| loaded.open_urgent(&dirs, &log_config, &image, config.node_id));
+    }
     if let Some(error) = loaded.unknown_format {
         return Err(StartError::UnknownFormat(error));
     }
@@ -342,11 +399,11 @@ fn open(config: &BrokerConfig, dirs: Vec<LockedDir>, node: &Surroundings) -> Res
     let metadata =
         Arc::new(metadata.naming(told.map(ToldMetadata::controller)).with_rules(node.metadata.rules()));
     let (outlets, inlets) = channels();
-    let previous_epoch = loaded.previous_broker_epoch;
+    let previous_epoch = loaded.previous_broker_epoch();
     let replicas =
         ReplicaManager::new(config.node_id, dirs, loaded, metadata.clone(), settings_source.clone(), outlets);
     let replicas = Arc::new(replicas);
-    Ok(Opened { settings_source, metadata, replicas, inlets, previous_epoch })
+    Ok(Opened { settings_source, metadata, replicas, inlets, previous_epoch, backlog })
 }
 
 fn context(
@@ -450,17 +507,13 @@ fn shares(
 async fn catch_up(
     ctx: &Arc<Context>,
     source: &mut dyn MetadataSource,
+    mut backlog: Backlog,
     offset: i64,
 ) -> Result<(), StartError> {
-    let mut change: Option<Arc<MetadataDelta>> = None;
-    while change.as_ref().map_or(-1, |change| change.after().provenance.last_offset) < offset {
-        let delta = source.next().await.ok_or(StartError::NoMetadata)?;
-        change = Some(match change {
-            None => delta,
-            Some(first) => Arc::new(MetadataDelta::between(first.before().clone(), delta.after().clone())),
-        });
+    while backlog.image().map_or(-1, |image| image.provenance.last_offset) < offset {
+        backlog.push(source.next().await.ok_or(StartError::NoMetadata)?);
     }
-    if let Some(change) = change {
+    if let Some(change) = backlog.into_change() {
         tokio::task::block_in_place(|| {
             // Up to this point, the logs are unchanged since the last stop.
             remove_marks(&ctx.replicas);
@@ -528,11 +581,12 @@ const STOP_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Flushes and closes every log. Then writes the clean-shutdown mark to every directory that works.
 fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
-    let partitions = replicas.all();
     for at in (0..replicas.dirs().len()).filter(|at| replicas.pulses().hangs(*at, STOP_PATIENCE)) {
         // The directory may never respond again. It must not get the mark of a clean shutdown.
         replicas.dir_failed(at, &"it does not respond");
     }
+    replicas.stop_opening();
+    let partitions = replicas.all();
     // A request that is still running must not append to a log after its flush.
     partitions.iter().for_each(|partition| partition.resign());
     for (at, dir) in replicas.dirs().iter().enumerate() {

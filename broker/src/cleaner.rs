@@ -1,7 +1,7 @@
 //! The log cleaner. It compacts the logs of topics with `cleanup.policy` compact, the dirtiest log first.
 //!
-//! It has `log.cleaner.threads` workers. If no topic needs compaction, they wait for a change of
-//! the metadata. Otherwise each worker checks the logs every `log.cleaner.backoff.ms`, and
+//! It has `log.cleaner.threads` workers. If no topic needs compaction, they wait until one
+//! does. Otherwise each worker checks the logs every `log.cleaner.backoff.ms`, and
 //! continues at once while there is something to clean. The work runs on the threads for
 //! blocking calls. It holds a partition's lock only for short moments ([`storage::compaction`]).
 //!
@@ -114,12 +114,12 @@ impl Cleaner {
     async fn work(self: Arc<Self>) {
         let ctx = &self.ctx;
         while !self.has_too_many_workers() {
-            let mut configs = ctx.metadata.changed();
-            let idle = !ctx.replicas.all().iter().any(|p| p.settings().log.cleanup_compact);
-            tokio::select! {
-                () = self.cancel.cancelled() => return,
-                _ = configs.changed(), if idle => continue,
-                () = tokio::time::sleep(millis(ctx.settings().log_cleaner_backoff_ms)), if !idle => {}
+            let due = async {
+                ctx.replicas.compacted.filled().await;
+                tokio::time::sleep(millis(ctx.settings().log_cleaner_backoff_ms)).await;
+            };
+            if self.cancel.run_until_cancelled(due).await.is_none() {
+                return;
             }
             let mut cleaned = true;
             while cleaned && !self.cancel.is_cancelled() {
@@ -150,7 +150,7 @@ impl Cleaner {
         let mut state = self.state.lock();
         let mut before = std::mem::take(&mut state.replicated);
         let mut logs = Vec::new();
-        for partition in self.ctx.replicas.all().into_iter().filter(|p| !p.is_offline()) {
+        for partition in self.ctx.replicas.compacted.members().into_iter().filter(|p| !p.is_offline()) {
             let Some((cleanable, view)) = cleanable(&self.ctx, &partition) else { continue };
             let id = id_of(&partition);
             let mut replicated = before.remove(&id).unwrap_or_default();
@@ -291,7 +291,7 @@ fn cleanable(ctx: &Context, partition: &Partition) -> Option<(Cleanable, View)> 
         return None;
     }
     let mut state = partition.try_enter()?;
-    let found = state.log.cleanable(clock::now_ms()).transpose()?;
+    let found = state.unnoticed().log.cleanable(clock::now_ms()).transpose()?;
     let view = View {
         is_leader: state.is_leader(),
         is_all_in_sync: !state.replicas.is_empty() && state.replicas.iter().all(|id| state.isr.contains(id)),

@@ -71,7 +71,7 @@ pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
         }
         let replicas = ctx.replicas.clone();
         let shrunk = blocking(move || {
-            replicas.all().iter().filter_map(|partition| partition.shrink_isr()).collect::<Vec<_>>()
+            replicas.active().iter().filter_map(|partition| partition.shrink_isr()).collect::<Vec<_>>()
         });
         for proposal in shrunk.await {
             tracing::info!("{}: shrinking the ISR to {:?}", proposal.partition.name, proposal.isr);

@@ -2,6 +2,9 @@
 //!
 //! One task with one timer does this for the whole node. Work on files runs on the threads
 //! for blocking calls. So a slow disk delays neither requests nor the timers of others.
+//!
+//! Records and producers expire in idle logs too. So these two checks visit every replica, which needs no file
+//! after the first time. All other work visits only the active replicas.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -25,6 +28,8 @@ use crate::replica::partition::Partition;
 const TURN: Duration = Duration::from_secs(30);
 /// The time between two checks of `flush.ms`.
 const FLUSH_CHECK: Duration = Duration::from_millis(100);
+/// The pause after a log could not be opened, because too many files were open.
+const OPEN_AGAIN: Duration = Duration::from_secs(1);
 
 /// Files and folders that will be removed.
 #[derive(Default)]
@@ -79,7 +84,11 @@ pub(crate) async fn run(
             Some(request) = flushes.recv() => for_a_while(move || flush(&replicas, &request)).await,
             Some((path, delay_ms)) = removed.recv() => doomed.add(vec![path], delay_ms),
             _ = high_watermarks.tick() => {
-                for_a_while(move || replicas.write_checkpoint(Checkpoint::HighWatermark)).await;
+                for_a_while(move || {
+                    replicas.write_checkpoint(Checkpoint::HighWatermark);
+                    replicas.find_idle();
+                })
+                .await;
             }
             _ = recovery_points.tick() => {
                 for_a_while(move || replicas.write_checkpoint(Checkpoint::RecoveryPoint)).await;
@@ -99,21 +108,33 @@ pub(crate) async fn run(
     }
 }
 
-/// Flushes logs with `flush.ms`. This is a separate task, because it checks the
-/// logs often. If no topic has the setting, it waits for a change of the metadata.
-pub(crate) async fn flush_by_time(ctx: Arc<Context>, cancel: CancellationToken) {
-    loop {
-        let mut configs = ctx.metadata.changed();
-        let timed: Vec<_> =
-            ctx.replicas.all().into_iter().filter(|p| p.settings().log.flush_ms < i64::MAX).collect();
-        tokio::select! {
-            () = cancel.cancelled() => return,
-            // There is nothing to check until the metadata changes.
-            _ = configs.changed(), if timed.is_empty() => {}
-            () = tokio::time::sleep(FLUSH_CHECK), if !timed.is_empty() => {
-                let replicas = ctx.replicas.clone();
-                for_a_while(move || timed.iter().for_each(|p| flush_if_due(&replicas, p))).await;
+/// Opens and checks the logs that the start has left closed, unless requests do that first.
+pub(crate) async fn open_logs(replicas: Arc<ReplicaManager>, cancel: CancellationToken) {
+    while replicas.has_unopened() && !cancel.is_cancelled() {
+        let (these, stop) = (replicas.clone(), cancel.clone());
+        let open = async {
+            blocking(move || these.open_unopened(|| !stop.is_cancelled())).await;
+            if replicas.has_unopened() {
+                tokio::time::sleep(OPEN_AGAIN).await;
             }
+        };
+        cancel.run_until_cancelled(open).await;
+    }
+}
+
+/// Flushes logs with `flush.ms`. This is a separate task, because it checks the
+/// logs often. If no topic has the setting, it waits until one has.
+pub(crate) async fn flush_by_time(ctx: Arc<Context>, cancel: CancellationToken) {
+    let due = || async {
+        ctx.replicas.flushed_by_time.filled().await;
+        tokio::time::sleep(FLUSH_CHECK).await;
+    };
+    while cancel.run_until_cancelled(due()).await.is_some() {
+        let mut timed = ctx.replicas.active();
+        timed.retain(|partition| partition.settings().log.flush_ms < i64::MAX);
+        if !timed.is_empty() {
+            let replicas = ctx.replicas.clone();
+            for_a_while(move || timed.iter().for_each(|p| flush_if_due(&replicas, p))).await;
         }
     }
 }
@@ -183,7 +204,7 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
 fn forget_producers(replicas: &ReplicaManager) {
     for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
         let Some(mut state) = partition.try_enter() else { continue };
-        state.log.producers_mut().remove_expired(clock::now_ms());
+        state.unnoticed().log.producers_mut().remove_expired(clock::now_ms());
     }
 }
 
@@ -200,10 +221,19 @@ pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partitio
     let files = partition.files.try_lock();
     let Some(mut state) = partition.try_enter() else { return };
     let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
-    let removed = state.log.release_idle().and_then(|()| match files {
-        Some(_) => state.log.apply_retention(clock::now_ms()),
+    let (is_idle, first_segment) = (state.is_idle(), state.log.first_segment_base_offset());
+    let log = &mut state.unnoticed().log;
+    let mut removed = log.release_idle().and_then(|()| match files {
+        Some(_) => log.apply_retention(clock::now_ms()),
         None => Ok(DoomedFiles::default()),
     });
+    if is_idle {
+        // The first check reads the indexes.
+        removed = removed.and_then(|doomed| log.release().map(|()| doomed));
+    }
+    if state.log.first_segment_base_offset() != first_segment || removed.is_err() {
+        state.notice();
+    }
     if state.log.log_start_offset() != log_start {
         partition.waiters.wake_all();
     }

@@ -225,7 +225,7 @@ impl Probe {
             }
             Some(_) => {}
         }
-        let (here, wanted) = (ctx.replicas.all().len(), replicas_of(&image, ctx.config.node_id));
+        let (here, wanted) = (ctx.replicas.count(), replicas_of(&image, ctx.config.node_id));
         match ctx.replicas.unavailable() {
             0 if here < wanted => reasons.push(format!("{} of {wanted} replicas are loaded", here)),
             0 => {}

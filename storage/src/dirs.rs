@@ -229,6 +229,14 @@ impl LogDir {
         Ok(self.lock.sync_logs(&self.path)?)
     }
 
+    /// Whether [`LogDir::sync_filesystem`] is one call of the system, however many logs there are.
+    pub const SYNCS_IN_ONE_CALL: bool = DirLock::SYNCS_IN_ONE_CALL;
+
+    /// [`write_partition_metadata`] for many folders of this directory. Syncs the whole file system, and no file alone.
+    pub fn write_topic_ids(&self, folders: &[(PathBuf, Uuid)]) -> Result<(), DirError> {
+        partition_metadata::write_many(folders, || self.sync_filesystem())
+    }
+
     /// Makes it durable that folders in the directory were created, renamed or removed.
     pub fn sync(&self) -> Result<(), DirError> {
         Ok(durable::sync_dir(&self.path)?)

@@ -59,7 +59,7 @@ pub(crate) struct Segment {
 #[derive(Debug, Default)]
 struct Lazy {
     file: Option<Arc<SegmentFile>>,
-    indexes: Option<Indexes>,
+    indexes: Option<Box<Indexes>>,
     /// The largest timestamp, once it is known. It stays when the indexes are released.
     largest: Option<Largest>,
     /// What was found in memory, one part for each reader.
@@ -123,7 +123,7 @@ impl Segment {
         if config.preallocate {
             file.reserve(config.segment_bytes.into()).map_err(StorageError::of("reserve", &path))?;
         }
-        let indexes = Indexes::create(|kind| self.path(kind))?;
+        let indexes = Box::new(Indexes::create(|kind| self.path(kind))?);
         let largest = Some(Largest { timestamp: -1, offset: base_offset });
         Ok(Lazy { file: Some(Arc::new(file)), indexes: Some(indexes), largest, ..Lazy::default() })
     }
@@ -191,11 +191,13 @@ impl Segment {
         Ok(())
     }
 
-    /// Releases only the indexes. A `.log` file that is not synced should stay open, or an error
-    /// of the disk could be missed.
+    /// Releases the indexes, and what else helps to find a batch. A `.log` file that is not synced should stay open, or
+    /// an error of the disk could be missed.
     pub(crate) fn release_indexes(&mut self) -> Result<(), StorageError> {
         self.write_indexes()?;
-        self.lazy.get_mut().indexes = None;
+        let lazy = self.lazy.get_mut();
+        (lazy.indexes, lazy.warm) = (None, Vec::new());
+        self.tail = Tail::default();
         Ok(())
     }
 
@@ -336,9 +338,11 @@ impl Segment {
             file.set_len(self.size).map_err(self.failed("truncate", FileKind::Log))?;
             self.reserved = false;
         }
-        if self.lazy.get_mut().indexes.is_none() {
-            return Ok(());
-        }
+        self.complete_indexes()
+    }
+
+    /// Adds the final time entry, and writes all entries. Indexes that are not loaded have had that done.
+    pub(crate) fn complete_indexes(&mut self) -> Result<(), StorageError> {
         let base_offset = self.base_offset;
         let lazy = self.lazy.get_mut();
         if let (Some(indexes), Some(largest)) = (&mut lazy.indexes, lazy.largest) {

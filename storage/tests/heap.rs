@@ -68,3 +68,29 @@ fn a_full_segment_takes_as_little_as_in_kafka_and_an_idle_one_next_to_nothing() 
     append(&mut log, ENTRIES + 1);
     read_some(&log);
 }
+
+#[test]
+fn a_released_log_keeps_little_whatever_it_has_written_and_read() {
+    let temp = tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap());
+    let args = AppendArgs { leader_epoch: 0, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
+    let config = LogConfig { index_interval_bytes: 1, ..LogConfig::default() };
+    let held_by = |name: &str, records: i64| {
+        let (mut log, _) =
+            Log::open(&temp.path().join(name), config.clone(), OpenArgs::new_log(NOW)).unwrap();
+        for i in 0..records {
+            let mut batch = BatchBuilder::new(0);
+            batch.push_pair(NOW + i, None, Some(b"v"));
+            log.append_as_leader(&mut batch.build(), args).unwrap();
+        }
+        (0..records).step_by(300).for_each(|offset| drop(log.read(offset, 1, i64::MAX, true).unwrap()));
+        log.flush(records).unwrap();
+        log.release().unwrap();
+        let with_log = HELD.get();
+        drop(log);
+        with_log - HELD.get() + size_of::<Log>() as isize
+    };
+    for (name, records) in [("t-0", 0), ("t-1", 1), ("t-2", 30_000)] {
+        let held = held_by(name, records);
+        assert!(held <= 1200, "{held} bytes after {records} records");
+    }
+}

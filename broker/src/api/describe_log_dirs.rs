@@ -9,6 +9,7 @@ use protocol::messages::describe_log_dirs_response::{
 use protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
 use protocol::{ErrorCode, StrBytes};
 
+use crate::blocking::blocking;
 use crate::outside;
 use crate::replica::manager::moves::Move;
 use crate::replica::manager::{DirState, ReplicaManager};
@@ -27,6 +28,10 @@ pub(crate) async fn handle(
         None => true,
         Some(topics) => topics.get(&*p.name.topic).is_some_and(|ids| ids.contains(&p.name.partition)),
     };
+    if replicas.has_unopened() {
+        let replicas = replicas.clone();
+        blocking(move || replicas.open_unopened(|| true)).await;
+    }
     // Read once for all directories, so that every partition is listed in exactly one directory.
     let partitions: Vec<_> = replicas.all().into_iter().map(|p| (p.log_dir(), p)).collect();
     let moves = replicas.moves();

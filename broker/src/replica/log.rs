@@ -84,6 +84,8 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError>;
+        /// Notes the start of a leader epoch in memory. It is written before the next record.
+        fn note_leader_epoch(&mut self, epoch: i32, start_offset: i64);
         /// Appends batches of a client. Gives them their offsets and the leader epoch.
         ///
         /// # Errors

@@ -1,7 +1,7 @@
 //! The replicas of this node. They are found by topic name or id, and follow the metadata.
 //!
-//! Only the metadata applier adds and removes replicas ([`ReplicaManager::apply`]). All other code only looks
-//! them up. If an IO operation in a directory fails, the directory goes offline with all its replicas. The other
+//! Only the metadata applier adds and removes replicas ([`ReplicaManager::apply`]). All other code only looks them up,
+//! which may open a log that the start has left closed ([`unopened`]). If an IO operation in a directory fails, the directory goes offline with all its replicas. The other
 //! directories still work. An operation that fails because its replica was deleted does not affect the directory.
 //!
 //! Invariant: if the log directory of an in-sync replica is missing,
@@ -13,25 +13,27 @@ pub(crate) mod load;
 pub(crate) mod moves;
 mod new_logs;
 mod replaceable;
+mod settings;
 mod unavailable;
 mod unclaimed;
+mod unopened;
 
 use std::collections::{BTreeSet, HashMap};
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use dashmap::DashMap;
 use metadata::delta::MetadataDelta;
 use metadata::directory;
-use metadata::image::{MetadataImage, resource_type};
+use metadata::image::resource_type;
 use metadata::local::{DroppedReplica, LocalPartition};
 use metadata::partition::PartitionRegistration;
 use net::Clock;
 use parking_lot::{Mutex, RwLock};
-use protocol::{ErrorCode, StrBytes};
+use protocol::ErrorCode;
 use storage::dirs::{Checkpoint, write_partition_metadata};
 use storage::{AppendError, ReadError, StorageError, TopicPartition, is_shortage};
 use tokio::sync::{mpsc, watch};
@@ -41,7 +43,9 @@ use self::checkpoints::{Checkpoints, Stalled};
 use self::held_back::HeldBack;
 use self::load::{ClosedLog, Loaded};
 use self::moves::Move;
+use self::settings::SettingsOfTopics;
 use self::unavailable::Unavailable;
+use self::unopened::Unopened;
 use crate::clock::millis;
 use crate::config::{SettingsSource, TopicSettings};
 use crate::metadata_cache::MetadataCache;
@@ -49,7 +53,7 @@ use crate::metrics::Traffic;
 pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
 use crate::replica::follow::FollowOrder;
-use crate::replica::partition::{Applied, FoundLog, Home, IsrProposal, Partition};
+use crate::replica::partition::{Applied, FoundLog, Home, IsrProposal, Partition, ReplicaSet};
 use crate::replica::pulse::Pulses;
 use crate::wire::TopicKey;
 
@@ -65,7 +69,11 @@ pub(super) const STRAY: &str = "stray";
 /// The replicas of one topic on this node, by partition number. `None` for a partition without a replica on this node.
 struct HostedTopic {
     id: Uuid,
+    /// All replicas share the memory of the name.
+    name: Arc<str>,
     partitions: RwLock<Vec<Option<Arc<Partition>>>>,
+    /// The number of replicas. It changes only while `partitions` is locked.
+    count: AtomicUsize,
 }
 
 /// This node has begun or stopped to lead a partition. The coordinators must know this.
@@ -148,6 +156,13 @@ pub(crate) struct ReplicaManager {
     pub(super) found: Mutex<HashMap<TopicPartition, Vec<FoundLog>>>,
     /// Damaged logs that no metadata has claimed yet.
     pub(super) damaged: Mutex<HashMap<TopicPartition, Vec<ClosedLog>>>,
+    unopened: Unopened,
+    /// The replicas that are not idle.
+    active: Arc<ReplicaSet<Partition>>,
+    /// The replicas whose `cleanup.policy` has `compact`.
+    pub(crate) compacted: ReplicaSet<Partition>,
+    /// The replicas with `flush.ms`.
+    pub(crate) flushed_by_time: ReplicaSet<Partition>,
     unavailable: Mutex<Unavailable>,
     held_back: Mutex<HeldBack>,
     /// Directories from which replicas were deleted. The deletion is not synced yet.
@@ -213,6 +228,10 @@ impl ReplicaManager {
             copies: Mutex::new(loaded.copies),
             moves: Mutex::default(),
             preferred_dirs: Mutex::default(),
+            unopened: Unopened::new(loaded.unopened),
+            active: Arc::default(),
+            compacted: ReplicaSet::default(),
+            flushed_by_time: ReplicaSet::default(),
             unavailable: Mutex::default(),
             held_back: Mutex::default(),
             deleted_in: Mutex::default(),
@@ -285,7 +304,30 @@ impl ReplicaManager {
         }
     }
 
-    /// All replicas of this node.
+    /// The replicas that were used lately, or have work left. Periodic tasks visit only these.
+    pub(crate) fn active(&self) -> Vec<Arc<Partition>> {
+        let mut active = self.active.members();
+        active.retain(|partition| !partition.is_deleted());
+        active
+    }
+
+    /// Makes the replicas idle that nobody has used since the last call or longer, and that have no work left.
+    pub(crate) fn find_idle(&self) {
+        for partition in self.active().iter().filter(|partition| !partition.is_offline()) {
+            if let Some(Err(error)) =
+                self.checkpoints.if_at_rest(partition, |state| partition.become_idle(state))
+            {
+                self.storage_failed(partition, &error);
+            }
+        }
+    }
+
+    /// The number of replicas on this node, whether their logs are open or not.
+    pub(crate) fn count(&self) -> usize {
+        self.unopened.len() + self.dirs.iter().map(DirState::replicas).sum::<usize>()
+    }
+
+    /// All replicas of this node whose logs are open.
     pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
         let mut all = Vec::new();
         for topic in &self.by_id {
@@ -297,12 +339,9 @@ impl ReplicaManager {
     /// The replica of a partition. If this node does not have it, returns Kafka's error code for the reason.
     pub(crate) fn by_name(&self, topic: &str, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         let hosted = self.by_name.get(topic).and_then(|hosted| hosted.partition(partition));
-        hosted.ok_or_else(|| {
-            let image = self.home.metadata.image();
-            match image.topics.by_name(topic) {
-                Some(t) if t.partition(partition).is_some() => self.why_not_hosted(t.id, partition),
-                _ => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-            }
+        hosted.map(Ok).unwrap_or_else(|| match self.home.metadata.image().topics.by_name(topic) {
+            Some(t) if t.partition(partition).is_some() => self.first_use(t, partition),
+            _ => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
         })
     }
 
@@ -310,13 +349,10 @@ impl ReplicaManager {
     /// not have it, returns Kafka's error code for the reason.
     pub(crate) fn by_id(&self, topic: Uuid, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
         let hosted = self.by_id.get(&topic).and_then(|hosted| hosted.partition(partition));
-        hosted.ok_or_else(|| {
-            let image = self.home.metadata.image();
-            match image.topics.by_id(topic) {
-                Some(t) if t.partition(partition).is_some() => self.why_not_hosted(topic, partition),
-                Some(_) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
-                None => ErrorCode::UNKNOWN_TOPIC_ID,
-            }
+        hosted.map(Ok).unwrap_or_else(|| match self.home.metadata.image().topics.by_id(topic) {
+            Some(t) if t.partition(partition).is_some() => self.first_use(t, partition),
+            Some(_) => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+            None => Err(ErrorCode::UNKNOWN_TOPIC_ID),
         })
     }
 
@@ -341,10 +377,11 @@ impl ReplicaManager {
     /// Returns all changes of leadership that are not reported yet. An earlier turn may have
     /// found some of them, and then ended. This method may be called again with the same delta.
     pub(crate) fn apply(&self, delta: &MetadataDelta, turn: &Turn<'_>) -> Vec<LeadershipChange> {
-        let local = delta.local_changes(self.node_id);
+        let mut local = delta.local_changes(self.node_id);
+        self.leave_out_unopened(&mut local, delta);
         self.touch_dirs(&local);
         self.drop_replicas(&local.deletes, turn);
-        let mut settings = SettingsOfTopics { source: &self.settings, image: delta.after(), last: None };
+        let mut settings = SettingsOfTopics::new(&self.settings, delta.after());
         let is_new = |mine: &&LocalPartition| self.hosted(mine).is_none();
         let new: Vec<_> = local.leads.iter().chain(&local.follows).filter(is_new).collect();
         new.iter().for_each(|mine| self.displace(mine));
@@ -411,14 +448,9 @@ impl ReplicaManager {
         if self.dirs[log_dir].is_offline() {
             return;
         }
-        let work = self.pulses().work(log_dir);
+        let _work = self.pulses().work(log_dir);
         if let Err(error) = self.dirs[log_dir].dir.sync() {
             self.io_failed(log_dir, &error);
-        }
-        drop(work);
-        // Otherwise a new topic with the same name could get the old offsets after a crash.
-        for kind in Checkpoint::ALL {
-            self.checkpoints.write(self, log_dir, kind, Stalled::PassOver);
         }
     }
 
@@ -431,6 +463,18 @@ impl ReplicaManager {
         self.by_id.get(&mine.topic_id).and_then(|topic| topic.partition(mine.partition))
     }
 
+    fn hosted_as(&self, name: &TopicPartition) -> Option<Arc<Partition>> {
+        self.by_name.get(&*name.topic).and_then(|topic| topic.partition(name.partition))
+    }
+
+    /// Puts a replica into the sets that its settings call for, or takes a deleted one out.
+    fn sort_in(&self, partition: &Arc<Partition>) {
+        let (replica, settings, is_here) =
+            (Arc::downgrade(partition), partition.settings(), !partition.is_deleted());
+        self.compacted.set(&replica, is_here && settings.log.cleanup_compact);
+        self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
+    }
+
     /// Passes the new settings to every log whose settings may have changed.
     fn reconfigure(&self, delta: &MetadataDelta) {
         let changed = &delta.changes.configs;
@@ -441,12 +485,12 @@ impl ReplicaManager {
             let named = changed.iter().filter(|resource| resource.kind == resource_type::TOPIC);
             named.filter_map(|resource| Some(self.by_name.get(&*resource.name)?.value().clone())).collect()
         };
+        let mut settings = SettingsOfTopics::new(&self.settings, delta.after());
         for topic in topics {
             let partitions = topic.partitions.read().clone();
-            let mut settings = None;
             for partition in partitions.iter().flatten() {
-                let compute = || self.settings.topic(delta.after(), &partition.name.topic);
-                partition.set_settings(settings.get_or_insert_with(compute));
+                partition.set_settings(&settings.of(&topic.name));
+                self.sort_in(partition);
             }
         }
     }
@@ -454,11 +498,11 @@ impl ReplicaManager {
     fn apply_partition(
         &self,
         mine: &LocalPartition,
-        settings: &mut SettingsOfTopics<'_>,
+        settings: &mut SettingsOfTopics,
     ) -> Result<Option<LeadershipChange>, ReplicaError> {
         let partition = match self.hosted(mine) {
             Some(partition) => partition,
-            None => self.add_replica(mine, settings.of(&mine.topic))?,
+            None => self.host(self.new_replica(mine, settings.of(&mine.topic))?),
         };
         self.report_dir(mine, &partition);
         if self.is_held_back(partition.log_dir()) {
@@ -527,12 +571,14 @@ impl ReplicaManager {
     }
 
     /// Opens the log that was found on the disk, or creates a new one.
-    fn add_replica(
+    fn new_replica(
         &self,
         mine: &LocalPartition,
         settings: Arc<TopicSettings>,
-    ) -> Result<Arc<Partition>, ReplicaError> {
-        let name = TopicPartition::new(&mine.topic, mine.partition);
+    ) -> Result<Partition, ReplicaError> {
+        let topic =
+            self.by_id.get(&mine.topic_id).map_or_else(|| (*mine.topic).into(), |topic| topic.name.clone());
+        let name = TopicPartition { topic, partition: mine.partition };
         let found = match self.claim(mine, &name) {
             Some(mut found) => {
                 found.log.set_config(settings.log.clone());
@@ -544,14 +590,21 @@ impl ReplicaManager {
             }
             None => self.create_log(mine, &name, &settings)?,
         };
-        let partition = Arc::new(Partition::new(name, mine.topic_id, found, self.home.clone(), settings));
+        Ok(Partition::new(name, mine.topic_id, found, self.home.clone(), settings))
+    }
+
+    /// Lets requests and background tasks find a replica.
+    fn host(&self, partition: Partition) -> Arc<Partition> {
+        let partition = Arc::new(partition);
+        partition.begin_in(&self.active);
+        self.sort_in(&partition);
         self.insert(&partition);
         if self.dirs[partition.log_dir()].is_offline() {
             // The directory failed after the log was opened, and before the replica was inserted.
             partition.set_offline();
         }
         self.resume_move(&partition);
-        Ok(partition)
+        partition
     }
 
     /// The log that was found at the start. If there are several logs, this
@@ -567,14 +620,18 @@ impl ReplicaManager {
     }
 
     fn insert(&self, partition: &Arc<Partition>) {
-        let new = || Arc::new(HostedTopic { id: partition.topic_id, partitions: RwLock::default() });
+        let (id, name) = (partition.topic_id, partition.name.topic.clone());
+        let new =
+            || Arc::new(HostedTopic { id, name, partitions: RwLock::default(), count: AtomicUsize::new(0) });
         let topic = self.by_id.entry(partition.topic_id).or_insert_with(new).value().clone();
         let at = usize::try_from(partition.name.partition).expect("partition numbers are not negative");
         let mut partitions = topic.partitions.write();
         if partitions.len() <= at {
             partitions.resize(at + 1, None);
         }
-        partitions[at] = Some(partition.clone());
+        if partitions[at].replace(partition.clone()).is_none() {
+            topic.count.fetch_add(1, Ordering::Relaxed);
+        }
         drop(partitions);
         self.dirs[partition.log_dir()].add_replica();
         self.by_name.insert(partition.name.topic.clone(), topic);
@@ -584,8 +641,10 @@ impl ReplicaManager {
         let topic = self.by_id.get(&topic_id).map(|entry| entry.value().clone())?;
         let mut partitions = topic.partitions.write();
         let partition = partitions.get_mut(usize::try_from(name.partition).ok()?)?.take()?;
-        let is_empty = partitions.iter().all(Option::is_none);
+        let is_empty = topic.count.fetch_sub(1, Ordering::Relaxed) == 1;
         drop(partitions);
+        self.sort_in(&partition);
+        self.checkpoints.begin_anew();
         self.dirs[partition.log_dir()].remove_replica();
         if is_empty {
             self.by_id.remove(&topic_id);
@@ -694,7 +753,7 @@ impl ReplicaManager {
 
     /// After a truncation, the other checkpoints are written too.
     fn keep_log_starts_in(&self, at: usize) -> bool {
-        let here = self.all().into_iter().filter(|partition| partition.log_dir() == at);
+        let here = self.active().into_iter().filter(|partition| partition.log_dir() == at);
         let counted = here.map(|partition| (partition.unwritten_truncations(), partition));
         let truncated: Vec<_> = counted.filter(|(count, _)| *count > 0).collect();
         let kinds =
@@ -706,8 +765,9 @@ impl ReplicaManager {
         is_kept
     }
 
-    /// Writes all checkpoints.
+    /// Writes all checkpoints, after a replica has moved to another directory.
     pub(crate) fn write_checkpoints(&self) {
+        self.checkpoints.begin_anew();
         for kind in Checkpoint::ALL {
             self.write_checkpoint(kind);
         }
@@ -715,6 +775,7 @@ impl ReplicaManager {
 
     /// Writes all checkpoints for the last time. After this, every directory that is not offline has all of them.
     pub(crate) fn write_last_checkpoints(&self) {
+        self.checkpoints.begin_anew();
         for kind in Checkpoint::ALL {
             for at in 0..self.dirs.len() {
                 self.checkpoints.write(self, at, kind, Stalled::WaitFor);
@@ -870,26 +931,6 @@ impl HostedTopic {
     }
 }
 
-/// Computes the settings of a topic only once for consecutive partitions of the same topic.
-pub(super) struct SettingsOfTopics<'a> {
-    source: &'a SettingsSource,
-    image: &'a MetadataImage,
-    last: Option<(StrBytes, Arc<TopicSettings>)>,
-}
-
-impl SettingsOfTopics<'_> {
-    pub(super) fn of(&mut self, topic: &StrBytes) -> Arc<TopicSettings> {
-        match &self.last {
-            Some((name, settings)) if name == topic => settings.clone(),
-            _ => {
-                let settings = self.source.topic(self.image, topic);
-                self.last = Some((topic.clone(), settings.clone()));
-                settings
-            }
-        }
-    }
-}
-
 /// Why a replica could not be created.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReplicaError {
@@ -924,3 +965,5 @@ pub(super) fn random_uuid() -> Uuid {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tests_of_cost;

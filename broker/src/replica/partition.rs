@@ -8,11 +8,13 @@
 //! - Only a leader appends for clients.
 //! - The high watermark of a leader moves only while the in-sync set has `min.insync.replicas` members (KIP-966).
 
+mod activity;
 mod following;
 mod in_sync;
 mod lock;
 mod reading;
 mod recovering;
+mod set;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
@@ -30,6 +32,7 @@ use storage::{
 };
 use uuid::Uuid;
 
+use self::activity::{Activity, Membership};
 use crate::config::TopicSettings;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Flow, Traffic};
@@ -44,6 +47,7 @@ pub(crate) use in_sync::{CommittedIsr, IsrProposal};
 pub(crate) use lock::{Locked, LockedLog};
 pub(crate) use reading::Reader;
 pub(crate) use recovering::{Recovery, RecoveryStep};
+pub(crate) use set::ReplicaSet;
 
 /// The role of this replica.
 #[derive(Debug)]
@@ -80,6 +84,7 @@ pub(crate) struct PartitionState<L = Log> {
     pub(crate) may_lack_markers: bool,
     /// A new high watermark of which [`Partition::on_commit`] has not been told. That happens when the lock is free.
     untold_commit: Option<i64>,
+    activity: Activity,
 }
 
 /// A log that was found on the disk. No metadata has claimed it yet.
@@ -136,6 +141,8 @@ pub(crate) struct Partition<L = Log> {
     pub(crate) traffic: Traffic,
     /// Called after each change of the high watermark. Set only for the topics of coordinators.
     on_commit: OnceLock<OnCommit>,
+    /// Set when the node begins to host the replica.
+    membership: OnceLock<Membership>,
 }
 
 type OnCommit = Box<dyn Fn(i64) + Send + Sync>;
@@ -201,11 +208,13 @@ impl<L: ReplicaLog> Partition<L> {
                 loss,
                 may_lack_markers: false,
                 untold_commit: None,
+                activity: Activity::Used,
             }),
             waiters: Arc::new(Waiters::default()),
             acks: Arc::default(),
             traffic: Traffic::default(),
             on_commit: OnceLock::new(),
+            membership: OnceLock::new(),
         }
     }
 
@@ -399,10 +408,15 @@ impl<L: ReplicaLog> Partition<L> {
 
     fn begin_to_lead(&self, state: &mut PartitionState<L>, now_ms: i64) -> Result<(), StorageError> {
         let start = state.log.log_end_offset();
-        match state.log.assign_leader_epoch(state.leader_epoch, start) {
-            // If the epoch was not stored, the next append tries again.
-            Err(error) if !is_shortage(&error) => return Err(error),
-            _ => {}
+        if state.replicas.len() == 1 {
+            // After a crash, an epoch without records only helps to choose among several logs.
+            state.log.note_leader_epoch(state.leader_epoch, start);
+        } else {
+            match state.log.assign_leader_epoch(state.leader_epoch, start) {
+                // If the epoch was not stored, the next append tries again.
+                Err(error) if !is_shortage(&error) => return Err(error),
+                _ => {}
+            }
         }
         state.log.forget_missing()?;
         let leadership = Leadership::new(self.home.node_id, start, &state.replicas, &state.isr, now_ms);
@@ -533,7 +547,8 @@ impl<L: ReplicaLog> Partition<L> {
             state.log.set_config(settings.log.clone());
             state.settings = settings;
         }
-        self.commit_what_can_be(&mut state);
+        // An idle leader has nothing to commit.
+        self.commit_what_can_be(state.unnoticed());
     }
 
     /// Advances the high watermark for records that were appended

@@ -290,6 +290,12 @@ impl ReplicaLog for DataLog {
         self.high_watermark
     }
 
+    fn note_leader_epoch(&mut self, epoch: i32, start_offset: i64) {
+        if self.latest_epoch() != Some(epoch) {
+            self.epochs.assign(epoch, start_offset);
+        }
+    }
+
     fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError> {
         if self.latest_epoch() != Some(epoch) {
             self.write()?;

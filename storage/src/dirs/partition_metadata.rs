@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 
@@ -34,8 +34,29 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, DirError> {
 
 /// Writes the file durably. The caller does this before it writes the first record.
 pub fn write_partition_metadata(dir: &Path, topic_id: Uuid) -> Result<(), DirError> {
-    let text = format!("version: 0\ntopic_id: {}", id_text(topic_id));
-    Ok(durable::replace(&dir.join(FILE), text.as_bytes())?)
+    Ok(durable::replace(&dir.join(FILE), text(topic_id).as_bytes())?)
+}
+
+/// Does the same for many folders, with two calls of `sync_all` in place of two syncs for each.
+pub(super) fn write_many(
+    folders: &[(PathBuf, Uuid)],
+    sync_all: impl Fn() -> Result<(), DirError>,
+) -> Result<(), DirError> {
+    let temporary = |dir: &Path| dir.join(FILE).with_added_extension("tmp");
+    for (dir, topic_id) in folders {
+        let path = temporary(dir);
+        fs::write(&path, text(*topic_id)).map_err(StorageError::of("write", &path))?;
+    }
+    sync_all()?;
+    for (dir, _) in folders {
+        let path = temporary(dir);
+        fs::rename(&path, dir.join(FILE)).map_err(StorageError::of("rename", &path))?;
+    }
+    sync_all()
+}
+
+fn text(topic_id: Uuid) -> String {
+    format!("version: 0\ntopic_id: {}", id_text(topic_id))
 }
 
 /// Removes the file durably. A missing file is no error.

@@ -196,8 +196,16 @@ impl Log {
 
     /// Notes that the leader of `epoch` begins at `start_offset`: the log end at the moment when it becomes leader.
     pub fn assign_leader_epoch(&mut self, epoch: i32, start_offset: i64) -> Result<(), StorageError> {
-        let is_known = self.latest_epoch() == Some(epoch) || !self.epochs.known.assign(epoch, start_offset);
-        if is_known && !self.epochs.is_file_behind { Ok(()) } else { self.write_epochs() }
+        self.note_leader_epoch(epoch, start_offset);
+        if self.epochs.is_file_behind { self.write_epochs() } else { Ok(()) }
+    }
+
+    /// Like [`Log::assign_leader_epoch`], but the file gets the epoch only before the next record. This is enough for a log
+    /// that is never compared with another one.
+    pub fn note_leader_epoch(&mut self, epoch: i32, start_offset: i64) {
+        if self.latest_epoch() != Some(epoch) && self.epochs.known.assign(epoch, start_offset) {
+            self.epochs.is_file_behind = true;
+        }
     }
 
     /// The latest leader epoch that wrote to the log or was assigned.

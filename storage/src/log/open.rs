@@ -55,6 +55,8 @@ impl Log {
             segments.push(Segment::create(&dir, args.log_start_offset, &config, args.now_ms)?);
             log_end_offset = args.log_start_offset;
         }
+        // Most logs of a node with many partitions never get a second segment.
+        segments.shrink_to_fit();
         let log_start_offset = args.log_start_offset.max(segments[0].base_offset());
         let Inventory { snapshots, txn_indexes, .. } = inventory;
         let producers = Producers::new(log_start_offset, &config, snapshots, txn_indexes.filled.clone());

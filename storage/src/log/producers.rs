@@ -30,7 +30,7 @@ pub(super) struct Producers {
     /// Base offsets of the segments whose transaction index has entries.
     txn_indexes: BTreeSet<i64>,
     /// Some producer that has ended a transaction in this log. The snapshots keep it ([`super::aborted`]).
-    transactional: Option<(i64, ProducerEntry)>,
+    transactional: Option<Box<(i64, ProducerEntry)>>,
     /// The segments below this offset keep the rules of [`super::aborted`].
     pub(super) completed_to: i64,
 }
@@ -59,12 +59,12 @@ impl Producers {
     /// Notes a producer whose marker was just applied.
     fn note_marker(&mut self, producer_id: i64) {
         if self.transactional.is_none() {
-            self.transactional = self.states.get(producer_id).map(|entry| (producer_id, *entry));
+            self.transactional = self.states.get(producer_id).map(|entry| Box::new((producer_id, *entry)));
         }
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        self.states.snapshot_keeping(self.transactional)
+        self.states.snapshot_keeping(self.transactional.as_deref().copied())
     }
 
     fn snapshots_from(&self, offset: i64) -> Vec<i64> {
@@ -92,8 +92,9 @@ impl Log {
             let bytes = fs::read(&path).map_err(StorageError::of("read", &path))?;
             match self.producers.states.load_snapshot(&bytes, offset, now_ms) {
                 Ok(()) => {
-                    let known = self.producers.transactional;
-                    self.producers.transactional = known.or_else(|| ProducerStates::transactional_in(&bytes));
+                    let known = self.producers.transactional.take();
+                    self.producers.transactional =
+                        known.or_else(|| ProducerStates::transactional_in(&bytes).map(Box::new));
                     break;
                 }
                 Err(e) => {

@@ -130,18 +130,34 @@ impl Log {
         self.opened(self.segment_index(offset)).cold_part(offset, max_bytes)
     }
 
-    /// Closes the files and indexes of sealed segments that reads have opened. Releases the indexes of the active
-    /// segment too, if nothing was appended since the last call. The caller does this from time to time.
+    /// Closes the files and indexes of sealed segments that reads have opened. Does all of [`Log::release`] if nothing was
+    /// appended since the last call. The caller does this from time to time.
     pub fn release_idle(&mut self) -> Result<(), StorageError> {
+        let is_idle = std::mem::replace(&mut self.idle_end, self.log_end_offset) == self.log_end_offset;
+        if is_idle { self.release() } else { self.release_sealed() }
+    }
+
+    /// Closes the files and frees the indexes of all segments. The next use opens them again.
+    pub fn release(&mut self) -> Result<(), StorageError> {
+        self.release_sealed()?;
+        // The next roll or close may come without the indexes.
+        self.active_mut().complete_indexes()?;
+        // A close needs the file to give reserved space back.
+        let keeps_file = self.recovery_point < self.log_end_offset || self.config.preallocate;
+        if keeps_file { self.active_mut().release_indexes() } else { self.active_mut().release() }
+    }
+
+    /// Bytes of the active segment. After [`Log::release`], the next append reads its indexes again.
+    pub fn active_segment_size(&self) -> u64 {
+        self.active().size()
+    }
+
+    fn release_sealed(&mut self) -> Result<(), StorageError> {
         if self.opened_sealed.swap(false, Ordering::Relaxed) {
             let last = self.segments.len() - 1;
             for segment in self.segments[..last].iter_mut().filter(|segment| segment.is_loaded()) {
                 segment.release()?;
             }
-        }
-        let log_end_offset = self.log_end_offset;
-        if std::mem::replace(&mut self.idle_end, log_end_offset) == log_end_offset {
-            self.active_mut().release_indexes()?;
         }
         Ok(())
     }

@@ -16,6 +16,8 @@ use crate::error::StorageError;
 pub(crate) struct DirLock(File);
 
 impl DirLock {
+    pub(crate) const SYNCS_IN_ONE_CALL: bool = true;
+
     /// `None` if somebody has the lock. Linux keeps the two kinds of lock apart, so one file takes both.
     pub(crate) fn take(_dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {
         let file = open_lock_file(lock_file)?;

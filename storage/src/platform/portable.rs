@@ -21,6 +21,8 @@ pub(crate) struct DirLock {
 }
 
 impl DirLock {
+    pub(crate) const SYNCS_IN_ONE_CALL: bool = false;
+
     /// `None` if somebody has the lock. On macOS and the BSDs, the two kinds of lock on one file exclude each other, even in
     /// one process. So only Java's lock is on the file, and the other one is on the directory.
     pub(crate) fn take(dir: &Path, lock_file: &Path) -> Result<Option<Self>, StorageError> {

@@ -209,7 +209,7 @@ impl Segment {
         let mut indexes = Indexes { offsets, times, bytes_since_entry: 0 };
         match self.check(&file, &mut indexes)? {
             Some(largest) => {
-                lazy.indexes = Some(indexes);
+                lazy.indexes = Some(Box::new(indexes));
                 lazy.largest = Some(largest);
                 Ok(())
             }
@@ -293,7 +293,7 @@ impl Segment {
             indexes.note(self.base_offset, self.interval, &batch.header, batch.position, &mut largest);
         }
         indexes.complete(self.base_offset, largest)?;
-        lazy.indexes = Some(indexes);
+        lazy.indexes = Some(Box::new(indexes));
         lazy.largest = Some(largest);
         Ok(())
     }

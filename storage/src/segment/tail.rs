@@ -6,7 +6,7 @@ const SIZE: usize = 32;
 /// A ring buffer of the last batches. The newest one is at `next - 1`.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
-    /// Base offset, last offset and position of each batch. The first append allocates the memory.
+    /// Base offset, last offset and position of each batch.
     ring: Vec<(i64, i64, u64)>,
     next: usize,
 }
@@ -15,9 +15,6 @@ impl Tail {
     pub(super) fn push(&mut self, base_offset: i64, last_offset: i64, position: u64) {
         let entry = (base_offset, last_offset, position);
         if self.ring.len() < SIZE {
-            if self.ring.is_empty() {
-                self.ring.reserve_exact(SIZE);
-            }
             self.ring.push(entry);
             self.next = self.ring.len() % SIZE;
         } else {

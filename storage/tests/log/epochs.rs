@@ -3,7 +3,7 @@
 use std::fs;
 
 use minikafka_storage::leader_epochs::LEADER_EPOCH_FILE;
-use minikafka_storage::{Log, LogConfig, OpenArgs};
+use minikafka_storage::{AppendArgs, AppendOrigin, Log, LogConfig, OpenArgs};
 use protocol::batch::{patch_base_offset, patch_leader_epoch};
 
 use super::{NOW, batch, open, read_all, temp_dir};
@@ -70,4 +70,19 @@ fn a_damaged_epoch_is_corrected() {
         open(&dir, &LogConfig::default(), OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(NOW) });
     assert_eq!((epochs(&log), report.missing_from), (vec![(1, 0)], Some(2)));
     assert!(read_all(&log, 0, 1 << 20) == good);
+}
+
+#[test]
+fn a_noted_epoch_is_written_only_before_its_first_record() {
+    let temp = temp_dir();
+    let (mut log, _) = open(&temp.path().join("t-0"), &LogConfig::default(), OpenArgs::new_log(NOW));
+    follow(&mut log, 0);
+    let file = log.dir().join(LEADER_EPOCH_FILE);
+    log.note_leader_epoch(3, 2);
+    log.release().unwrap();
+    assert_eq!(epochs(&log), [(0, 0), (3, 2)]);
+    assert_eq!(fs::read_to_string(&file).unwrap(), "0\n1\n0 0\n");
+    let args = AppendArgs { leader_epoch: 3, now_ms: NOW, origin: AppendOrigin::Client, guard: None };
+    log.append_as_leader(&mut batch(1, 10, NOW), args).unwrap();
+    assert_eq!(fs::read_to_string(&file).unwrap(), "0\n2\n0 0\n3 2\n");
 }

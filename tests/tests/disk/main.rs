@@ -6,4 +6,5 @@ mod formats;
 mod holes;
 mod hung_disk;
 mod kill;
+mod many_logs;
 mod old_formats;

@@ -2,8 +2,15 @@
 //!
 //! Each file is written once after the start, because it may have replicas that no longer exist.
 //! After that it is written only if something has changed. So an idle node writes nothing.
+//!
+//! Only active replicas are asked for their offsets. All are asked after one has left a directory, and while
+//! logs without a replica are in it.
+//!
+//! A file may keep the offsets of a deleted replica until its next write. [`Checkpoints::forget`] removes them before another
+//! log gets that name.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -11,7 +18,7 @@ use storage::dirs::{Checkpoint, DirError, LogDir};
 use storage::{Log, TopicPartition};
 
 use crate::replica::manager::ReplicaManager;
-use crate::replica::partition::Partition;
+use crate::replica::partition::{Partition, PartitionState};
 
 /// How long a thread waits for another thread that writes to the same directory.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -31,36 +38,95 @@ pub(crate) enum Stalled {
     WaitFor,
 }
 
-/// The last written content of each checkpoint, by directory and kind.
+/// What is known of the checkpoints, by directory and kind.
 pub(crate) struct Checkpoints {
-    pub(super) written: Vec<Mutex<HashMap<&'static str, Offsets>>>,
+    pub(super) written: Vec<Mutex<[File; Checkpoint::ALL.len()]>>,
+    /// Grows whenever a log leaves a directory.
+    generation: AtomicU64,
+}
+
+/// One checkpoint of one directory.
+#[derive(Default)]
+pub(super) struct File {
+    /// The content on the disk. `None` if it was neither read nor written yet.
+    offsets: Option<Offsets>,
+    /// How the replicas differ from `offsets`. `None` takes a replica out of the file.
+    changes: HashMap<TopicPartition, Option<i64>>,
+    /// The generation in which `offsets`, `changes` and the active replicas together show the whole directory.
+    complete_in: Option<u64>,
+    /// Whether this process has written the whole file.
+    is_written: bool,
+}
+
+impl File {
+    fn on_disk(&self, name: &TopicPartition) -> Option<i64> {
+        self.offsets.as_ref()?.get(name).copied()
+    }
+
+    /// Notes the current offset of a replica.
+    fn note(&mut self, kind: Checkpoint, partition: &Partition, offset: Option<i64>) {
+        if self.on_disk(&partition.name) != offset {
+            self.changes.insert(partition.name.clone(), offset);
+            return;
+        }
+        self.changes.remove(&partition.name);
+        if kind == Checkpoint::LogStart {
+            partition.log_start_written(offset);
+        }
+    }
 }
 
 impl Checkpoints {
     /// Creates the state for a number of directories.
     pub(crate) fn new(dirs: usize) -> Self {
-        Self { written: std::iter::repeat_with(Mutex::default).take(dirs).collect() }
+        let written = std::iter::repeat_with(Mutex::default).take(dirs).collect();
+        Self { written, generation: AtomicU64::new(0) }
+    }
+
+    /// A log has left its directory. The next write of each file asks all replicas.
+    pub(super) fn begin_anew(&self) {
+        self.generation.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Removes the offsets that an earlier log of this name has left in the directory `at`.
     pub(super) fn forget(&self, at: usize, dir: &LogDir, name: &TopicPartition) -> Result<(), DirError> {
-        let mut written = self.written[at].lock();
+        let mut files = self.written[at].lock();
         for kind in Checkpoint::ALL {
+            let file = &mut files[kind as usize];
+            file.changes.remove(name);
             // A start takes a file that it cannot read for empty, too.
-            if !written.contains_key(kind.file_name())
-                && let Some(offsets) = dir.read_checkpoint(kind).ok().filter(|offsets| !offsets.is_empty())
-            {
-                written.insert(kind.file_name(), offsets);
-            }
-            if let Some(offsets) =
-                written.get_mut(kind.file_name()).filter(|offsets| offsets.contains_key(name))
-            {
+            let offsets = file.offsets.get_or_insert_with(|| dir.read_checkpoint(kind).unwrap_or_default());
+            if offsets.get(name).is_some_and(|offset| *offset != 0) {
                 let others = offsets.iter().filter(|(other, _)| *other != name);
                 dir.write_checkpoint(kind, others.map(|(name, offset)| (name, *offset)))?;
                 offsets.remove(name);
             }
         }
         Ok(())
+    }
+
+    /// Runs `rest` if the replica is at rest, after its offsets were noted for the next writes. Waits for no disk before that.
+    pub(super) fn if_at_rest<T>(
+        &self,
+        partition: &Partition,
+        rest: impl FnOnce(&mut PartitionState) -> T,
+    ) -> Option<T> {
+        let at = partition.log_dir();
+        // As in a write, this lock comes before that of the partition.
+        let mut files = self.written[at].try_lock()?;
+        let mut state = partition.try_enter()?;
+        let state = state.unnoticed();
+        if partition.is_deleted() || partition.log_dir() != at || !partition.is_at_rest(state) {
+            return None;
+        }
+        for kind in Checkpoint::ALL {
+            let file = &mut files[kind as usize];
+            if file.complete_in.is_some() {
+                file.note(kind, partition, offset_in(partition, state, kind));
+            }
+        }
+        drop(files);
+        Some(rest(state))
     }
 
     /// Writes one kind of checkpoint in a directory, unless the directory has failed. An IO error is
@@ -72,60 +138,117 @@ impl Checkpoints {
         kind: Checkpoint,
         stalled: Stalled,
     ) -> bool {
-        let dir = &replicas.dirs()[at];
         let is_passed_over = stalled == Stalled::PassOver && replicas.pulses().is_stalled(at);
-        if dir.is_offline() || is_passed_over {
+        if replicas.dirs()[at].is_offline() || is_passed_over {
             return false;
         }
         // The thread that writes there now may hang.
-        let Some(mut written) = self.written[at].try_lock_for(PATIENCE) else {
+        let Some(mut files) = self.written[at].try_lock_for(PATIENCE) else {
             if stalled == Stalled::WaitFor {
                 replicas.dir_failed(at, &"it does not respond");
             }
             return false;
         };
-        let here: Vec<_> = replicas.all().into_iter().filter(|p| p.log_dir() == at).collect();
-        let offsets = here.iter().map(|p| Some((p.name.clone(), offset(p, kind, stalled)?)));
-        let Some(offsets) = offsets.collect::<Option<Vec<_>>>() else { return false };
-        let mut offsets: Offsets = offsets.into_iter().filter_map(|(p, offset)| Some((p, offset?))).collect();
-        for copy in replicas.moves().into_iter().filter(|copy| copy.to == at) {
-            if let Some(offset) = copy.checkpoint(kind) {
-                offsets.entry(copy.partition.name.clone()).or_insert(offset);
-            }
+        let (file, writer) = (&mut files[kind as usize], Writer { replicas, at, kind, stalled });
+        let generation = self.generation.load(Ordering::Acquire);
+        let has_copies = replicas.moves().iter().any(|copy| copy.to == at);
+        let written = match file.complete_in == Some(generation) && !has_copies {
+            true => writer.write_changes(file),
+            false => writer.write_all(file, generation),
+        };
+        written.is_some()
+    }
+}
+
+/// One write of a checkpoint. Its methods return `None` if the directory has failed or does not respond.
+struct Writer<'a> {
+    replicas: &'a ReplicaManager,
+    at: usize,
+    kind: Checkpoint,
+    stalled: Stalled,
+}
+
+impl Writer<'_> {
+    fn write_changes(&self, file: &mut File) -> Option<()> {
+        for partition in self.replicas.active().iter().filter(|p| p.log_dir() == self.at) {
+            file.note(self.kind, partition, self.offset(partition)?);
         }
-        for (name, offset) in replicas.unclaimed_offsets(at, kind) {
+        if file.changes.is_empty() {
+            return Some(());
+        }
+        let offsets = file.offsets.get_or_insert_default();
+        let unchanged = offsets.iter().filter(|(name, _)| !file.changes.contains_key(*name));
+        let changed = file.changes.iter().filter_map(|(name, offset)| Some((name, offset.as_ref()?)));
+        self.replace(unchanged.chain(changed))?;
+        for (name, offset) in std::mem::take(&mut file.changes) {
+            if self.kind == Checkpoint::LogStart
+                && let Some(partition) = self.replicas.hosted_as(&name).filter(|p| p.log_dir() == self.at)
+            {
+                partition.log_start_written(offset);
+            }
+            match offset {
+                Some(offset) => offsets.insert(name, offset),
+                None => offsets.remove(&name),
+            };
+        }
+        Some(())
+    }
+
+    fn write_all(&self, file: &mut File, generation: u64) -> Option<()> {
+        let Self { replicas, at, kind, .. } = *self;
+        // These come first: a log that is opened meanwhile is among the replicas then.
+        let mut offsets: Offsets = replicas.unopened_offsets(kind, PATIENCE)?;
+        let here: Vec<_> = replicas.all().into_iter().filter(|p| p.log_dir() == at).collect();
+        for partition in &here {
+            match self.offset(partition)? {
+                Some(offset) => offsets.insert(partition.name.clone(), offset),
+                None => offsets.remove(&partition.name),
+            };
+        }
+        let copies = replicas.moves().into_iter().filter(|copy| copy.to == at);
+        let copies = copies.filter_map(|copy| Some((copy.partition.name.clone(), copy.checkpoint(kind)?)));
+        let others: Vec<_> = copies.chain(replicas.unclaimed_offsets(at, kind)).collect();
+        // Nobody tells when these change or go.
+        let complete_in = others.is_empty().then_some(generation);
+        for (name, offset) in others {
             offsets.entry(name).or_insert(offset);
         }
-        if written.get(kind.file_name()) != Some(&offsets) {
-            let _work = replicas.pulses().work(at);
-            let entries = offsets.iter().map(|(name, offset)| (name, *offset));
-            if let Err(error) = dir.dir.write_checkpoint(kind, entries) {
-                replicas.io_failed(at, &error);
-                return false;
-            }
+        if !file.is_written || file.offsets.as_ref() != Some(&offsets) {
+            self.replace(offsets.iter())?;
         }
         if kind == Checkpoint::LogStart {
             here.iter().for_each(|p| p.log_start_written(offsets.get(&p.name).copied()));
         }
-        written.insert(kind.file_name(), offsets);
-        true
+        *file = File { offsets: Some(offsets), changes: HashMap::new(), complete_in, is_written: true };
+        Some(())
+    }
+
+    fn replace<'a>(&self, entries: impl Iterator<Item = (&'a TopicPartition, &'a i64)>) -> Option<()> {
+        let _work = self.replicas.pulses().work(self.at);
+        let dir = &self.replicas.dirs()[self.at].dir;
+        let written = dir.write_checkpoint(self.kind, entries.map(|(name, offset)| (name, *offset)));
+        written.map_err(|error| self.replicas.io_failed(self.at, &error)).ok()
+    }
+
+    /// The offset of a replica. The inner `None` leaves it out of the file.
+    fn offset(&self, partition: &Partition) -> Option<Option<i64>> {
+        if self.kind == Checkpoint::HighWatermark {
+            return Some(Some(partition.high_watermark()));
+        }
+        let state = match self.stalled {
+            Stalled::PassOver => partition.try_enter()?,
+            Stalled::WaitFor => partition.enter().ok()?,
+        };
+        Some(offset_in(partition, &state, self.kind))
     }
 }
 
-/// The offset of a partition for the checkpoint. The inner `None` leaves the
-/// partition out. The outer `None` means that its directory does not respond.
-fn offset(partition: &Partition, kind: Checkpoint, stalled: Stalled) -> Option<Option<i64>> {
-    if kind == Checkpoint::HighWatermark {
-        return Some(Some(partition.high_watermark()));
-    }
-    let state = match stalled {
-        Stalled::PassOver => partition.try_enter()?,
-        Stalled::WaitFor => partition.enter().ok()?,
-    };
-    Some(match kind {
+fn offset_in(partition: &Partition, state: &PartitionState, kind: Checkpoint) -> Option<i64> {
+    match kind {
+        Checkpoint::HighWatermark => Some(partition.high_watermark()),
         Checkpoint::RecoveryPoint => Some(state.recovery_point()),
         kind => offset_of(&state.log, kind),
-    })
+    }
 }
 
 /// The offset of a log for a checkpoint that depends on the log alone.

@@ -2,22 +2,26 @@
 //!
 //! A damaged log is treated differently if other replicas have its records. The metadata shows
 //! this, but only after the broker has registered. Until then, a damaged log is not changed.
+//!
+//! A node with many logs may leave some of them for later ([`super::unopened`]).
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
+use metadata::image::MetadataImage;
 use metadata::local::LocalPartition;
 use metadata::partition::PartitionRegistration;
-use storage::dirs::{read_partition_metadata, remove_dir};
+use storage::dirs::{Checkpoint, read_partition_metadata, remove_dir};
 use storage::names::PartitionDir;
 use storage::{Log, LogConfig, OnDamage, OpenArgs, OpenError, RecoveryReport, StorageError, TopicPartition};
 use uuid::Uuid;
 
 use crate::clock;
 use crate::disk_wait::DiskWait;
+use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::replica::dir_state::{DirState, LastState};
 use crate::replica::log::Loss;
 use crate::replica::manager::ReplicaManager;
@@ -27,25 +31,77 @@ use crate::replica::partition::FoundLog;
 const METADATA_TOPIC: &str = "__cluster_metadata";
 /// If there are fewer logs than this, the calling thread opens them alone.
 const LOGS_PER_THREAD: usize = 64;
+/// Every start opens at least this many logs. That takes a moment, and finds a format that another release writes everywhere.
+pub(super) const OPENED_AT_ONCE: usize = 500;
 
 type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 
 /// The logs in the directories.
+#[derive(Default)]
 pub(crate) struct Loaded {
     /// A partition has several logs only if someone has moved folders by hand.
     pub(crate) logs: Logs,
     /// Damaged logs. They are unchanged.
     pub(crate) damaged: HashMap<TopicPartition, Vec<ClosedLog>>,
+    /// Logs that nobody has looked at. Their node has stopped cleanly, and has one directory.
+    pub(crate) unopened: BTreeMap<TopicPartition, ClosedLog>,
     /// Copies from interrupted moves between directories.
     pub(crate) copies: HashMap<TopicPartition, ClosedLog>,
-    /// The broker epoch at the last stop, if it was clean in every
-    /// directory and no records are missing since. Otherwise -1 (KIP-966).
-    pub(crate) previous_broker_epoch: i64,
+    /// The broker epoch at the last stop, if it was clean in every directory.
+    clean_epoch: Option<i64>,
+    /// Whether records are missing that had been on the disk.
+    has_lost: bool,
     /// Names a log with an intact batch that this version cannot read. The broker must not start then.
     pub(crate) unknown_format: Option<String>,
 }
 
 impl Loaded {
+    /// Whether the image has the partitions of all unopened logs.
+    pub(crate) fn is_known_to(&self, image: &MetadataImage) -> bool {
+        self.unopened.keys().rev().all(|name| registration(image, name).is_some())
+    }
+
+    /// Opens the unopened logs, except those that may wait according to the image.
+    pub(crate) fn open_urgent(
+        &mut self,
+        dirs: &[DirState],
+        config: &LogConfig,
+        image: &MetadataImage,
+        node_id: i32,
+    ) {
+        let urgent = self.unopened.extract_if(.., |name, _| !may_wait(image, name, node_id));
+        let urgent: Vec<_> = urgent.map(|(_, log)| log).collect();
+        self.open(dirs, &urgent, config);
+    }
+
+    fn open(&mut self, dirs: &[DirState], closed: &[ClosedLog], config: &LogConfig) {
+        let opened = open_all(closed, config);
+        for (log_dir, error) in &opened.failed {
+            if storage::is_unknown_format(&**error) {
+                self.unknown_format.get_or_insert_with(|| error.to_string());
+            } else {
+                take_offline(&dirs[*log_dir], error);
+            }
+        }
+        self.logs.extend(opened.logs);
+        opened
+            .damaged
+            .into_iter()
+            .for_each(|log| self.damaged.entry(log.name.clone()).or_default().push(log));
+        self.has_lost |= opened.has_lost;
+    }
+
+    /// The broker epoch at the last stop, if it was clean in every
+    /// directory and no records are missing since. Otherwise -1 (KIP-966).
+    pub(crate) fn previous_broker_epoch(&self) -> i64 {
+        if self.clean_epoch.is_some() && self.has_lost {
+            tracing::error!(
+                "records are missing since the last stop, which was clean: other replicas must lead"
+            );
+        }
+        previous_epoch(self.clean_epoch, self.has_lost)
+    }
+
     /// A partition with two logs of the same topic, and their folders.
     pub(crate) fn duplicate(&self) -> Option<(TopicPartition, [PathBuf; 2])> {
         let names = self.logs.keys().chain(self.damaged.keys());
@@ -79,6 +135,29 @@ pub(crate) struct ClosedLog {
     stopped_at: Option<i64>,
 }
 
+impl ClosedLog {
+    /// The offset that the log had in a checkpoint at the start.
+    pub(super) fn checkpoint(&self, kind: Checkpoint) -> Option<i64> {
+        match kind {
+            Checkpoint::RecoveryPoint => self.stopped_at,
+            Checkpoint::HighWatermark => Some(self.args.high_watermark),
+            Checkpoint::LogStart => Some(self.args.log_start_offset).filter(|offset| *offset > 0),
+            Checkpoint::Cleaner => Some(self.clean_offset).filter(|offset| *offset > 0),
+        }
+    }
+}
+
+fn registration<'a>(image: &'a MetadataImage, name: &TopicPartition) -> Option<&'a PartitionRegistration> {
+    image.topics.by_name(&name.topic)?.partition(name.partition)
+}
+
+/// Whether a log may stay closed until it is used. If there is another replica, the controller must hear of a loss before it
+/// elects one of them. And a coordinator reads its log at once.
+pub(super) fn may_wait(image: &MetadataImage, name: &TopicPartition, node_id: i32) -> bool {
+    ![GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC].contains(&&*name.topic)
+        && registration(image, name).is_some_and(|state| state.replicas[..] == [node_id])
+}
+
 /// The results of opening several logs.
 #[derive(Default)]
 struct Opened {
@@ -89,8 +168,9 @@ struct Opened {
     has_lost: bool,
 }
 
-/// Opens every replica in the directories. A directory that fails goes offline.
-pub(crate) fn load_logs(dirs: &[DirState], config: &LogConfig) -> Loaded {
+/// Opens the replicas in the directories. A directory that fails goes offline. If the metadata comes before the registration
+/// (`is_metadata_early`), some logs may be left for [`Loaded::open_urgent`].
+pub(crate) fn load_logs(dirs: &[DirState], config: &LogConfig, is_metadata_early: bool) -> Loaded {
     let mut folders = Folders::default();
     let mut epochs = Vec::new();
     let mut has_lost = false;
@@ -108,26 +188,15 @@ pub(crate) fn load_logs(dirs: &[DirState], config: &LogConfig) -> Loaded {
             }
         }
     }
-    let opened = open_all(&folders.replicas, config);
-    let (unknown, failed): (Vec<_>, Vec<_>) =
-        opened.failed.iter().partition(|(_, error)| storage::is_unknown_format(&**error));
-    failed.iter().for_each(|(log_dir, error)| take_offline(&dirs[*log_dir], error));
-    has_lost |= opened.has_lost;
-    let mut damaged: HashMap<_, Vec<_>> = HashMap::new();
-    for log in opened.damaged {
-        damaged.entry(log.name.clone()).or_default().push(log);
-    }
-    let clean = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
-    if clean.is_some() && has_lost {
-        tracing::error!("records are missing since the last stop, which was clean: other replicas must lead");
-    }
-    Loaded {
-        logs: opened.logs,
-        damaged,
-        copies: folders.copies,
-        previous_broker_epoch: previous_epoch(clean, has_lost),
-        unknown_format: unknown.first().map(|(_, error)| error.to_string()),
-    }
+    let clean_epoch = epochs.into_iter().reduce(|a, b| if a == b { a } else { None }).flatten();
+    let Folders { mut replicas, copies } = folders;
+    // With one directory and no copies, a name has one folder, and no other disk must be kept from waiting for this one.
+    let may_leave = is_metadata_early && clean_epoch.is_some() && dirs.len() == 1 && copies.is_empty();
+    let kept = if may_leave { OPENED_AT_ONCE.min(replicas.len()) } else { replicas.len() };
+    let unopened = replicas.drain(kept..).map(|log| (log.name.clone(), log)).collect();
+    let mut loaded = Loaded { unopened, copies, clean_epoch, has_lost, ..Loaded::default() };
+    loaded.open(dirs, &replicas, config);
+    loaded
 }
 
 /// The broker epoch for the next registration. This is the epoch of the
@@ -205,10 +274,10 @@ fn open_all(closed: &[ClosedLog], config: &LogConfig) -> Opened {
             match result {
                 Ok((found, has_lost)) => {
                     opened.has_lost |= has_lost;
-                    opened.logs.entry(log.name.clone()).or_default().push(found);
+                    opened.logs.entry(log.name.clone()).or_insert_with(|| Vec::with_capacity(1)).push(found);
                 }
                 Err(LoadError::Open(OpenError::Left { path, first_offset })) => {
-                    tracing::error!("{}: offset {first_offset} is damaged in {}", log.name, path.display());
+                    tell_damage(&log.name, &path, first_offset);
                     opened.has_lost = true;
                     opened.damaged.push(log.clone());
                 }
@@ -228,7 +297,7 @@ fn open_all(closed: &[ClosedLog], config: &LogConfig) -> Opened {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum LoadError {
+pub(super) enum LoadError {
     #[error(transparent)]
     Open(#[from] OpenError),
     #[error(transparent)]
@@ -297,6 +366,10 @@ impl FoundLog {
     }
 }
 
+fn tell_damage(name: &TopicPartition, path: &Path, first_offset: i64) {
+    tracing::error!("{name}: offset {first_offset} is damaged in {}", path.display());
+}
+
 fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     if report.proved_loss {
         tracing::error!("{name}: the log ends at offset {end}, but it was longer when the node stopped");
@@ -344,6 +417,19 @@ pub(crate) fn on_damage(state: &PartitionRegistration, node_id: i32) -> OnDamage
 }
 
 impl ReplicaManager {
+    /// Opens a log that the start has left closed, and adds it to those that it has found.
+    pub(super) fn find_late(&self, closed: &ClosedLog, config: &LogConfig) -> Result<(), LoadError> {
+        match open(closed, config) {
+            Ok((found, _)) => drop(self.found.lock().insert(closed.name.clone(), vec![found])),
+            Err(LoadError::Open(OpenError::Left { path, first_offset })) => {
+                tell_damage(&closed.name, &path, first_offset);
+                self.damaged.lock().insert(closed.name.clone(), vec![closed.clone()]);
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
     /// Opens the damaged logs of the partitions that the metadata assigns now. Other threads
     /// that apply metadata wait for this lock. Otherwise they would treat these replicas as new.
     pub(super) fn open_damaged(&self, claimed: &[&LocalPartition]) {

@@ -3,6 +3,7 @@
 //! Each new log needs two syncs (`partition.metadata` and its folder). All logs use the
 //! same journal of the file system. If several logs are created at the same time, they
 //! share the writes of the journal. One after the other, each log waits for its own write.
+//! Hundreds of logs share two syncs of the whole file system.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
@@ -10,7 +11,7 @@ use std::thread;
 use metadata::directory::is_reserved;
 use metadata::local::LocalPartition;
 use parking_lot::Mutex;
-use storage::dirs::write_partition_metadata;
+use storage::dirs::{LogDir, write_partition_metadata};
 use storage::{Log, LogConfig, OpenArgs, OpenError, TopicPartition};
 
 use crate::clock;
@@ -23,6 +24,8 @@ use crate::replica::partition::FoundLog;
 
 /// The number of threads that create logs.
 const MAKERS: usize = 16;
+/// From this many logs on, the file system is synced as a whole. That also waits for the data of all other logs.
+const SYNC_TOGETHER: usize = 500;
 
 /// A log that must be created.
 struct NewLog<'a> {
@@ -35,7 +38,7 @@ struct NewLog<'a> {
 impl ReplicaManager {
     /// Creates the logs of several new replicas at the same time, and adds them to the logs that were found on the
     /// disk. If one fails, it is left out. It is tried again when its replica is added, and the error is reported then.
-    pub(super) fn make_logs(&self, new: &[&LocalPartition], settings: &mut SettingsOfTopics<'_>) {
+    pub(super) fn make_logs(&self, new: &[&LocalPartition], settings: &mut SettingsOfTopics) {
         let mut used: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
         let mut orders = Vec::new();
         for mine in new {
@@ -51,21 +54,50 @@ impl ReplicaManager {
         if orders.len() < 2 {
             return;
         }
+        // With several directories, the applier must not wait long for one of them.
+        let is_together = orders.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
         let next = AtomicUsize::new(0);
         let make = || {
             while let Some(order) = orders.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let NewLog { mine, name, log_dir, config } = order;
-                if let Ok(log) = self.make_log(*log_dir, mine, name, config) {
-                    self.found.lock().entry(name.clone()).or_default().push(log);
+                if let Ok(log) = self.make_log(*log_dir, mine, name, config, !is_together) {
+                    self.found.lock().entry(name.clone()).or_insert_with(|| Vec::with_capacity(1)).push(log);
                 }
             }
         };
         thread::scope(|scope| {
             // If no more threads can be started, this thread does the work alone.
             let more = |_: &usize| thread::Builder::new().spawn_scoped(scope, make).is_ok();
-            (1..MAKERS.min(orders.len())).take_while(more).for_each(drop);
+            // Threads that wait for no sync would only wait for the lock of the directory.
+            let makers = if is_together { 2 } else { MAKERS.min(orders.len()) };
+            (1..makers).take_while(more).for_each(drop);
             make();
         });
+        if is_together {
+            self.write_topic_ids(&orders);
+        }
+    }
+
+    /// Writes the topic ids of the logs that were made. After an error, each replica tries again when it is added.
+    fn write_topic_ids(&self, orders: &[NewLog<'_>]) {
+        let dir = &self.dirs[0].dir;
+        let made: Vec<_> =
+            orders.iter().filter(|order| self.found.lock().contains_key(&order.name)).collect();
+        let folders: Vec<_> =
+            made.iter().map(|order| (dir.partition_path(&order.name), order.mine.topic_id)).collect();
+        // This does not count as work that may hang: a disk that works may need long for the data of others.
+        if let Err(error) = dir.write_topic_ids(&folders) {
+            self.io_failed(0, &error);
+            return;
+        }
+        let mut found = self.found.lock();
+        for order in made {
+            found
+                .get_mut(&order.name)
+                .into_iter()
+                .flatten()
+                .for_each(|log| log.topic_id = Some(order.mine.topic_id));
+        }
     }
 
     /// Creates a new log in the best directory that works.
@@ -78,7 +110,7 @@ impl ReplicaManager {
         loop {
             let used: Vec<usize> = self.dirs.iter().map(|dir| dir.replicas()).collect();
             let log_dir = self.dir_for(mine, settings, &used)?;
-            match self.make_log(log_dir, mine, name, &settings.log) {
+            match self.make_log(log_dir, mine, name, &settings.log, true) {
                 Ok(log) => return Ok(log),
                 Err(error @ (ReplicaError::Open(OpenError::NotALog { .. }) | ReplicaError::NameClash(_))) => {
                     return Err(error);
@@ -130,6 +162,7 @@ impl ReplicaManager {
         mine: &LocalPartition,
         name: &TopicPartition,
         config: &LogConfig,
+        writes_topic_id: bool,
     ) -> Result<FoundLog, ReplicaError> {
         let _work = self.pulses().work(log_dir);
         let naming = self.dirs[log_dir].naming.as_ref().map(Mutex::lock);
@@ -149,7 +182,8 @@ impl ReplicaManager {
                 let _ = std::fs::remove_dir(&path);
             })?;
         drop(naming);
-        write_partition_metadata(&path, mine.topic_id)?;
+        let topic_id = writes_topic_id.then_some(mine.topic_id);
+        topic_id.map_or(Ok(()), |id| write_partition_metadata(&path, id))?;
         self.preferred_dirs.lock().remove(name);
         // If the partition has changed since its creation, it may have had records on this node.
         let loss = if mine.state.partition_epoch > 0 { Loss::From(0) } else { Loss::None };
@@ -159,6 +193,6 @@ impl ReplicaManager {
             );
             log.remember_missing(0)?;
         }
-        Ok(FoundLog { topic_id: Some(mine.topic_id), log_dir, log, high_watermark: 0, loss })
+        Ok(FoundLog { topic_id, log_dir, log, high_watermark: 0, loss })
     }
 }

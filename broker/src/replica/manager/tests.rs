@@ -1,5 +1,6 @@
 //! Tests of the replica manager with directories that do not respond, or that ignore letter case.
 
+use metadata::image::MetadataImage;
 use protocol::records::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 use storage::dirs::LogDir;
 
@@ -12,13 +13,13 @@ pub(super) fn manager(root: &Path) -> (ReplicaManager, Inlets) {
     let dir = |at: u128| DirState::new(LogDir::open(&root.join(at.to_string())).unwrap(), id_of_dir(at));
     let dirs = vec![dir(0), dir(1)];
     let settings = Arc::new(settings_source());
-    let loaded = load::load_logs(&dirs, &settings.default_topic().log);
+    let loaded = load::load_logs(&dirs, &settings.default_topic().log, false);
     let (outlets, inlets) = channels();
     let metadata = Arc::new(MetadataCache::new(1, "", ""));
     (ReplicaManager::new(1, dirs, loaded, metadata, settings, outlets), inlets)
 }
 
-fn id_of_dir(at: u128) -> Uuid {
+pub(super) fn id_of_dir(at: u128) -> Uuid {
     Uuid::from_u128(1000 + at)
 }
 
@@ -45,17 +46,6 @@ pub(super) fn apply(replicas: &ReplicaManager, image: &mut MetadataImage, record
     delta.replay_all(records).unwrap();
     replicas.apply(&delta, &replicas.begin_turn());
     *image = delta.after().clone();
-}
-
-#[test]
-fn the_deletion_of_a_topic_writes_only_to_its_own_directory() {
-    let root = tempfile::tempdir().unwrap();
-    let (replicas, _inlets) = manager(root.path());
-    let mut image = MetadataImage::empty();
-    apply(&replicas, &mut image, &[topic(1, 0), topic(2, 1)].concat());
-    apply(&replicas, &mut image, &[Record::RemoveTopic(RemoveTopicRecord { topic_id: Uuid::from_u128(1) })]);
-    let has_checkpoint = |at: &str| root.path().join(at).join(Checkpoint::HighWatermark.file_name()).exists();
-    assert!(has_checkpoint("0") && !has_checkpoint("1"));
 }
 
 #[test]

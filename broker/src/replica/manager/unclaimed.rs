@@ -15,8 +15,7 @@ use crate::told_metadata::LogState;
 impl ReplicaManager {
     /// What this broker has of a replica.
     pub(crate) fn log_state(&self, topic_id: Uuid, name: &TopicPartition) -> LogState {
-        let hosted = self.by_name.get(&*name.topic).and_then(|hosted| hosted.partition(name.partition));
-        if let Some(partition) = hosted {
+        if let Some(partition) = self.hosted_as(name) {
             return if partition.is_offline() { LogState::Offline } else { LogState::Usable };
         }
         if self.unavailable.lock().contains(topic_id, name.partition) {

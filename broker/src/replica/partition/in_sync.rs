@@ -69,7 +69,7 @@ impl<L: ReplicaLog> Partition<L> {
     /// Proposes an ISR without the lagging followers. `None` if there are none.
     pub(crate) fn shrink_isr(self: &Arc<Self>) -> Option<IsrProposal<L>> {
         let mut state = self.try_enter()?;
-        let state = &mut *state;
+        let state = state.unnoticed();
         let (leader_end, lag_max_ms) = (state.log.log_end_offset(), state.settings.replica_lag_max_ms);
         let Role::Leader(leadership) = &mut state.role else { return None };
         let isr = leadership.shrink(&state.isr, leader_end, self.home.clock.now_ms(), lag_max_ms)?;

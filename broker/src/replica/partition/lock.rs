@@ -12,6 +12,7 @@ use parking_lot::MutexGuard;
 use protocol::ErrorCode;
 use storage::Log;
 
+use super::activity::{Activity, Membership};
 use super::{OnCommit, Partition, PartitionState};
 use crate::patient_lock;
 use crate::replica::log::ReplicaLog;
@@ -22,6 +23,7 @@ pub(crate) struct Locked<'a, L = Log> {
     // Dropped first: the lock must be free before the thread leaves the directory.
     state: MutexGuard<'a, PartitionState<L>>,
     inside: Inside<'a>,
+    membership: &'a OnceLock<Membership>,
     // Dropped last.
     committed: Committed<'a>,
 }
@@ -58,8 +60,26 @@ impl<L> Deref for Locked<'_, L> {
 }
 
 impl<L> DerefMut for Locked<'_, L> {
+    /// Whoever may change the replica makes it active. So the periodic tasks miss no change.
     fn deref_mut(&mut self) -> &mut PartitionState<L> {
+        if std::mem::replace(&mut self.state.activity, Activity::Used) == Activity::Idle
+            && let Some(membership) = self.membership.get()
+        {
+            membership.join();
+        }
         &mut self.state
+    }
+}
+
+impl<L> Locked<'_, L> {
+    /// The state, for periodic work that does not count as a use. It must not change the offsets of an idle replica.
+    pub(crate) fn unnoticed(&mut self) -> &mut PartitionState<L> {
+        &mut self.state
+    }
+
+    /// Makes the replica active, if work through [`Locked::unnoticed`] has changed it after all.
+    pub(crate) fn notice(&mut self) {
+        self.deref_mut();
     }
 }
 
@@ -129,7 +149,7 @@ impl<L: ReplicaLog> Partition<L> {
 
     fn locked<'a>(&'a self, state: MutexGuard<'a, PartitionState<L>>, inside: Inside<'a>) -> Locked<'a, L> {
         let committed = Committed { on_commit: &self.on_commit, high_watermark: None };
-        Locked { state, inside, committed }
+        Locked { state, inside, membership: &self.membership, committed }
     }
 
     fn lock_while(&self, may_wait: impl Fn() -> bool) -> Option<Locked<'_, L>> {

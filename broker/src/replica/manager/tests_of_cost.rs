@@ -1,0 +1,236 @@
+//! Tests that idle replicas cost no work, and that a start leaves logs closed without a loss of checks.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+
+use metadata::image::MetadataImage;
+use protocol::batch::BatchBuilder;
+use protocol::records::{PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord};
+use storage::AppendOrigin;
+use storage::dirs::LogDir;
+
+use super::load::OPENED_AT_ONCE;
+use super::tests::{apply, id_of_dir, manager, topic};
+use super::*;
+use crate::replica::leader::FollowerFetch;
+use crate::replica::partition::tests::settings_source;
+
+fn temp_dir() -> tempfile::TempDir {
+    tempfile::tempdir_in("/dev/shm").unwrap_or_else(|_| tempfile::tempdir().unwrap())
+}
+
+/// A topic in the first directory.
+fn wide_topic(id: u128, partitions: usize, replicas: &[i32]) -> Vec<Record> {
+    let [name, Record::Partition(first)] = topic(id, 0) else { panic!("a topic and its partition") };
+    let directories = vec![id_of_dir(0); replicas.len()];
+    let first = PartitionRecord { replicas: replicas.to_vec(), isr: replicas.to_vec(), directories, ..first };
+    let partition = |at| Record::Partition(PartitionRecord { partition_id: at as i32, ..first.clone() });
+    std::iter::once(name).chain((0..partitions).map(partition)).collect()
+}
+
+fn removal(id: u128) -> [Record; 1] {
+    [Record::RemoveTopic(RemoveTopicRecord { topic_id: Uuid::from_u128(id) })]
+}
+
+fn append(partition: &Partition) -> i64 {
+    let mut batch = BatchBuilder::new(0);
+    batch.push_pair(0, None, Some(b"v"));
+    let mut state = partition.lock();
+    partition.append_as_leader(&mut state, &mut batch.build(), AppendOrigin::Client, 0).unwrap().first_offset
+}
+
+/// Returns the number of replicas that stay active.
+fn settle(replicas: &ReplicaManager) -> usize {
+    (0..2).for_each(|_| replicas.find_idle());
+    replicas.active().len()
+}
+
+/// Each write gives a checkpoint another inode.
+fn inodes(replicas: &ReplicaManager) -> [u64; 4] {
+    let path = replicas.dirs[0].dir.path();
+    Checkpoint::ALL.map(|kind| fs::metadata(path.join(kind.file_name())).unwrap().ino())
+}
+
+fn on_disk(replicas: &ReplicaManager, kind: Checkpoint, name: &TopicPartition) -> Option<i64> {
+    replicas.dirs[0].dir.read_checkpoint(kind).unwrap().get(name).copied()
+}
+
+#[test]
+fn checkpoints_follow_one_replica_without_a_visit_to_the_idle_ones() {
+    let root = temp_dir();
+    let (replicas, _inlets) = manager(root.path());
+    apply(&replicas, &mut MetadataImage::empty(), &wide_topic(1, 20, &[1]));
+    replicas.write_checkpoints();
+    assert_eq!((replicas.active().len(), settle(&replicas)), (20, 0));
+    let [hot, idle] = [3, 4].map(|at| replicas.by_name("t1", at).unwrap());
+    // A visit would wait for this lock.
+    let _held = idle.lock();
+    let write_all = || Checkpoint::ALL.into_iter().for_each(|kind| replicas.write_checkpoint(kind));
+    let before = inodes(&replicas);
+    write_all();
+    assert_eq!(inodes(&replicas), before);
+
+    (0..2).for_each(|offset| assert_eq!(append(&hot), offset));
+    hot.lock().log.advance_log_start(1);
+    assert_eq!(replicas.active().len(), 1);
+    replicas.write_checkpoint(Checkpoint::HighWatermark);
+    assert_eq!(on_disk(&replicas, Checkpoint::HighWatermark, &hot.name), Some(2));
+    assert_eq!(on_disk(&replicas, Checkpoint::HighWatermark, &idle.name), Some(0));
+    assert_eq!(settle(&replicas), 0);
+    assert_eq!(hot.log_start_on_disk(&hot.lock()), 0);
+    write_all();
+    assert_eq!(on_disk(&replicas, Checkpoint::LogStart, &hot.name), Some(1), "it was idle before the write");
+    assert_eq!(hot.log_start_on_disk(&hot.lock()), 1);
+    assert_eq!(append(&hot), 2);
+}
+
+#[test]
+fn a_leader_stays_active_until_its_followers_have_everything() {
+    let root = temp_dir();
+    let (replicas, _inlets) = manager(root.path());
+    apply(&replicas, &mut MetadataImage::empty(), &wide_topic(1, 1, &[1, 2]));
+    let partition = replicas.by_name("t1", 0).unwrap();
+    for offset in 0..2 {
+        assert_eq!(settle(&replicas), 1, "the follower may have to leave the ISR");
+        let fetch = FollowerFetch { id: 2, offset, log_start_offset: 0, broker_epoch: -1 };
+        partition.follower_fetched(&mut partition.lock(), fetch).unwrap();
+        assert_eq!(settle(&replicas), 0);
+        append(&partition);
+    }
+}
+
+#[test]
+fn a_deletion_writes_no_checkpoint_and_the_next_topic_of_its_name_gets_none_of_its_offsets() {
+    let root = temp_dir();
+    let (replicas, _inlets) = manager(root.path());
+    let mut image = MetadataImage::empty();
+    apply(&replicas, &mut image, &[topic(1, 0), topic(2, 0)].concat());
+    let [first, second] = ["t1", "t2"].map(|name| replicas.by_name(name, 0).unwrap());
+    [&first, &second].into_iter().for_each(|partition| assert_eq!(append(partition), 0));
+    replicas.write_checkpoints();
+    let before = inodes(&replicas);
+    apply(&replicas, &mut image, &[removal(1), removal(2)].concat());
+    apply(&replicas, &mut image, &topic(3, 0));
+    assert_eq!(inodes(&replicas), before);
+    apply(&replicas, &mut image, &topic(1, 0));
+    assert_eq!(on_disk(&replicas, Checkpoint::HighWatermark, &first.name), None);
+    replicas.write_checkpoint(Checkpoint::HighWatermark);
+    assert_eq!(on_disk(&replicas, Checkpoint::HighWatermark, &second.name), None);
+}
+
+/// The number of logs that a start with [`stopped`] leaves closed.
+const LEFT: usize = 30;
+
+/// Starts a node with one directory, as the broker does.
+fn start(root: &Path, image: &MetadataImage) -> (ReplicaManager, Inlets) {
+    let dirs = vec![DirState::new(LogDir::open(root).unwrap(), id_of_dir(0))];
+    let settings = Arc::new(settings_source());
+    let config = settings.default_topic().log;
+    let mut loaded = load::load_logs(&dirs, &config, true);
+    loaded.open_urgent(&dirs, &config, image, 1);
+    let (outlets, inlets) = channels();
+    let metadata = Arc::new(MetadataCache::new(1, "", ""));
+    let replicas = ReplicaManager::new(1, dirs, loaded, metadata.clone(), settings, outlets);
+    replicas.apply(&MetadataDelta::between(MetadataImage::empty(), image.clone()), &replicas.begin_turn());
+    metadata.publish(Arc::new(image.clone()));
+    (replicas, inlets)
+}
+
+fn stop(replicas: ReplicaManager) {
+    replicas.all().iter().for_each(|partition| partition.lock().log.close().unwrap());
+    replicas.write_last_checkpoints();
+    replicas.dirs[0].dir.write_clean_shutdown(7).unwrap();
+}
+
+/// Leaves a directory with many logs of topic 1, each with one record.
+fn stopped(root: &Path, assigned: &[i32]) -> MetadataImage {
+    let mut delta = MetadataDelta::new(MetadataImage::empty());
+    delta.replay_all(&wide_topic(1, OPENED_AT_ONCE + LEFT, assigned)).unwrap();
+    let (replicas, _inlets) = start(root, delta.after());
+    replicas.all().iter().for_each(|partition| assert_eq!(append(partition), 0));
+    stop(replicas);
+    delta.after().clone()
+}
+
+fn unopened(replicas: &ReplicaManager) -> Vec<TopicPartition> {
+    let names = (0..OPENED_AT_ONCE + LEFT).map(|at| TopicPartition::new("t1", at as i32));
+    names.filter(|name| replicas.hosted_as(name).is_none()).collect()
+}
+
+fn first_segment(replicas: &ReplicaManager, name: &TopicPartition) -> PathBuf {
+    replicas.dirs[0].dir.partition_path(name).join("00000000000000000000.log")
+}
+
+#[test]
+fn a_log_is_opened_and_checked_when_it_is_first_used() {
+    let root = temp_dir();
+    let image = stopped(root.path(), &[1]);
+    stop(start(root.path(), &image).0);
+    let (replicas, _inlets) = start(root.path(), &image);
+    let names = unopened(&replicas);
+    assert_eq!((names.len(), replicas.count()), (LEFT, OPENED_AT_ONCE + LEFT));
+    assert_eq!(append(&replicas.by_name("t1", names[0].partition).unwrap()), 1);
+    let segment = first_segment(&replicas, &names[1]);
+    fs::write(&segment, "").unwrap();
+    assert_eq!(replicas.by_id(Uuid::from_u128(1), names[1].partition).unwrap().high_watermark(), 0);
+    assert_eq!(unopened(&replicas), names[2..]);
+    replicas.write_checkpoints();
+    for kind in [Checkpoint::RecoveryPoint, Checkpoint::HighWatermark] {
+        assert_eq!(on_disk(&replicas, kind, &names[2]), Some(1));
+    }
+    replicas.open_unopened(|| true);
+    assert!(unopened(&replicas).is_empty() && !replicas.has_unopened());
+    assert!(replicas.all().iter().all(|partition| partition.lock().is_leader()));
+}
+
+#[test]
+fn a_log_with_another_replica_is_checked_before_the_broker_registers() {
+    let root = temp_dir();
+    let image = stopped(root.path(), &[1, 2]);
+    let dirs = [DirState::new(LogDir::open(root.path()).unwrap(), id_of_dir(0))];
+    let config = settings_source().default_topic().log;
+    let mut loaded = load::load_logs(&dirs, &config, true);
+    assert_eq!(loaded.previous_broker_epoch(), 7);
+    let late = loaded.unopened.values().next().unwrap();
+    fs::write(late.path.join("00000000000000000000.log"), "").unwrap();
+    loaded.open_urgent(&dirs, &config, &image, 1);
+    assert_eq!((loaded.unopened.len(), loaded.previous_broker_epoch()), (0, -1));
+}
+
+#[test]
+fn an_unopened_log_follows_the_metadata() {
+    let root = temp_dir();
+    let mut image = stopped(root.path(), &[1]);
+    let (replicas, _inlets) = start(root.path(), &image);
+    let names = unopened(&replicas);
+    let change = |name: &TopicPartition| PartitionChangeRecord {
+        topic_id: Uuid::from_u128(1),
+        partition_id: name.partition,
+        ..PartitionChangeRecord::default()
+    };
+    let leaderless = PartitionChangeRecord { leader: -1, ..change(&names[0]) };
+    let directories = Some(vec![id_of_dir(0); 2]);
+    let shared = PartitionChangeRecord { replicas: Some(vec![1, 2]), directories, ..change(&names[1]) };
+    apply(&replicas, &mut image, &[leaderless, shared].map(Record::PartitionChange));
+    assert!(replicas.hosted_as(&names[0]).is_none());
+    assert!(!replicas.by_name("t1", names[0].partition).unwrap().lock().is_leader());
+    assert_eq!(replicas.hosted_as(&names[1]).unwrap().lock().replicas, [1, 2]);
+    apply(&replicas, &mut image, &removal(1));
+    assert_eq!(replicas.count(), 0);
+    assert!(!first_segment(&replicas, &names[2]).exists());
+}
+
+#[test]
+fn an_unknown_format_in_an_unopened_log_fails_the_directory_and_stays_as_it_is() {
+    let root = temp_dir();
+    let image = stopped(root.path(), &[1]);
+    let (replicas, _inlets) = start(root.path(), &image);
+    let name = &unopened(&replicas)[0];
+    let segment = first_segment(&replicas, name);
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[16] = 3;
+    fs::write(&segment, &bytes).unwrap();
+    assert_eq!(replicas.by_name("t1", name.partition).err(), Some(ErrorCode::KAFKA_STORAGE_ERROR));
+    assert!(replicas.dirs[0].is_offline());
+    assert_eq!(fs::read(&segment).unwrap(), bytes);
+}

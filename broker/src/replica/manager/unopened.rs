@@ -1,0 +1,225 @@
+//! Logs that the start has left closed, so that a node with very many of them serves at once.
+//!
+//! Each is the only replica of its partition, and was closed by a clean stop ([`may_wait`]). It is opened and checked by the
+//! first request for it, or else by a task that begins when the broker serves. Until then it has no [`Partition`], the applier
+//! leaves it out, and the checkpoints keep its offsets. So a stop, clean or not, finds it as the start did.
+//!
+//! Invariants: a request gets a replica only after the same checks as at the start. A replica that gets a second one, or
+//! is deleted, is opened before that change is applied.
+
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Bound;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use metadata::delta::MetadataDelta;
+use metadata::image::{MetadataImage, TopicImage};
+use metadata::local::{LocalChanges, LocalPartition};
+use parking_lot::{Mutex, MutexGuard};
+use protocol::ErrorCode;
+use storage::TopicPartition;
+use storage::dirs::Checkpoint;
+
+use super::load::{ClosedLog, LoadError, may_wait};
+use super::settings::SettingsOfTopics;
+use super::{ReplicaError, ReplicaManager};
+use crate::patient_lock;
+use crate::replica::partition::Partition;
+
+/// Only a node with one log directory has unopened logs.
+const DIR: usize = 0;
+
+/// The unopened logs of a node.
+pub(super) struct Unopened {
+    /// Locked while one of them is opened. So no log is opened twice, or with metadata that the applier has replaced.
+    state: Mutex<State>,
+    len: AtomicUsize,
+}
+
+struct State {
+    logs: BTreeMap<TopicPartition, ClosedLog>,
+    /// Has the image that the applier has begun to apply last.
+    settings: Option<SettingsOfTopics>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    #[error(transparent)]
+    Replica(#[from] ReplicaError),
+}
+
+impl Unopened {
+    pub(super) fn new(logs: BTreeMap<TopicPartition, ClosedLog>) -> Self {
+        Self { len: AtomicUsize::new(logs.len()), state: Mutex::new(State { logs, settings: None }) }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len.load(Ordering::Acquire)
+    }
+}
+
+impl ReplicaManager {
+    /// Whether some logs are not opened yet, and can be.
+    pub(crate) fn has_unopened(&self) -> bool {
+        self.unopened.len() > 0 && !self.dirs[DIR].is_offline()
+    }
+
+    /// The replica of an existing partition that a look-up has not found. Opens its log if that is the reason.
+    #[cold]
+    pub(super) fn first_use(&self, topic: &TopicImage, partition: i32) -> Result<Arc<Partition>, ErrorCode> {
+        let is_closed = self.unopened.len() > 0 && is_assigned(topic, partition, self.node_id) && {
+            let name = TopicPartition::new(&topic.name, partition);
+            let _inside = self.pulses().enter(DIR);
+            let open = |mut state: MutexGuard<'_, State>| self.open_late(&mut state, &name);
+            let is_open = match self.unopened.state.try_lock() {
+                Some(state) => self.pulses().write_inside(DIR, || open(state)),
+                None => self.pulses().hand_over(DIR, || self.lock_unopened().is_some_and(open)),
+            };
+            !is_open
+        };
+        match self.by_id.get(&topic.id).and_then(|hosted| hosted.partition(partition)) {
+            Some(hosted) => Ok(hosted),
+            None if is_closed => Err(ErrorCode::KAFKA_STORAGE_ERROR),
+            None => Err(self.why_not_hosted(topic.id, partition)),
+        }
+    }
+
+    /// Opens the logs one after the other, until `goes_on` says no. Those that fail for a shortage stay. This blocks.
+    pub(crate) fn open_unopened(&self, goes_on: impl Fn() -> bool) {
+        let mut after = Bound::Unbounded;
+        while self.has_unopened() && goes_on() {
+            let Some(mut state) = self.lock_unopened() else { return };
+            let next = state.logs.range((after, Bound::Unbounded)).next();
+            let Some(name) = next.map(|(name, _)| name.clone()) else { return };
+            self.open_late(&mut state, &name);
+            // A request that waits for the lock comes first.
+            MutexGuard::unlock_fair(state);
+            after = Bound::Excluded(name);
+        }
+    }
+
+    /// Takes the unopened replicas out of the changes. They will get their roles from the new image. This blocks.
+    pub(super) fn leave_out_unopened(&self, local: &mut LocalChanges, delta: &MetadataDelta) {
+        if self.unopened.len() == 0 {
+            return;
+        }
+        let Some(mut state) = self.lock_unopened() else { return };
+        let name_of = |mine: &LocalPartition| TopicPartition::new(&mine.topic, mine.partition);
+        let with_new_image = || Some(SettingsOfTopics::new(&self.settings, delta.after()));
+        let urgent: Vec<_> = if state.settings.is_some() {
+            let changed = local.leads.iter().chain(&local.follows);
+            let shared = changed.filter(|mine| mine.state.replicas.len() > 1).map(name_of);
+            shared
+                .chain(local.deletes.iter().map(|gone| TopicPartition::new(&gone.topic, gone.partition)))
+                .collect()
+        } else {
+            // The start has chosen the logs by an earlier image.
+            let urgent = state.logs.keys().filter(|name| !may_wait(delta.after(), name, self.node_id));
+            let urgent = urgent.cloned().collect();
+            state.settings = with_new_image();
+            urgent
+        };
+        for name in &urgent {
+            self.open_late(&mut state, name);
+        }
+        state.settings = with_new_image().filter(|_| !state.logs.is_empty());
+        for changed in [&mut local.leads, &mut local.follows] {
+            changed.retain(|mine| !state.logs.contains_key(&name_of(mine)));
+        }
+    }
+
+    /// The offsets of the unopened logs for a checkpoint. `None` if a log takes longer than `patience` to open.
+    pub(super) fn unopened_offsets(
+        &self,
+        kind: Checkpoint,
+        patience: Duration,
+    ) -> Option<HashMap<TopicPartition, i64>> {
+        if self.unopened.len() == 0 {
+            return Some(HashMap::new());
+        }
+        let state = self.unopened.state.try_lock_for(patience)?;
+        Some(
+            state.logs.iter().filter_map(|(name, log)| Some((name.clone(), log.checkpoint(kind)?))).collect(),
+        )
+    }
+
+    /// Opens no more logs, because the node stops. Waits for the one that is being opened.
+    pub(crate) fn stop_opening(&self) {
+        if let Some(mut state) = self.lock_unopened() {
+            state.settings = None;
+        }
+    }
+
+    fn lock_unopened(&self) -> Option<MutexGuard<'_, State>> {
+        patient_lock::late(&self.unopened.state, || !self.dirs[DIR].is_offline())
+    }
+
+    /// Opens a log if it is unopened. Returns false if it still is.
+    fn open_late(&self, state: &mut State, name: &TopicPartition) -> bool {
+        let Some(closed) = state.logs.get(name) else { return true };
+        let Some(settings) = state.settings.as_mut().filter(|_| !self.dirs[DIR].is_offline()) else {
+            return false;
+        };
+        let _work = self.pulses().work(DIR);
+        match mine(&settings.image, name, self.node_id) {
+            Some(mine) => {
+                if let Err(error) = self.open_as(&mine, closed, settings) {
+                    self.io_failed(DIR, &error);
+                    return false;
+                }
+            }
+            None => {
+                self.mark_stray(name, DIR, &closed.path);
+                self.checkpoints.begin_anew();
+            }
+        }
+        state.logs.remove(name);
+        self.unopened.len.store(state.logs.len(), Ordering::Release);
+        if state.logs.is_empty() {
+            state.settings = None;
+        }
+        true
+    }
+
+    fn open_as(
+        &self,
+        mine: &LocalPartition,
+        closed: &ClosedLog,
+        settings: &mut SettingsOfTopics,
+    ) -> Result<(), Failure> {
+        let of_topic = settings.of(&mine.topic);
+        self.find_late(closed, &of_topic.log)?;
+        self.open_damaged(&[mine]);
+        let partition = self.new_replica(mine, of_topic)?;
+        if mine.state.replicas.len() == 1 {
+            // No request may find the replica before it has its role.
+            partition.apply(&mine.state).map_err(ReplicaError::from)?;
+        }
+        self.host(partition);
+        // An error is reported, and the log is open all the same. No coordinator waits for this leadership.
+        let _ = self.apply_partition(mine, settings);
+        Ok(())
+    }
+}
+
+/// Whether this node has a replica of the partition.
+fn is_assigned(topic: &TopicImage, partition: i32, node_id: i32) -> bool {
+    topic.partition(partition).is_some_and(|state| state.replicas.contains(&node_id))
+}
+
+/// The partition with this name, if this node has a replica of it.
+fn mine(image: &MetadataImage, name: &TopicPartition, node_id: i32) -> Option<LocalPartition> {
+    let topic =
+        image.topics.by_name(&name.topic).filter(|topic| is_assigned(topic, name.partition, node_id))?;
+    let state = topic.partitions.get(&name.partition)?.clone();
+    Some(LocalPartition {
+        topic: topic.name.clone(),
+        topic_id: topic.id,
+        partition: name.partition,
+        state,
+        before: None,
+    })
+}

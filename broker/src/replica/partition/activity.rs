@@ -1,0 +1,95 @@
+//! Active and idle replicas. Periodic tasks visit only the active ones.
+//!
+//! A replica is active from the moment when somebody takes its state to change it. It becomes idle when nobody has done so
+//! for some time, and no periodic task has work left. Its log then closes its files and frees its indexes.
+//!
+//! Invariants of an idle replica:
+//! - The checkpoints know its offsets.
+//! - If it leads, all records are committed, and every follower in the ISR has them. So none of these can lag.
+//! - No record waits for `flush.ms`.
+
+use std::sync::{Arc, Weak};
+
+use storage::StorageError;
+
+use super::{Partition, PartitionState, ReplicaSet, Role};
+
+/// A log stays active for one more look for each so many bytes of its active segment. The next append reads the indexes
+/// again, which is not worth it for a large segment that gets a record now and then.
+const BYTES_PER_LOOK: u64 = 32 << 20;
+
+/// Whether a replica is in use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    /// It was used since the last look.
+    Used,
+    /// It is still active, but this many looks have come since its last use.
+    Unused(u8),
+    Idle,
+}
+
+/// The way of a replica into the set of active replicas.
+pub(super) struct Membership {
+    active: Arc<ReplicaSet<Partition>>,
+    replica: Weak<Partition>,
+}
+
+impl Membership {
+    #[cold]
+    pub(super) fn join(&self) {
+        self.active.set(&self.replica, true);
+    }
+}
+
+impl Partition {
+    /// Puts a new replica into `active`, now and whenever it is used after an idle time.
+    pub(crate) fn begin_in(self: &Arc<Self>, active: &Arc<ReplicaSet<Self>>) {
+        self.membership
+            .get_or_init(|| Membership { active: active.clone(), replica: Arc::downgrade(self) })
+            .join();
+    }
+
+    /// Takes one of the periodic looks at an active replica. Returns whether it may become idle.
+    pub(crate) fn is_at_rest(&self, state: &mut PartitionState) -> bool {
+        let looks = match state.activity {
+            Activity::Used => 0,
+            Activity::Unused(looks) => looks,
+            Activity::Idle => return false,
+        };
+        state.activity = Activity::Unused(looks.saturating_add(1));
+        u64::from(looks) > state.log.active_segment_size() / BYTES_PER_LOOK && !self.has_work(state)
+    }
+
+    fn has_work(&self, state: &PartitionState) -> bool {
+        let end = state.log.log_end_offset();
+        let waits_for_followers = match &state.role {
+            Role::Leader(leadership) => {
+                self.high_watermark() < end || leadership.committed(&state.isr, end, 0, 0, |_, _| false) < end
+            }
+            Role::Recovering(_) => true,
+            Role::Follower | Role::None => false,
+        };
+        let waits_for_flush = state.settings.log.flush_ms < i64::MAX && state.log.recovery_point() < end;
+        waits_for_followers || waits_for_flush || self.unwritten_truncations() > 0
+    }
+
+    /// Makes the replica idle. It [is at rest](Partition::is_at_rest), and the checkpoints know its offsets.
+    ///
+    /// # Errors
+    /// The last entries of its indexes could not be written. The replica stays active.
+    pub(crate) fn become_idle(&self, state: &mut PartitionState) -> Result<(), StorageError> {
+        state.log.release()?;
+        state.activity = Activity::Idle;
+        if let Some(Membership { active, replica }) = self.membership.get() {
+            active.set(replica, false);
+        }
+        Ok(())
+    }
+}
+
+impl PartitionState {
+    /// Whether periodic tasks leave the replica out.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.activity == Activity::Idle
+    }
+}
