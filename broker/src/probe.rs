@@ -224,8 +224,7 @@ impl Probe {
             }
             Some(_) => {}
         }
-        let (here, wanted) =
-            (ctx.replicas.all().len(), image.topics.counts().of(ctx.config.node_id).replicas);
+        let (here, wanted) = (ctx.replicas.count(), image.topics.counts().of(ctx.config.node_id).replicas);
         match ctx.replicas.unavailable() {
             0 if here < wanted => reasons.push(format!("{} of {wanted} replicas are loaded", here)),
             0 => {}
