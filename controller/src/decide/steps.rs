@@ -162,7 +162,7 @@ mod tests {
             }
         }
         let mut states = delta.after().topics.iter().flat_map(|topic| topic.partitions.values());
-        assert!(states.all(|state| state.isr == [1] && state.partition_epoch == 1));
+        assert!(states.all(|state| state.isr == [1] && state.partition_epoch == 0), "each was changed once");
         assert_eq!((steps, visits.get()), (43, 42 * 70 + 3_000));
         assert_eq!(decisions.get(), steps + 2, "two steps have topics with different rules");
     }
