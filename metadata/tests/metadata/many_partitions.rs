@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use metadata::loader::{LoadError, Loader};
-use metadata::{MetadataDelta, MetadataImage, snapshot};
+use minikafka_metadata::loader::{LoadError, Loader};
+use minikafka_metadata::{MetadataDelta, MetadataImage, snapshot};
 use protocol::records::{PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 use uuid::Uuid;
 

@@ -458,7 +458,7 @@ fn a_reassignment_can_be_interrupted_everywhere() {
         world.decide(&[create], 0);
         world.decide(&[reassign], cut);
         world.decide(&[reassign], cut);
-        assert_eq!(world.image.topics.iter().next().unwrap().partitions[&0].replicas, [10]);
+        assert_eq!(world.image.topics.iter().next().unwrap().partition(0).unwrap().replicas, [10]);
         assert_same(&loaded(&world.tree), &world.image);
     }
 }
