@@ -79,6 +79,8 @@ const GROUPS_PATIENCE: Duration = Duration::from_millis(200);
 
 /// How long a broker with many logs waits for more metadata, to learn which of them it must open before it registers.
 const METADATA_PATIENCE: Duration = Duration::from_secs(2);
+/// It waits this much longer for each of these logs: about the time to open one.
+const PATIENCE_PER_LOG: Duration = Duration::from_micros(200);
 
 /// The request memory in bytes for each partition that fetch sessions may have. A partition uses about a tenth of it.
 const SESSION_PARTITION_SHARE: usize = 4096;
@@ -356,7 +358,8 @@ impl Broker {
 async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog {
     let mut backlog = Backlog::default();
     // The metadata of a busy cluster never pauses. Its old changes come at once, and so do not count.
-    let mut patience = METADATA_PATIENCE;
+    let logs = u32::try_from(loaded.unopened.len()).unwrap_or(u32::MAX);
+    let mut patience = METADATA_PATIENCE + PATIENCE_PER_LOG * logs;
     while !backlog.image().is_some_and(|image| loaded.is_known_to(image)) {
         let began = Instant::now();
         let Ok(Some(delta)) = tokio::time::timeout(patience, source.next()).await else { break };

@@ -97,6 +97,8 @@ impl LeaderEpochs {
         while self.latest().is_some_and(|last| last.epoch >= epoch || last.start_offset >= start_offset) {
             self.entries.pop();
         }
+        // Most logs have few epochs, and a node may have very many logs.
+        self.entries.reserve_exact(1);
         self.entries.push(EpochEntry { epoch, start_offset });
         true
     }

@@ -15,6 +15,8 @@ impl Tail {
     pub(super) fn push(&mut self, base_offset: i64, last_offset: i64, position: u64) {
         let entry = (base_offset, last_offset, position);
         if self.ring.len() < SIZE {
+            // A log that gets a single batch now and then needs room for one.
+            self.ring.reserve_exact(usize::from(self.ring.is_empty()));
             self.ring.push(entry);
             self.next = self.ring.len() % SIZE;
         } else {
