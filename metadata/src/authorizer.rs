@@ -24,6 +24,7 @@ pub use access::{Access, AccessId, NodeAuthorizer, Requester};
 pub use audit::{Action, java_address};
 pub use checks::{Checked, Completion, split_off};
 use foldhash::fast::RandomState;
+use imbl::ordmap::DiffItem;
 use protocol::Principal;
 use protocol::acl::{CLUSTER, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use protocol::records::AccessControlEntryRecord;
@@ -208,21 +209,16 @@ impl Authorizer {
     /// The authorizer for the ACLs `new`, if this one has `old`. Only those that differ are arranged.
     fn changed(&self, old: &Acls, new: &Acls) -> Self {
         let mut changed = self.clone();
-        // Not `OrdMap::diff`: it can miss an entry that follows a part which both maps share.
-        let mut old = old.iter().peekable();
-        for (id, acl) in new {
-            let mut is_known = false;
-            while let Some((_, known)) = old.next_if(|(known, _)| *known <= id) {
-                is_known = Arc::ptr_eq(known, acl);
-                if !is_known {
-                    changed.set(known, false);
+        for difference in old.diff(new) {
+            match difference {
+                DiffItem::Add(_, acl) => changed.set(acl, true),
+                DiffItem::Remove(_, acl) => changed.set(acl, false),
+                DiffItem::Update { old: (_, old), new: (_, new) } => {
+                    changed.set(old, false);
+                    changed.set(new, true);
                 }
             }
-            if !is_known {
-                changed.set(acl, true);
-            }
         }
-        old.for_each(|(_, gone)| changed.set(gone, false));
         if changed.removed > new.len() { Self::new(changed.settings, new.values()) } else { changed }
     }
 

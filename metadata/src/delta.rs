@@ -164,7 +164,7 @@ fn changed_keys<K: Ord + Clone, V: PartialEq + Clone>(
     before: &imbl::OrdMap<K, V>,
     after: &imbl::OrdMap<K, V>,
 ) -> BTreeSet<K> {
-    let gone = before.keys().filter(|key| !after.contains_key(key));
-    let changed = after.iter().filter(|(key, value)| before.get(key) != Some(value)).map(|(key, _)| key);
+    let gone = before.keys().filter(|key| !after.contains_key(*key));
+    let changed = after.iter().filter(|(key, value)| before.get(*key) != Some(value)).map(|(key, _)| key);
     gone.chain(changed).cloned().collect()
 }

@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use minikafka_metadata::loader::{LoadError, Loader};
 use minikafka_metadata::{MetadataDelta, MetadataImage, snapshot};
-use protocol::records::{PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
+use protocol::records::{
+    ClientQuotaRecord, PartitionChangeRecord, PartitionRecord, QuotaEntity, Record, RemoveTopicRecord,
+    TopicRecord,
+};
 use uuid::Uuid;
 
 fn topic(id: u128, partitions: i32) -> Vec<Record> {
@@ -67,4 +70,24 @@ fn a_wrong_record_in_a_batch_is_named_by_its_offset() {
     records.extend([change(1, 0, 1), change(1, 9, 1), change(1, 1, 1)].map(Record::from));
     let error = Loader::new(MetadataImage::empty()).replay_batch(100, 1, 0, &records).unwrap_err();
     assert!(matches!(error, LoadError::Replay { offset: 105, .. }), "{error}");
+}
+
+/// Two images share most nodes of their maps. A comparison must not pass over the entry after such a node.
+#[test]
+fn a_change_of_one_entry_among_many_is_found() {
+    let quota = |at: u8, value| -> Record {
+        let entity =
+            vec![QuotaEntity { entity_type: "ip".into(), entity_name: Some(format!("10.0.0.{at}")) }];
+        ClientQuotaRecord { entity, key: "connection_creation_rate".into(), value, remove: false }.into()
+    };
+    let after = |image: &MetadataImage, records: &[Record]| {
+        let mut delta = MetadataDelta::new(image.clone());
+        delta.replay_all(records).unwrap();
+        delta.after().clone()
+    };
+    let image = after(&MetadataImage::empty(), &(0..200).map(|at| quota(at, 1.0)).collect::<Vec<_>>());
+    for at in 0..200 {
+        let changed = after(&image, &[quota(at, 2.0)]);
+        assert!(MetadataDelta::between(image.clone(), changed).changes.quotas, "{at}");
+    }
 }
