@@ -8,7 +8,6 @@
 //! A batch that loses records keeps its base offset, last offset, producer, sequence and codec. A batch that loses
 //! all records is kept as a header without records in two cases: it is the last batch of an active producer, whose
 //! sequence and epoch are needed; or it is the last batch below the bound, whose offset is needed.
-//! A batch without records and producer that ends its segment stays too: it closes the gap to the next segment.
 //!
 //! A message of format 0 or 1 stays as it is until it has to change. Then it becomes a batch of format 2, as in Kafka 4.
 //! Source: Kafka's `Cleaner`, `MemoryRecords.filterTo`.
@@ -39,8 +38,6 @@ pub(crate) struct Rules<'a> {
     pub(crate) producers: &'a HashMap<i64, LastOfProducer>,
     /// Batches from this offset on are not cleaned.
     pub(crate) upper_bound: i64,
-    /// The base offset of the segment after the cleaned one.
-    pub(crate) limit: i64,
     /// See [`super::CleanArgs::replicated_offset`].
     pub(crate) replicated_offset: i64,
     pub(crate) now_ms: i64,
@@ -136,10 +133,7 @@ impl Rules<'_> {
         } else if transactions.on_data(header) {
             discard = true;
         }
-        let closes_gap =
-            header.records_count == 0 && !header.has_producer_id() && header.next_offset() == self.limit;
-        let keep_empty =
-            closes_gap || self.is_last_of_producer(header) || header.next_offset() == self.upper_bound;
+        let keep_empty = self.is_last_of_producer(header) || header.next_offset() == self.upper_bound;
         (Verdict { discard, keep_empty, idle_marker }, txn)
     }
 

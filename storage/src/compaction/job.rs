@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use protocol::batch::{BatchBuilder, BatchHeader, RawBatch};
+use protocol::batch::{BatchHeader, RawBatch};
 use protocol::compress::{LOG_RATIO, max_decompressed};
 
 use super::filter::{CleanedBatch, LastOfProducer, Rules};
@@ -29,8 +29,6 @@ pub(crate) struct Source {
     pub(crate) base_offset: i64,
     /// Base offset of the segment after it.
     pub(crate) next_base_offset: i64,
-    /// The leader epoch of the offset before that.
-    pub(crate) last_epoch: Option<i32>,
     pub(crate) size: u64,
 }
 
@@ -208,7 +206,6 @@ impl Cleaning<'_> {
         let last = &sources[sources.len() - 1];
         let limit = last.next_base_offset;
         let rules = Rules {
-            limit,
             map,
             producers: &job.producers,
             upper_bound: job.upper_bound,
@@ -247,11 +244,8 @@ impl Cleaning<'_> {
             }
             modified = source.modified(&job.dir).or(modified);
         }
-        changed |= last.close_gap(&mut out, sources[0].base_offset)?;
         if !changed {
-            if out.next_offset() == limit {
-                joined::mark(&job.dir.join(FileKind::Index.name(last.base_offset)));
-            }
+            joined::mark(&job.dir.join(FileKind::Index.name(last.base_offset)), limit - out.next_offset());
             return Ok(None);
         }
         let size = out.size();
@@ -265,23 +259,6 @@ impl Source {
     /// Whether all offsets of the segment fit into an index that counts from `base_offset`.
     fn is_in_reach(&self, base_offset: i64) -> bool {
         self.size == 0 || self.next_base_offset - 1 - base_offset <= i64::from(i32::MAX)
-    }
-
-    /// Lets the cleaned segment at `base_offset` end where this source ends, with a batch without records. Then a start can
-    /// tell a lost segment from removed records. Returns whether it has added the batch.
-    fn close_gap(&self, out: &mut CleanedSegment, base_offset: i64) -> Result<bool, CleanError> {
-        let offset = self.next_base_offset - 1;
-        let fits = out.next_offset() <= offset && offset - base_offset <= i64::from(i32::MAX);
-        let Some(epoch) = self.last_epoch.filter(|_| fits) else { return Ok(false) };
-        let bytes =
-            BatchBuilder::new(offset).last_offset(offset).leader_epoch(epoch).max_timestamp(-1).build();
-        let header = BatchHeader::parse(&bytes).map_err(|e| CleanError::Corrupt {
-            base_offset,
-            position: out.size(),
-            reason: e.to_string(),
-        })?;
-        out.append(&header, &bytes)?;
-        Ok(true)
     }
 
     fn modified(&self, dir: &Path) -> Option<SystemTime> {

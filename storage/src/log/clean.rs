@@ -156,7 +156,6 @@ impl Log {
             .map(|(segment, next)| Source {
                 base_offset: segment.base_offset(),
                 next_base_offset: next.base_offset(),
-                last_epoch: self.epoch_for_offset(next.base_offset() - 1),
                 size: segment.size(),
             })
             .collect();

@@ -1,8 +1,8 @@
 //! Finds records that are missing between two segments, without reading the records.
 //!
 //! A segment ends where the next one begins. So the open reads the headers after the last index entry of each segment. A gap
-//! is a loss for sure if an index still knows of offsets in it. Our cleaner leaves no gap, and says so ([`joined`]). Those of
-//! Apache Kafka and of earlier releases do. So any other gap is a hole unless they explain it ([`Log::find_hole`]).
+//! is a loss for sure if an index still knows of offsets in it. Our cleaner notes the gaps that it leaves ([`joined`]). Apache Kafka
+//! and earlier releases do not. So any other gap is a hole unless they explain it ([`Log::find_hole`]).
 //!
 //! A gap that is no loss, or whose records no replica has, gets an empty segment. Then no later start stops at it.
 
@@ -31,8 +31,8 @@ pub(super) struct End {
 #[derive(Debug)]
 pub(super) struct Gap {
     offsets: Range<i64>,
-    /// The segment once ended where the next one began.
-    was_closed: bool,
+    /// The size that the gap had when the segment was last seen whole.
+    marked: Option<i64>,
     /// The first producer snapshot in the gap.
     snapshot: Option<i64>,
 }
@@ -127,10 +127,10 @@ fn was_cleaned_in(dir: &Path, file: &fs::Metadata) -> bool {
 impl Gap {
     /// The gap at `offsets` after a segment. `snapshots` are the offsets of the producer snapshots, in order.
     pub(super) fn after(segment: &Segment, offsets: Range<i64>, dir: &Path, snapshots: &[i64]) -> Self {
-        let was_closed = segment.size() > 0 && joined::is_marked(dir, segment.base_offset());
+        let marked = joined::marked_gap(dir, segment.base_offset());
         let snapshot = snapshots.get(snapshots.partition_point(|offset| *offset < offsets.start));
         let snapshot = snapshot.copied().filter(|offset| *offset < offsets.end);
-        Gap { offsets, was_closed, snapshot }
+        Gap { offsets, marked, snapshot }
     }
 }
 
@@ -148,24 +148,26 @@ impl Log {
         let without_gap = std::mem::take(&mut self.gaps.without_gap);
         if self.config.cleanup_compact || self.clean_offset > 0 {
             // Another program may have cleaned them, and our next cleaning may be far away.
-            without_gap.into_iter().for_each(|base| joined::mark(&self.dir.join(FileKind::Index.name(base))));
+            without_gap
+                .into_iter()
+                .for_each(|base| joined::mark(&self.dir.join(FileKind::Index.name(base)), 0));
         }
         Ok(first)
     }
 
-    /// Whether a cleaner that leaves gaps may have made this one. The clean offset is not enough: a cleaning may have been
+    /// Whether a cleaner may have made this one. The clean offset is not enough: a cleaning may have been
     /// interrupted, a follower copies what its leader has cleaned, and the topic may have had another `cleanup.policy`.
     fn is_explained(&mut self, gap: &Gap) -> Result<bool, StorageError> {
-        let Gap { offsets, was_closed, snapshot } = gap;
+        let Gap { offsets, marked, snapshot } = gap;
         let Some(next) = self.segment_after(offsets) else { return Ok(true) };
-        if *was_closed {
-            return Ok(false);
-        }
         let is_compacted = self.config.cleanup_compact;
         let clean_offset = if self.clean_offset <= self.log_end_offset { self.clean_offset } else { 0 };
         let before = self.opened(next - 1);
         let file = fs::metadata(before.path(FileKind::Log)).map_err(before.failed("stat", FileKind::Log))?;
         let is_filler = file.modified().is_ok_and(|time| time == SystemTime::UNIX_EPOCH);
+        if let Some(marked) = marked.filter(|_| !is_filler) {
+            return Ok(offsets.end - offsets.start <= marked);
+        }
         if before.size() == 0 && (is_filler || is_compacted) {
             return Ok(true);
         }

@@ -119,9 +119,7 @@ impl CleanedSegment {
         let path = |kind| Self::path(&self.dir, kind, self.base_offset);
         self.indexes.complete(self.base_offset, self.largest)?;
         self.txns.flush()?;
-        if self.next_offset == limit {
-            joined::mark(&path(FileKind::Index));
-        }
+        joined::mark(&path(FileKind::Index), limit - self.next_offset);
         for kind in [FileKind::Index, FileKind::TimeIndex] {
             let synced = File::open(path(kind)).and_then(|file| file.sync_all());
             synced.map_err(StorageError::of("sync", path(kind)))?;

@@ -1,31 +1,35 @@
-//! Remembers that a segment ended where the next one began, so that a gap after it is no work of compaction.
+//! Remembers where the segment after a cleaned one begins. So a start can tell a lost segment from removed records.
 //!
-//! Kafka's files have no field for that, and Apache Kafka's cleaner does leave gaps. So the sign is a time that Kafka never
-//! reads: the offset index has the modification time 0. Whoever replaces or changes the index removes the sign with it: another
-//! cleaner, a truncation, a copy without times. A sign that is missing hides a loss, but never invents one.
+//! Kafka's files have no field for that, and a batch without records at the end of the segment would stop kafkajs. So the sign
+//! is a time that Kafka never reads: the modification time of the offset index, in seconds since 1970, is the number of offsets
+//! between the two segments. Whoever replaces or changes the index removes the sign with it: another cleaner, a truncation, a copy
+//! without times. A sign that is missing hides a loss, but never invents one.
 
 use std::fs::{self, File};
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::names::FileKind;
 
-/// Gives the sign to the offset index at this path. Only the owner of a file can do that.
-pub(crate) fn mark(index: &Path) {
-    let marked = File::open(index).and_then(|file| {
-        let has_sign = file.metadata()?.modified()? == SystemTime::UNIX_EPOCH;
-        if has_sign { Ok(()) } else { file.set_modified(SystemTime::UNIX_EPOCH) }
-    });
+/// A larger gap gets no sign. As a time, this is in 1985.
+const GAP_MAX: u64 = 500_000_000;
+
+/// Gives the offset index at this path the sign for a gap of so many offsets. Only the owner of a file can do that.
+pub(crate) fn mark(index: &Path, gap: i64) {
+    let Some(gap) = u64::try_from(gap).ok().filter(|gap| *gap <= GAP_MAX) else { return };
+    let sign = SystemTime::UNIX_EPOCH + Duration::from_secs(gap);
+    let marked = File::open(index)
+        .and_then(|file| if file.metadata()?.modified()? == sign { Ok(()) } else { file.set_modified(sign) });
     if let Err(error) = marked {
         tracing::debug!(index = %index.display(), %error, "cannot set the time of an index");
     }
 }
 
-/// Whether the segment has the sign. Some archives give the time 0 to all files, and that is none.
-pub(crate) fn is_marked(dir: &Path, base_offset: i64) -> bool {
-    let has_no_time = |kind: FileKind| {
-        let modified = fs::metadata(dir.join(kind.name(base_offset))).and_then(|file| file.modified());
-        modified.is_ok_and(|time| time == SystemTime::UNIX_EPOCH)
+/// The gap that the sign of a segment tells. Some archives and some clocks give all files an early time, and that is no sign.
+pub(crate) fn marked_gap(dir: &Path, base_offset: i64) -> Option<i64> {
+    let early = |kind: FileKind| {
+        let modified = fs::metadata(dir.join(kind.name(base_offset))).ok()?.modified().ok()?;
+        Some(modified.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_secs()).filter(|at| *at <= GAP_MAX)
     };
-    has_no_time(FileKind::Index) && !has_no_time(FileKind::TimeIndex)
+    early(FileKind::Index).filter(|_| early(FileKind::TimeIndex).is_none()).map(u64::cast_signed)
 }

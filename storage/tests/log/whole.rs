@@ -251,15 +251,20 @@ fn a_segment_that_is_lost_from_the_cleaned_part_is_a_hole() {
         clean_all(&log);
         assert_eq!(clean_all(&log), 0, "a second cleaning changes nothing");
         let bytes = read_all(&log.borrow(), 0, 1 << 20);
+        let mut counts =
+            protocol::batch::batches(&bytes).map(|batch| batch.unwrap().header().unwrap().records_count);
+        assert!(counts.all(|count| count > 0), "kafkajs stops for ever at a response without records");
         log.borrow_mut().close().unwrap();
         let (mut follower, _) = open(&temp.path().join("t-1"), &compacted(), OpenArgs::new_log(NOW));
         follower.append_as_follower(&bytes, NOW).unwrap();
         assert_eq!(follower.log_end_offset(), 40);
         let (_, report) = open(&dir, &compacted(), stopped(true));
         assert_eq!(report, RecoveryReport::default());
+        assert_eq!(hole(&dir, &compacted(), 0), None, "{replaced:?}");
         remove_without_a_trace(&dir, 10);
+        let first_end = if replaced.end == 10 { replaced.start } else { 10 };
         for _ in 0..2 {
-            assert_eq!(hole(&dir, &compacted(), 40), Some(10..20), "{replaced:?}");
+            assert_eq!(hole(&dir, &compacted(), 40), Some(first_end..20), "{replaced:?}");
         }
         let (mut log, _) = open(&dir, &compacted(), stopped(true));
         log.find_hole().unwrap();
