@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
+use minikafka_tests::needs::Need;
 use minikafka_tests::node::{Node, PATIENCE, Target};
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
@@ -64,4 +65,26 @@ fn a_start_writes_no_leader_epochs_and_every_log_is_checked_and_served() {
     node.output()
         .wait(from, PATIENCE, all_named)
         .expect("each loss is named, although nobody asks for the log");
+}
+
+/// The checkpoints still have the offsets of the deleted topic.
+#[test]
+fn a_topic_that_is_made_again_writes_each_checkpoint_once() {
+    const PARTITIONS: i32 = 300;
+    Need::Linux.require();
+    let mut node = Node::fresh(Target::Ours, &[]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("it listens");
+    assert_eq!(wire.create_topic("t", PARTITIONS).expect("an answer"), ErrorCode::NONE);
+    (0..PARTITIONS).for_each(|at| _ = wire.produce("t", at, batch(&["x"])).expect("an answer"));
+    node.restart();
+    let written = || {
+        let io = fs::read_to_string(format!("/proc/{}/io", node.pid())).expect("the node runs");
+        io.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse::<i32>().ok()).expect("a count")
+    };
+    let (mut wire, before) = (Wire::connect(&node.bootstrap()).expect("it listens"), written());
+    assert_eq!(wire.delete_topic("t").expect("an answer"), ErrorCode::NONE);
+    assert_eq!(wire.create_topic("t", PARTITIONS).expect("an answer"), ErrorCode::NONE);
+    assert_eq!(wire.produce("t", PARTITIONS - 1, batch(&["x"])).expect("an answer"), (ErrorCode::NONE, 0));
+    let per_partition = (written() - before) / PARTITIONS;
+    assert!(per_partition < 1_000, "{per_partition} bytes");
 }

@@ -9,7 +9,7 @@
 //! A file may keep the offsets of a deleted replica until its next write. [`Checkpoints::forget`] removes them before another
 //! log gets that name.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -88,18 +88,23 @@ impl Checkpoints {
         self.generation.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Removes the offsets that an earlier log of this name has left in the directory `at`.
-    pub(super) fn forget(&self, at: usize, dir: &LogDir, name: &TopicPartition) -> Result<(), DirError> {
+    /// Removes the offsets that earlier logs of these names have left in the directory `at`. Writes each file at most once.
+    pub(super) fn forget(
+        &self,
+        at: usize,
+        dir: &LogDir,
+        names: &HashSet<&TopicPartition>,
+    ) -> Result<(), DirError> {
         let mut files = self.written[at].lock();
         for kind in Checkpoint::ALL {
             let file = &mut files[kind as usize];
-            file.changes.remove(name);
+            names.iter().for_each(|name| _ = file.changes.remove(name));
             // A start takes a file that it cannot read for empty, too.
             let offsets = file.offsets.get_or_insert_with(|| dir.read_checkpoint(kind).unwrap_or_default());
-            if offsets.get(name).is_some_and(|offset| *offset != 0) {
-                let others = offsets.iter().filter(|(other, _)| *other != name);
+            if names.iter().any(|name| offsets.get(name).is_some_and(|offset| *offset != 0)) {
+                let others = offsets.iter().filter(|(other, _)| !names.contains(other));
                 dir.write_checkpoint(kind, others.map(|(name, offset)| (name, *offset)))?;
-                offsets.remove(name);
+                offsets.retain(|other, _| !names.contains(other));
             }
         }
         Ok(())

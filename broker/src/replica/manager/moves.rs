@@ -318,7 +318,7 @@ impl ReplicaManager {
         }
         let path = self.dirs[to].dir.path().join(marked_dir_name(&partition.name, random_uuid(), FUTURE));
         let work = self.pulses().work(to);
-        self.checkpoints.forget(to, &self.dirs[to].dir, &partition.name)?;
+        self.checkpoints.forget(to, &self.dirs[to].dir, &[&partition.name].into())?;
         let log = begin_copy(&path, partition, partition.settings().log.clone())?;
         drop(work);
         self.start_move(partition, to, Replacement::Open(Box::new(FutureLog { log, compared_at: None })));

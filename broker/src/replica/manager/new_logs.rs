@@ -5,6 +5,7 @@
 //! share the writes of the journal. One after the other, each log waits for its own write.
 //! Hundreds of logs share two syncs of the whole file system.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
@@ -53,6 +54,15 @@ impl ReplicaManager {
         }
         if orders.len() < 2 {
             return;
+        }
+        for (at, state) in self.dirs.iter().enumerate() {
+            let names: HashSet<_> =
+                orders.iter().filter(|order| order.log_dir == at).map(|order| &order.name).collect();
+            if !names.is_empty() {
+                let _work = self.pulses().work(at);
+                // After an error, each log tries it again.
+                let _ = self.checkpoints.forget(at, &state.dir, &names);
+            }
         }
         // With several directories, the applier must not wait long for one of them.
         let is_together = orders.len() >= SYNC_TOGETHER && self.dirs.len() == 1 && LogDir::SYNCS_IN_ONE_CALL;
@@ -175,7 +185,7 @@ impl ReplicaManager {
             // This is the folder of an older topic with the same name. Its deletion was interrupted.
             dir.mark_dir(&path, name, random_uuid(), STRAY)?;
         }
-        self.checkpoints.forget(log_dir, dir, name)?;
+        self.checkpoints.forget(log_dir, dir, &HashSet::from([name]))?;
         let (mut log, _) =
             Log::open(&path, config.clone(), OpenArgs::new_log(clock::now_ms())).inspect_err(|_| {
                 // An empty folder does no harm when the log is created again. A folder with files then becomes a stray.
