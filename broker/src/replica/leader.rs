@@ -118,9 +118,10 @@ impl Leadership {
         true
     }
 
-    /// From now on, each fetch in the session of a follower counts as one at the log end. Returns false if it is not there.
-    pub(crate) fn set_idle(&mut self, id: i32, leader_end: i64, last_fetch_ms: &Arc<AtomicI64>) -> bool {
-        let has_all = self.followers.get(&id).is_some_and(|follower| follower.log_end_offset == leader_end);
+    /// From now on, each fetch in the session of a follower counts as one with this log. Returns false if the last noted fetch
+    /// had another one: a fetch that meets a stalled directory is not noted.
+    pub(crate) fn set_idle(&mut self, id: i32, log: Range<i64>, last_fetch_ms: &Arc<AtomicI64>) -> bool {
+        let has_all = self.followers.get(&id).is_some_and(|f| (f.log_start_offset..f.log_end_offset) == log);
         if has_all {
             self.idle.retain(|(other, _)| *other != id);
             self.idle.push((id, last_fetch_ms.clone()));
@@ -344,8 +345,9 @@ mod tests {
         let mut l = Leadership::new(1, 0, &[1, 2, 3], &[1, 2, 3], NOW);
         let sessions = [2, 3].map(|id| {
             let last_fetch_ms = Arc::new(AtomicI64::new(NOW));
-            assert!(!l.set_idle(id, 20, &last_fetch_ms), "it has not fetched");
-            assert!(l.fetched(fetch(id, 20), 20, NOW) && l.set_idle(id, 20, &last_fetch_ms));
+            assert!(l.fetched(fetch(id, 20), 20, NOW));
+            assert!(!l.set_idle(id, 2..20, &last_fetch_ms), "its new log start is not noted yet");
+            assert!(l.set_idle(id, 0..20, &last_fetch_ms));
             last_fetch_ms
         });
         sessions[0].store(LATER, Ordering::Relaxed);

@@ -457,7 +457,8 @@ impl<L: ReplicaLog> Partition<L> {
             if let Role::Leader(leadership) = &mut state.role {
                 leadership.appended();
             }
-            self.flush_if_many(state)?;
+            // The batch is in the log all the same, and callers wake nobody after an error.
+            self.flush_if_many(state).inspect_err(|_| self.waiters.wake_all())?;
         }
         if self.is_offline() {
             // The disk did not respond for so long that another replica may lead now, without this batch.

@@ -34,7 +34,11 @@ fn place(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &Quiet) ->
             (Role::Leader(leadership), Some(follower)) => {
                 offsets.high_watermark == offsets.log_end
                     && state.isr.contains(&follower.id)
-                    && leadership.set_idle(follower.id, offsets.log_end, &session.last_fetch_ms)
+                    && leadership.set_idle(
+                        follower.id,
+                        request.log_start_offset..offsets.log_end,
+                        &session.last_fetch_ms,
+                    )
             }
             // The first fetch of a follower may make it the preferred replica.
             (Role::Leader(leadership), None) => limits.rack.is_none() || leadership.has_heard(&state.isr),
