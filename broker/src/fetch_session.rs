@@ -13,12 +13,14 @@
 mod commit_pace;
 
 use std::collections::{BTreeMap, HashMap};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 
 use metadata::authorizer::AccessId;
 use parking_lot::{Mutex, MutexGuard};
 use protocol::{ErrorCode, StrBytes};
+use tokio::time::Sleep;
 
 use self::commit_pace::CommitPace;
 use crate::replica::waiters::{IdlePartitions, IdlePlace, Wait};
@@ -124,6 +126,8 @@ pub(crate) struct SessionState {
     /// The parked request. A follower may send another one, for a partition that cannot wait. That request ends this wait.
     parked: Option<Arc<Wait>>,
     pub(crate) commit_pace: CommitPace,
+    /// The timer of the last wait. Setting it to a later time is free, while a new one wakes the thread that keeps the timers.
+    pub(crate) timer: Option<Pin<Box<Sleep>>>,
     /// The number of partitions in all sessions.
     total: Arc<AtomicUsize>,
 }
@@ -157,9 +161,10 @@ impl SessionState {
         }
     }
 
-    /// Stores the request that is parked now.
-    pub(crate) fn park(&mut self, wait: &Arc<Wait>) {
+    /// Stores the request that is parked now. Returns the timer for it.
+    pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());
+        self.timer.take()
     }
 
     fn remove(&mut self, key: &PartitionKey) {
@@ -407,6 +412,7 @@ impl FetchSessions {
             next_order: 0,
             parked: None,
             commit_pace: CommitPace::default(),
+            timer: None,
             total: self.total.clone(),
         };
         for partition in &request.partitions {

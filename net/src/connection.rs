@@ -501,12 +501,10 @@ impl<S: Service> Connection<S> {
             if !self.has_room() {
                 return Ok(false);
             }
-            if self.out.len() >= FLUSH_BYTES {
-                return Ok(true);
-            }
             let size = match self.read.front(self.bounds.limits.request_bytes) {
-                Front::Frame(size) => size,
                 Front::Partial => return Ok(false),
+                _ if self.out.len() >= FLUSH_BYTES => return Ok(true),
+                Front::Frame(size) => size,
                 Front::BadSize(size) => {
                     let most = self.bounds.limits.request_bytes;
                     return self

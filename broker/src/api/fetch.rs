@@ -19,6 +19,7 @@ mod rights;
 
 use std::collections::hash_map::Entry;
 use std::collections::{HashMap, HashSet};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,7 +28,7 @@ use metadata::authorizer::Access;
 use net::{Outbox, RequestOutcome};
 use protocol::messages::FetchRequest;
 use protocol::{Decodable, ErrorCode, Principal, StrBytes};
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::api::Request;
 use crate::api::fetch::answer::{FetchAnswer, encode};
@@ -147,11 +148,14 @@ fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
 
 impl Fetch {
     fn park(mut self, wait: Arc<Wait>, deadline: Instant, access: Option<Access>) -> RequestOutcome {
-        if let Some(session) = &self.session.session {
-            session.lock().park(&wait);
-        }
+        let timer = self.session.session.as_ref().and_then(|session| session.lock().park(&wait));
+        let mut timer = timer.unwrap_or_else(|| Box::pin(sleep_until(deadline)));
+        timer.as_mut().reset(deadline);
         RequestOutcome::Pending(Box::pin(async move {
-            let mut results = self.wait(&wait, deadline).await;
+            let mut results = self.wait(&wait, timer.as_mut()).await;
+            if let Some(session) = &self.session.session {
+                session.lock().timer = Some(timer);
+            }
             if let Some(access) = access.and_then(|access| self.ctx.changed_access(&access)) {
                 self.check_again(&access, &mut results);
             }
@@ -163,7 +167,7 @@ impl Fetch {
 
     /// Reads again whenever the partitions change. Ends when there
     /// is enough data, at the deadline, or when the wait is ended.
-    async fn wait(&mut self, wait: &Arc<Wait>, mut deadline: Instant) -> Vec<ReadResult> {
+    async fn wait(&mut self, wait: &Arc<Wait>, mut timer: Pin<&mut Sleep>) -> Vec<ReadResult> {
         let events: &[WaitsFor] = match self.limits.follower {
             Some(_) if self.awaits_commits => &[WaitsFor::Appends, WaitsFor::Commits],
             Some(_) => &[WaitsFor::Appends],
@@ -190,15 +194,20 @@ impl Fetch {
             }
             match self.commit_linger(&results) {
                 Some(Duration::ZERO) => return results,
-                Some(linger) => deadline = deadline.min(Instant::now() + linger),
+                Some(linger) => {
+                    let deadline = timer.deadline().min(Instant::now() + linger);
+                    timer.as_mut().reset(deadline);
+                }
                 None => {}
             }
             if self.limits.bound != ReadBound::LastStableOffset {
                 let have: usize = results.iter().map(ReadResult::len).sum();
                 wait.expect((self.min_bytes - have) as i64);
             }
-            if tokio::time::timeout_at(deadline, wait.woken()).await.is_err() {
-                wait.end();
+            tokio::select! {
+                biased;
+                () = wait.woken() => {}
+                () = &mut timer => wait.end(),
             }
         }
     }
