@@ -438,7 +438,7 @@ impl<S: Shard> Coordinator<S> {
                 tracing::warn!(
                     partition,
                     error,
-                    "a coordinator cannot yet remove what it has of deleted topics"
+                    "a coordinator cannot yet bring its records up to date with the topics, and tries again"
                 );
             }
             inner.drop_again = failed.map(|_| cx.now.ticks_ms + STUCK_MS);

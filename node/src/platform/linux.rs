@@ -21,8 +21,11 @@ pub(crate) fn open_files_limit() -> Option<u64> {
 
 /// The number of open files.
 pub(crate) fn open_files() -> Option<usize> {
-    // One of them reads the directory.
-    Some(fs::read_dir("/proc/self/fd").ok()?.count().saturating_sub(1))
+    match fs::metadata("/proc/self/fd").ok()?.len() {
+        // Linux tells the number as the size since 6.2. One of the listed files reads the directory.
+        0 => Some(fs::read_dir("/proc/self/fd").ok()?.count().saturating_sub(1)),
+        count => usize::try_from(count).ok(),
+    }
 }
 
 /// The number of threads.
