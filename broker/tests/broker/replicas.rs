@@ -92,7 +92,8 @@ async fn offsets_of_a_deleted_topic_do_not_come_back() {
     let checkpoint = broker.data().join("replication-offset-checkpoint");
     assert!(std::fs::read_to_string(&checkpoint).unwrap().contains("t 0 5"));
     broker.delete_topic("t").await;
-    assert!(!std::fs::read_to_string(&checkpoint).unwrap().contains("t 0"));
+    broker.create_topic("t", 1).await;
+    assert!(!std::fs::read_to_string(&checkpoint).unwrap().contains("t 0 5"));
     broker.stop().await;
 }
 

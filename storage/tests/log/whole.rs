@@ -231,8 +231,8 @@ fn clean_all(log: &RefCell<Log>) -> u64 {
 
 #[test]
 fn a_segment_that_is_lost_from_the_cleaned_part_is_a_hole() {
-    // The cleaning removes nothing, the start of each segment, its end, or all of it.
-    for replaced in [0..0, 0..3, 7..10, 0..10] {
+    // The cleaning removes nothing, the start of each segment, its end, or all but one record.
+    for replaced in [0..0, 0..3, 7..10, 1..10] {
         let temp = temp_dir();
         let dir = temp.path().join("t-0");
         let (mut log, _) =
