@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use metadata::delta::MetadataDelta;
@@ -28,7 +29,7 @@ use protocol::records::{
 use protocol::request::{RequestHeader, parse_response_header, put_response_header};
 use protocol::versions::ApiKey;
 use protocol::{Decodable, Encodable, ErrorCode, StrBytes};
-use storage::dirs::LogDir;
+use storage::dirs::{DirError, LogDir};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -41,6 +42,17 @@ pub(crate) const DIR_ID: Uuid = Uuid::from_u128(0x1234_5678_9abc_def0_1234_5678_
 pub(crate) const OTHER_DIR_ID: Uuid = Uuid::from_u128(0x2234_5678_9abc_def0_1234_5678_9abc_def0);
 
 const ASSIGN_REPLICAS_TO_DIRS: i16 = 73;
+
+/// A stop does not wait for the work on files that it has cancelled, such as the end of a move: the process would end.
+fn open_when_free(path: &Path) -> LogDir {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    loop {
+        match LogDir::open(path) {
+            Err(DirError::Locked(_)) if Instant::now() < deadline => std::thread::yield_now(),
+            opened => return opened.unwrap(),
+        }
+    }
+}
 
 /// A controller that decides nothing. It commits the records that it gets.
 struct TestController {
@@ -276,7 +288,7 @@ impl TestBroker {
         let dirs = names[..1 + usize::from(setup.two_dirs)].iter().map(|(name, id)| {
             let path = dir.join(name);
             std::fs::create_dir_all(&path).unwrap();
-            LockedDir { dir: LogDir::open(&path).unwrap(), id: *id }
+            LockedDir { dir: open_when_free(&path), id: *id }
         });
         let around = Surroundings {
             channel: Arc::new(Channel(controller.clone())),
