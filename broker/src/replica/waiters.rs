@@ -85,7 +85,9 @@ impl Wait {
     /// Waits until the request is woken. It also returns if the request was woken before this call.
     pub(crate) async fn woken(&self) {
         self.notify.notified().await;
-        wake_in_turn(mem::take(&mut self.after.lock().waits));
+        // The lock must be free first: the next request may be about to wake this one.
+        let waits = mem::take(&mut self.after.lock().waits);
+        wake_in_turn(waits);
     }
 
     /// A fetch of a follower must keep this while it waits: others may be woken after it.
@@ -324,6 +326,26 @@ mod tests {
         // A request that has ended already is skipped.
         wake_in_turn(vec![waits[0].clone(), waits[2].clone()]);
         assert!(is_woken(&waits[0]));
+    }
+
+    /// Two partitions may have the same followers in different orders.
+    #[test]
+    fn two_followers_that_wake_each_other_do_not_block_each_other() {
+        let [first, second] = [(); 2].map(|()| Wait::for_bytes(0));
+        wake_in_turn(vec![second.clone(), first.clone()]);
+        let of_second = second.after.lock();
+        std::thread::scope(|threads| {
+            threads.spawn(|| is_woken(&first));
+            let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+            let has_let_go = || first.after.try_lock().is_some_and(|after| after.waits.is_empty());
+            while !has_let_go() && std::time::Instant::now() < deadline {
+                std::thread::yield_now();
+            }
+            let has_let_go = has_let_go();
+            drop(of_second);
+            assert!(has_let_go, "it keeps its own lock while it waits for the other one");
+        });
+        assert!(is_woken(&second));
     }
 
     #[test]
