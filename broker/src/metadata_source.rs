@@ -51,6 +51,9 @@ pub enum Absence {
     Unconfirmed,
 }
 
+/// How far the controller's clock may have been ahead of a broker's. After a restart, nothing shows that any more.
+const SKEW_MS: i64 = 60_000;
+
 /// The rules of the metadata log. Each image is complete, and a broker whose heartbeats are accepted follows the log.
 pub struct LogRules;
 
@@ -60,7 +63,9 @@ impl LogRules {
     /// topics long after their first commits. The controller's clock may be ahead of that of the brokers.
     pub(crate) fn created_ms(delta: &MetadataDelta, name: &str, now_ms: i64) -> i64 {
         let before_ms = Some(delta.before().provenance.last_timestamp_ms).filter(|at| *at >= 0);
-        before_ms.max(delta.after().deletions.last_ms(name)).map_or(i64::MIN, |at| at.min(now_ms))
+        before_ms
+            .max(delta.after().deletions.last_ms(name).map(|at| at.saturating_sub(SKEW_MS)))
+            .map_or(i64::MIN, |at| at.min(now_ms))
     }
 }
 

@@ -324,6 +324,8 @@ fn with_old_records(skew_ms: i64) -> Broker {
 fn the_log_tells_a_broker_that_was_down_which_old_offsets_are_lost() {
     for skew_ms in [0, 60_000] {
         let mut broker = with_old_records(skew_ms);
+        // An offset from the last minute before the deletion is in doubt, and stays.
+        broker.world.now += 61_000;
         broker.delete("t");
         broker.create("t");
         broker.restart(Start::Log);
@@ -428,4 +430,20 @@ fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
     let id = broker.world.shard.offsets.get("g", "t", 0).map(|offset| offset.topic_id);
     assert_eq!(id, image.topics.by_name("t").map(|topic| topic.id));
     assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::new()));
+}
+
+#[test]
+fn a_controller_whose_clock_was_ahead_costs_no_old_offset_after_a_restart() {
+    let mut broker = Broker::new(false, 3_000);
+    broker.delete("t");
+    broker.create("t");
+    broker.tell().unwrap();
+    broker.commit_for_a_minute(42);
+    // Compaction removes the record with the topic id.
+    broker.world.log.records.borrow_mut().remove(0);
+    assert_eq!(broker.versions(), [1]);
+    broker.world.now += 10_000;
+    broker.restart(Start::Log);
+    broker.load();
+    assert_eq!(broker.shown()[0], 42);
 }
