@@ -16,8 +16,8 @@ use metadata::MetadataDelta;
 use metadata::authorizer::NodeAuthorizer;
 use metadata::image::MetadataImage;
 use metadata::tokens::{TokenLogins, TokenSettings};
+use net::BindError;
 use net::tasks::Tasks;
-use net::{BindError, Site};
 use protocol::rate::Window;
 use protocol::versions::Listener;
 use storage::TopicPartition;
@@ -64,6 +64,7 @@ use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::share::{self, Persister, ShareCoordinator, SharePartitions, ShareStateConfig};
 use crate::stalls;
+use crate::steered::Front;
 use crate::throttle::Throttles;
 use crate::told_metadata::ToldMetadata;
 use crate::transaction::{Order, TransactionCoordinator};
@@ -137,6 +138,7 @@ pub struct LockedDir {
 /// The listeners of a broker. Their ports are bound, but nothing serves them yet.
 pub struct BoundListeners {
     listeners: Vec<net::Listener>,
+    front: Option<Arc<dyn Front>>,
 }
 
 /// A running broker.
@@ -153,18 +155,26 @@ pub struct Broker {
 }
 
 impl BoundListeners {
-    /// Binds every listener. If a port is 0, the system chooses one, and `config` gets it. Browsers that come there get `site`.
-    pub async fn bind(config: &mut BrokerConfig, site: Option<Arc<dyn Site>>) -> Result<Self, BindError> {
+    /// Binds every listener. If a port is 0, the system chooses one, and `config` gets it.
+    pub async fn bind(config: &mut BrokerConfig) -> Result<Self, BindError> {
         let mut listeners = Vec::new();
-        for listener in &mut config.listeners {
-            let bound = net::Listener::bind(&listener.host, listener.port).await?;
+        for listener in &config.listeners {
+            listeners.push(net::Listener::bind(&listener.host, listener.port).await?);
+        }
+        Ok(Self::of(config, listeners, None))
+    }
+
+    /// Takes one bound listener for each of `config`, which gets their ports.
+    pub fn of(config: &mut BrokerConfig, bound: Vec<net::Listener>, front: Option<Arc<dyn Front>>) -> Self {
+        let mut listeners = Vec::new();
+        for (listener, bound) in config.listeners.iter_mut().zip(bound) {
             listener.port = bound.address().port();
             if let Some((_, port)) = listener.advertised.as_mut().filter(|(_, port)| *port == 0) {
                 *port = listener.port;
             }
-            listeners.push(bound.protected(listener.protection.clone()).with_site(site.clone()));
+            listeners.push(bound.protected(listener.protection.clone()));
         }
-        Ok(Self { listeners })
+        Self { listeners, front }
     }
 }
 
@@ -307,6 +317,11 @@ impl Broker {
     /// The listeners with their real ports.
     pub fn listeners(&self) -> &[ListenerConfig] {
         &self.ctx.config.listeners
+    }
+
+    /// The handlers of this broker.
+    pub fn service(&self) -> Arc<BrokerService> {
+        Arc::new(BrokerService { ctx: self.ctx.clone() })
     }
 
     /// Waits until this broker has applied the metadata up to `offset`.
@@ -579,11 +594,14 @@ fn start_background(
 
 /// Serves the bound listeners, if they are not served yet.
 fn serve(ctx: &Arc<Context>, bound: Option<BoundListeners>, serving: &Tasks) {
+    let Some(BoundListeners { listeners, front }) = bound else { return };
     let service = Arc::new(BrokerService { ctx: ctx.clone() });
-    let listeners = bound.into_iter().flat_map(|bound| bound.listeners);
-    for (listener, config) in listeners.zip(&ctx.config.listeners) {
-        let name: Arc<str> = config.name.as_str().into();
-        serving.spawn(listener.serve(name, service.clone(), ctx.bounds.clone(), serving.clone()));
+    for (listener, config) in listeners.into_iter().zip(&ctx.config.listeners) {
+        let (name, service, bounds) = (config.name.as_str().into(), service.clone(), ctx.bounds.clone());
+        match &front {
+            Some(front) => front.serve(listener, name, service, bounds, serving),
+            None => drop(serving.spawn(listener.serve(name, service, bounds, serving.clone()))),
+        }
     }
 }
 

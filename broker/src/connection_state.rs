@@ -15,7 +15,7 @@ use crate::share::SessionGuard;
 use crate::unpacking::Unpacking;
 
 /// The state of one connection to a client.
-pub(crate) struct ConnectionState {
+pub struct ConnectionState {
     pub(crate) listener: Arc<str>,
     pub(crate) peer: SocketAddr,
     /// Who sends the requests.

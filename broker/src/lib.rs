@@ -57,6 +57,7 @@ mod share;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod stalls;
+mod steered;
 mod throttle;
 mod throttling;
 mod told_metadata;
@@ -72,6 +73,7 @@ pub use blocking::serving_threads;
 pub use bounds::{Capacity, bounds, memory_budget};
 pub use broker::{BoundListeners, Broker, LockedDir, StartError, Surroundings};
 pub use certificates::ListenerStores;
+pub use connection_state::ConnectionState;
 pub use controller_channel::{
     ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, Origin,
 };
@@ -83,4 +85,6 @@ pub use metrics::{
     ShareSnapshot, TransactionSnapshot, VerificationCounts,
 };
 pub use probe::{DirSnapshot, PartitionSnapshot, Probe, Snapshot, Stage};
+pub use server::BrokerService;
+pub use steered::*;
 pub use told_metadata::{ControllerNode, ToldMetadata, ZnodeReader, Znodes};

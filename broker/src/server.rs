@@ -20,7 +20,7 @@ use crate::throttling;
 use crate::watch;
 
 /// Handles the requests on the connections of the broker's listeners.
-pub(crate) struct BrokerService {
+pub struct BrokerService {
     pub(crate) ctx: Arc<Context>,
 }
 

@@ -4,7 +4,6 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use metadata::authorizer::NodeAuthorizer;
@@ -14,7 +13,7 @@ use metadata::config::{ControllerConfig, Layers};
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::Clock;
 use net::client::{ClientLimits, ClientSecurity};
-use net::steady_ms;
+use net::{process, steady_ms};
 use parking_lot::Mutex;
 use protocol::StrBytes;
 use protocol::features::{FEATURES, MetadataVersion};
@@ -159,11 +158,10 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     keep_registered(&handle, runtime.handle(), &config, node.is_controller.then_some(registration));
     let driven = drive(Arc::clone(&quorum), raft_inbox, answers, raft_pinged);
     let decide = move || {
-        let result = runtime.block_on(run(setup, KraftStore::new(Arc::clone(&quorum))));
-        quorum.lock().end();
-        result
+        let result = runtime.run(run(setup, KraftStore::new(Arc::clone(&quorum))));
+        result.inspect(|_| quorum.lock().end()).unwrap_or(Ok(()))
     };
-    run_aside(move || raft_runtime.block_on(driven), decide, ended)?;
+    run_aside(move || raft_runtime.run(driven).unwrap_or_default(), decide, ended)?;
     Ok(handle)
 }
 
@@ -209,8 +207,8 @@ fn run_aside(
     controller: impl FnOnce() -> Result<(), String> + Send + 'static,
     ended: watch::Sender<Option<Result<(), String>>>,
 ) -> std::io::Result<()> {
-    let raft = own_thread("raft", raft)?;
-    own_thread("controller", move || {
+    let raft = process::thread("raft", raft)?;
+    process::thread("controller", move || {
         let result = controller();
         // Wait for the Raft thread first: after the end is announced, nothing may write to the directory.
         let result = result.and(raft.join().map_err(|_| "the Raft thread panicked".to_owned()));
@@ -222,19 +220,12 @@ fn run_aside(
     Ok(())
 }
 
-pub(crate) fn own_thread<T: Send + 'static>(
-    name: &str,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> std::io::Result<JoinHandle<T>> {
-    thread::Builder::new().name(name.to_owned()).spawn(work)
-}
-
 /// A runtime with its own thread. With it, a slow data disk or a busy broker cannot cost this node the leadership.
 pub(crate) struct OwnRuntime(Option<Runtime>);
 
 impl OwnRuntime {
     fn new() -> std::io::Result<Self> {
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map(Self::from)
+        process::runtime(&mut tokio::runtime::Builder::new_current_thread()).map(Self::from)
     }
 
     pub(crate) fn handle(&self) -> Handle {
@@ -243,6 +234,11 @@ impl OwnRuntime {
 
     pub(crate) fn block_on<F: Future>(&self, work: F) -> F::Output {
         self.0.as_ref().expect("kept until dropped").block_on(work)
+    }
+
+    /// Runs the main future of a thread. `None` if the node is killed.
+    pub(crate) fn run<F: Future>(&self, work: F) -> Option<F::Output> {
+        process::block_on(self.0.as_ref().expect("kept until dropped"), work)
     }
 }
 

@@ -14,7 +14,7 @@ use metadata::config::{ControllerConfig, Layers};
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::Clock;
 use net::client::{ClientLimits, ClientSecurity};
-use net::steady_ms;
+use net::{process, steady_ms};
 use parking_lot::Mutex;
 use protocol::messages::ControllerRegistrationRequest;
 use tokio::runtime::{Builder, Handle};
@@ -30,7 +30,7 @@ use crate::member::{Member, RegistrationError, Unreachable};
 use crate::metrics::Metrics;
 use crate::mutation_quotas::MutationQuotas;
 use crate::publisher::Publisher;
-use crate::start::{COMMANDS_MAX, OwnRuntime, PINGS_MAX, StartError, entropy, own_thread, periods, rules};
+use crate::start::{COMMANDS_MAX, OwnRuntime, PINGS_MAX, StartError, entropy, periods, rules};
 use crate::store::LeaderAndEpoch;
 use crate::store::zookeeper::{Settings, ZooKeeperStore};
 
@@ -66,7 +66,7 @@ impl Joining {
     /// No server answers, or there is no thread.
     pub fn connect(ensemble: Ensemble, patience: Duration) -> Result<Self, JoinError> {
         let runtime =
-            Builder::new_multi_thread().worker_threads(1).thread_name("zookeeper").enable_all().build()?;
+            process::runtime(Builder::new_multi_thread().worker_threads(1).thread_name("zookeeper"))?;
         let runtime = OwnRuntime::from(runtime);
         let member = runtime.block_on(Member::connect(ensemble, patience))?;
         Ok(Self { runtime, member })
@@ -176,9 +176,11 @@ fn run_on_own_thread(
         let _telling = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
         run(setup, ZooKeeperStore::start(settings, entropy)).await
     };
-    own_thread("controller", move || {
-        let result =
-            runtime.block_on(work).inspect_err(|reason| tracing::error!(reason, "The controller failed"));
+    process::thread("controller", move || {
+        let result = runtime
+            .run(work)
+            .unwrap_or(Ok(()))
+            .inspect_err(|reason| tracing::error!(reason, "The controller failed"));
         ended.send_replace(Some(result));
     })?;
     Ok(())

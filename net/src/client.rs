@@ -40,6 +40,7 @@ use self::login::SessionEnd;
 pub use self::login::{ClientSecurity, Login};
 use self::outgoing::Frame;
 pub use self::outgoing::Outgoing;
+use crate::links::Link;
 use crate::names;
 use crate::transport::{TlsStream, Transport};
 
@@ -213,9 +214,10 @@ impl Connection {
             let failed = |source| ClientError::Connect { host: host.to_owned(), port, source };
             let stream = names::connect(host, port).await.map_err(failed)?;
             stream.set_nodelay(true).map_err(failed)?;
+            let link = Link::of(&stream);
             // Boxed, because most connections do not need this large future.
             let (stream, session) = Box::pin(login::secure(stream, host, &limits)).await?;
-            let mut connection = Self::on(stream, session, limits);
+            let mut connection = Self::on(stream, link, session, limits);
             connection.versions = Arc::new(connection.ask_versions().await?);
             Ok(connection)
         };
@@ -223,11 +225,11 @@ impl Connection {
         opened.inspect_err(|error| security.warn(host, port, error))
     }
 
-    fn on(stream: Transport, session: SessionEnd, limits: Arc<ClientLimits>) -> Self {
+    fn on(stream: Transport, link: Option<Link>, session: SessionEnd, limits: Arc<ClientLimits>) -> Self {
         let (queue, requests) = mpsc::channel(QUEUE);
         let closed = Closed::default();
         let work = Work { session, requests, limits: limits.clone() };
-        tokio::spawn(drive(stream, work, closed.clone()));
+        tokio::spawn(drive(stream, link, work, closed.clone()));
         Self { queue, closed, limits, versions: Arc::default() }
     }
 
@@ -443,7 +445,7 @@ struct Work {
 }
 
 /// Does the work of one connection, until it breaks or the last handle is dropped.
-async fn drive(mut stream: Transport, work: Work, closed: Closed) {
+async fn drive(mut stream: Transport, _link: Option<Link>, work: Work, closed: Closed) {
     let in_flight: InFlight = Mutex::new(Some(VecDeque::new()));
     let exchanged = async {
         match &mut stream {

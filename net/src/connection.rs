@@ -124,12 +124,9 @@ pub(crate) async fn run<S: Reception>(
             tracing::info!(peer = %info.peer, listener = %info.listener, "connection closed: {reason}");
         }
         Err(End::Io(e)) => tracing::debug!(peer = %info.peer, "connection lost: {e}"),
-        Err(End::Http(client)) => {
-            let HttpClient { stream, received, admission } = *client;
-            let Some(site) = hall.site.clone() else { return };
-            tokio::select! {
-                () = site.welcome(Visit::new(stream, received, info.local, admission)) => {}
-                () = hall.cancel.cancelled() => {}
+        Err(End::Http(visit)) => {
+            if let Some(site) = &hall.site {
+                site.welcome(*visit);
             }
         }
     }
@@ -226,13 +223,7 @@ enum End {
     Refused(String),
     Io(io::Error),
     /// The client does not speak Kafka's protocol.
-    Http(Box<HttpClient>),
-}
-
-struct HttpClient {
-    stream: Transport,
-    received: Vec<u8>,
-    admission: Admission,
+    Http(Box<Visit>),
 }
 
 impl From<io::Error> for End {
@@ -300,12 +291,7 @@ impl<S: Service> Connection<S> {
             let mut more = match handled {
                 Ok(more) => more,
                 Err(_) if self.takes_http && self.is_http() => {
-                    let Self { stream, read, admission, .. } = self;
-                    return Err(End::Http(Box::new(HttpClient {
-                        stream,
-                        received: read.unread(),
-                        admission,
-                    })));
+                    return Err(End::Http(Box::new(Visit::after(self.read.unread(), self.stream)?)));
                 }
                 Err(end) => {
                     // The answers to the requests before the bad one are still sent.
@@ -394,7 +380,7 @@ impl<S: Service> Connection<S> {
 
     /// Whether the unread bytes are an HTTP request.
     fn is_http(&self) -> bool {
-        matches!(self.read.front(self.bounds.limits.request_bytes), Front::BadSize(size) if is_http(size))
+        matches!(self.read.front(self.bounds.limits.request_bytes), Front::BadSize(size) if is_http(size.to_be_bytes()))
     }
 
     /// Notes that the peer sent or took something.

@@ -4,12 +4,14 @@
 //! an [`Outbox`]. This crate keeps the answers in request order, sends many of them with one write, and sends file
 //! ranges with `sendfile`. [`client`] has the connections that this node opens itself. No lower crate uses tokio.
 
+mod backlog;
 mod budget;
 mod cancellation;
 pub mod client;
 mod clock;
 mod connection;
 pub mod http;
+pub mod links;
 mod listener;
 mod log_pause;
 mod login;
@@ -17,6 +19,7 @@ mod names;
 mod outbox;
 mod platform;
 mod pool;
+pub mod process;
 mod quotas;
 pub mod reach;
 mod read_buffer;
@@ -27,15 +30,17 @@ pub mod tasks;
 pub mod tls;
 mod transport;
 
+pub use backlog::{Accepted, Backlog};
 pub use budget::{MemoryBudget, Reservation};
 pub use clock::{Clock, steady_ms, wall_ms};
 pub use connection::{Bounds, ConnectionLimits};
-pub use listener::{BindError, Listener};
+pub use listener::{BindError, Listener, Reserved, accept, bind, listen};
 pub use log_pause::LogPause;
 pub use login::{Protection, SaslListener};
 pub use names::{addresses_to_bind, bind_first, canonical_host_name, default_gateway};
 pub use outbox::{FileRange, FileSource, FrameMark, Outbox, SENDFILE_MIN_BYTES};
 pub use quotas::{ConnectionQuotas, ListenerQuota, QuotaSettings};
+pub use security::sasl::server::Credentials;
 pub use service::{ConnectionInfo, EarlyAnswer, Kept, PendingAnswer, Reception, RequestOutcome, Service};
-pub use site::{Site, Visit};
+pub use site::{Site, Visit, Visitor, is_http};
 pub use spare_workers::SpareWorkers;

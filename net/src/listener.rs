@@ -9,6 +9,7 @@ use protocol::Principal;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 
+use crate::backlog::Backlog;
 use crate::connection::{self, Bounds, Hall};
 use crate::login::Protection;
 use crate::names::{addresses_to_bind, bind_first, resolve};
@@ -41,23 +42,30 @@ pub struct BindError {
 
 /// A bound socket that listens. It accepts nothing until [`Listener::serve`] is called.
 pub struct Listener {
-    socket: TcpListener,
+    source: Source,
     address: SocketAddr,
     protection: Protection,
     site: Option<Arc<dyn Site>>,
+}
+
+/// Where the connections of a listener come from.
+enum Source {
+    Socket(TcpListener),
+    Backlog(Arc<Backlog>),
 }
 
 impl Listener {
     /// Binds `host:port`. An empty host means all addresses, and port 0 means a free port.
     pub async fn bind(host: &str, port: u16) -> Result<Self, BindError> {
         let failed = |source| BindError { host: host.to_owned(), port, source };
-        let addresses = match host {
-            "" => addresses_to_bind(host, port),
-            host => resolve(host, port).await,
-        };
-        let socket = addresses.and_then(|addresses| bind_first(&addresses, listen)).map_err(failed)?;
+        let socket = TcpListener::from_std(bind(host, port).await?).map_err(failed)?;
         let address = socket.local_addr().map_err(failed)?;
-        Ok(Self { socket, address, protection: Protection::default(), site: None })
+        Ok(Self { source: Source::Socket(socket), address, protection: Protection::default(), site: None })
+    }
+
+    /// A listener for the connections that somebody else accepts at `address`.
+    pub fn of_backlog(address: SocketAddr, backlog: Arc<Backlog>) -> Self {
+        Self { source: Source::Backlog(backlog), address, protection: Protection::default(), site: None }
     }
 
     /// Sets how clients prove who they are.
@@ -79,14 +87,9 @@ impl Listener {
 
     /// Waits for the next connection. A failed attempt is logged, and tried again after a pause.
     pub async fn accept(&self, name: &str) -> (TcpStream, SocketAddr) {
-        loop {
-            match self.socket.accept().await {
-                Ok(accepted) => return accepted,
-                Err(e) => {
-                    tracing::warn!(listener = %name, "accept failed: {e}");
-                    tokio::time::sleep(ACCEPT_BACKOFF).await;
-                }
-            }
+        match &self.source {
+            Source::Socket(socket) => retrying(name, || socket.accept()).await,
+            Source::Backlog(backlog) => retrying(name, || backlog.accept()).await,
         }
     }
 
@@ -143,7 +146,39 @@ impl Listener {
     }
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+/// Waits for the next connection of a socket, like [`Listener::accept`].
+pub async fn accept(socket: &TcpListener, name: &str) -> (TcpStream, SocketAddr) {
+    retrying(name, || socket.accept()).await
+}
+
+async fn retrying<T, F: Future<Output = io::Result<T>>>(name: &str, accept: impl Fn() -> F) -> T {
+    loop {
+        match accept().await {
+            Ok(accepted) => return accepted,
+            Err(e) => {
+                tracing::warn!(listener = %name, "accept failed: {e}");
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
+            }
+        }
+    }
+}
+
+/// Listens at `host:port` as [`Listener::bind`] does, with a socket that belongs to no runtime.
+pub async fn bind(host: &str, port: u16) -> Result<std::net::TcpListener, BindError> {
+    let addresses = match host {
+        "" => addresses_to_bind(host, port),
+        host => resolve(host, port).await,
+    };
+    let socket = addresses.and_then(|addresses| bind_first(&addresses, listen));
+    socket.map_err(|source| BindError { host: host.to_owned(), port, source })
+}
+
+/// Like [`bind`], for one address.
+pub fn listen(address: SocketAddr) -> io::Result<std::net::TcpListener> {
+    bound(address)?.listen(BACKLOG)?.into_std()
+}
+
+fn bound(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
         SocketAddr::V6(_) => TcpSocket::new_v6()?,
@@ -156,7 +191,19 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
     platform::reuse_port(&socket, address)?;
     socket.bind(address)?;
-    socket.listen(BACKLOG)
+    Ok(socket)
+}
+
+/// A port that refuses connections, and that the system gives to nobody who asks for a free one. [`listen`] can take it.
+pub struct Reserved {
+    _socket: Option<TcpSocket>,
+}
+
+impl Reserved {
+    /// Only Linux refuses connections to a socket that is bound and does not listen. Elsewhere the port is left free.
+    pub fn at(address: SocketAddr) -> Self {
+        Self { _socket: cfg!(target_os = "linux").then(|| bound(address).ok()).flatten() }
+    }
 }
 
 fn start<S: Reception>(

@@ -110,7 +110,7 @@ async fn rest(begins: oneshot::Sender<()>, woken: Receiver<()>) {
     }
     drop(begins);
     // Nobody sends anything. The call returns when the sender is dropped.
-    let _ = woken.recv();
+    crate::process::rest(|| woken.recv().unwrap_or_default());
 }
 
 /// Whether this thread is a worker. After [`block_in_place`], another thread may be the worker.

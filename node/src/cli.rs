@@ -172,6 +172,21 @@ pub(crate) struct DevOptions {
     /// Number of brokers; default: as many as DIR has, or one
     #[arg(long, value_name = "N")]
     pub(crate) brokers: Option<u32>,
+    /// Number of brokers that are controllers too: 1, or 3 to let the controller's node die
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub(crate) controllers: u32,
+    /// Racks, which the brokers get in turn; consumers then read from a replica in their rack
+    #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
+    pub(crate) racks: Vec<String>,
+    /// Who may steer the cluster by HTTP; default: loopback, but nobody with TLS, SASL or an authorizer
+    #[arg(long, value_enum, value_name = "WHO")]
+    pub(crate) steer: Option<SteerOption>,
+    /// Print the addresses as one line of JSON when the cluster is ready; the log goes to standard error
+    #[arg(long)]
+    pub(crate) ready_json: bool,
+    /// End when standard input is closed, as it is when the parent process dies
+    #[arg(long)]
+    pub(crate) until_stdin_closes: bool,
     /// Keep the metadata in ZooKeeper, as Apache Kafka 3.9 can; without an address, a server starts in this process
     #[arg(long, value_name = "HOST:PORT/PATH", num_args = 0..=1, default_missing_value = "")]
     pub(crate) zookeeper: Option<String>,
@@ -184,6 +199,17 @@ pub(crate) struct DevOptions {
     /// The log options.
     #[command(flatten)]
     pub(crate) log: LogOptions,
+}
+
+/// The values of `--steer`.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+pub(crate) enum SteerOption {
+    /// Programs on this machine
+    Loopback,
+    /// Everybody who reaches a port, as in a container
+    All,
+    /// Nobody
+    Off,
 }
 
 /// Options of `start`.

@@ -5,34 +5,34 @@
 //! always takes a free port of the loopback interface. The exit code is 0 after a signal to stop.
 //!
 //! With several brokers, the process runs one node for each. Each node has its own runtimes, directory and ports, and
-//! the nodes talk over the network. Node N keeps its data in `DIR/N`, also if it is the only one. Only the first node
-//! is a controller: more controllers would not help, because all nodes die together. So the number of brokers can
-//! change from start to start. If one node fails, the others end too.
+//! the nodes talk over the network. Node N keeps its data in `DIR/N`, also if it is the only one. The first node is
+//! the controller, or the first three are. So the number of brokers can change from start to start. The crate `steering` has
+//! the ports and the threads of the nodes; this module says how each is configured.
 
 mod built_in_zookeeper;
+mod command;
 mod host;
 mod old_quorum;
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
-use std::sync::mpsc;
+use std::sync::Arc;
 
+use broker::RACK_AWARE_SELECTOR;
+use metadata::config::StaticConfig;
+use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
-use page::Page;
+use steering::{NodeState, Setup, Slot, Steer};
 use storage::dirs::{DirError, LogDir, MetaProperties};
-use tokio_util::sync::CancellationToken;
+use tokio::runtime::{Builder, Runtime};
 
 use self::built_in_zookeeper::BuiltInZooKeeper;
-use crate::cli::DevOptions;
+pub(crate) use self::command::run;
 use crate::dev_dir::TemporaryDir;
 use crate::format;
 use crate::log_dirs;
-use crate::node::{self, Shared, Siblings};
-use crate::properties;
+use crate::node::{self, NodeError};
 use crate::start::{self, StartError, configure};
-use crate::telemetry;
 
 /// Replicas of a partition, if there are enough brokers.
 const REPLICAS: u32 = 3;
@@ -42,70 +42,178 @@ const BROKERS_MAX: u32 = 100;
 const OWN: [&str; 6] =
     ["broker.id", "controller.quorum.voters", "listeners", "log.dirs", "metadata.log.dir", "node.id"];
 
-/// Runs the command.
-pub(crate) fn run(options: &DevOptions) -> ExitCode {
-    telemetry::init(&options.log);
-    match dev(options) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(e) => start::fail(&e),
+/// The cluster that the user wants: the options of the command.
+#[derive(Clone)]
+pub(crate) struct Plan {
+    pub(crate) host: Option<String>,
+    pub(crate) port: u16,
+    pub(crate) data: Option<PathBuf>,
+    pub(crate) brokers: Option<u32>,
+    pub(crate) controllers: u32,
+    pub(crate) racks: Vec<String>,
+    pub(crate) zookeeper: Option<String>,
+    pub(crate) metrics: Option<String>,
+    pub(crate) steer: Option<Steer>,
+    /// The properties for all nodes.
+    pub(crate) given: BTreeMap<String, String>,
+}
+
+impl Default for Plan {
+    fn default() -> Self {
+        let (host, data, brokers, zookeeper, metrics, steer) = Default::default();
+        let (racks, given) = Default::default();
+        Self { host, port: 0, data, brokers, controllers: 1, racks, zookeeper, metrics, steer, given }
     }
 }
 
-fn dev(options: &DevOptions) -> Result<(), StartError> {
-    let given = given(options)?;
-    let listeners = given.get("listeners").map(String::as_str);
-    let host = host_of(options, listeners)?;
-    // The lock of the temporary directory is held until the end of the process.
-    let (temporary, _lock) = match options.data {
-        Some(_) => (None, None),
-        None => {
-            let (dir, lock) = TemporaryDir::create(node::random_id).map_err(log_dirs::OpenError::from)?;
-            (Some(dir), Some(lock))
+/// A cluster with all that its nodes need. When it is dropped they end, and then the fields in their order.
+pub(crate) struct DevCluster {
+    steering: Arc<steering::Cluster>,
+    /// The first node, without the ports of the controllers.
+    first: Member,
+    plan: Arc<Plan>,
+    place: Arc<Place>,
+    /// A line that goes before the bootstrap address.
+    notice: Option<&'static str>,
+    /// Whether the nodes stop in order at the end. Otherwise they are killed, which is faster.
+    stops_in_order: bool,
+    runtime: Runtime,
+    _zookeeper: Option<BuiltInZooKeeper>,
+    _temporary: Option<(TemporaryDir, LogDir)>,
+}
+
+impl DevCluster {
+    /// Checks the plan, and prepares the directory. No node runs yet.
+    pub(crate) fn new(plan: Plan) -> Result<Self, StartError> {
+        let listeners = plan.given.get("listeners").map(String::as_str);
+        let host = host_of(&plan, listeners)?;
+        let temporary = plan.data.is_none().then(|| TemporaryDir::create(node::random_id));
+        let temporary = temporary.transpose().map_err(log_dirs::OpenError::from)?;
+        let data =
+            plan.data.as_deref().or(temporary.as_ref().map(|(dir, _)| dir.path())).unwrap_or(Path::new("."));
+        let place = Place { data: data.to_owned(), is_temporary: temporary.is_some() };
+        place.check_mode(plan.zookeeper.as_deref())?;
+        let brokers = place.brokers(plan.brokers)?;
+        if brokers > 1
+            && let Some(why) = conflict(brokers, plan.port, &plan.given)
+        {
+            return Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         }
-    };
-    let data =
-        options.data.as_deref().or(temporary.as_ref().map(TemporaryDir::path)).unwrap_or(Path::new("."));
-    let place = Place { data: data.to_owned(), is_temporary: temporary.is_some() };
-    place.check_mode(options.zookeeper.as_deref())?;
-    let brokers = place.brokers(options.brokers)?;
-    if brokers > 1
-        && let Some(why) = conflict(brokers, options.port, &given)
-    {
-        return Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
+        place.check_controllers(&plan, brokers)?;
+        let (metadata, zookeeper) = metadata_of(&plan, &place, brokers)?;
+        let notice = host::notice(&host, listeners);
+        let first = Member { id: 1, brokers, host, port: plan.port, racks: plan.racks.clone(), metadata };
+        let (setup, is_kept) = setup(&plan, &place, &first)?;
+        let mut runtime = Builder::new_multi_thread();
+        let runtime = runtime.worker_threads(1).thread_name("minikafka-steering").enable_all().build();
+        let runtime = runtime.map_err(NodeError::from)?;
+        Ok(Self {
+            steering: steering::cluster(setup, runtime.handle()),
+            stops_in_order: is_kept || plan.zookeeper.is_some() && zookeeper.is_none(),
+            first,
+            plan: Arc::new(plan),
+            place: Arc::new(place),
+            notice,
+            runtime,
+            _zookeeper: zookeeper,
+            _temporary: temporary,
+        })
     }
-    // The server must live longer than the nodes.
-    let _server;
-    let metadata = match options.zookeeper.as_deref() {
+
+    pub(crate) fn steering(&self) -> &Arc<steering::Cluster> {
+        &self.steering
+    }
+
+    pub(crate) fn block_on<F: Future>(&self, work: F) -> F::Output {
+        self.runtime.block_on(work)
+    }
+
+    /// Starts the nodes, and waits until all are ready. The text says why one has failed.
+    pub(crate) async fn start(&self) -> Result<(), String> {
+        let (mut first, slots) = (self.first.clone(), self.steering.slots());
+        // Each node must know the ports of the controllers before any of them starts.
+        if let (2.., Metadata::Raft { ports, .. }) = (first.brokers, &mut first.metadata) {
+            for (slot, port) in slots.iter().zip(ports) {
+                let bound = slot.listener("CONTROLLER", ("127.0.0.1", 0), false).await;
+                *port = bound.map_err(|error| error.to_string())?.address().port();
+            }
+        }
+        let (plan, place) = (self.plan.clone(), self.place.clone());
+        let launch = move |slot: &Arc<Slot>| {
+            // Only a single node can have another id than its number.
+            let id = if first.brokers == 1 { 1 } else { slot.id().unsigned_abs() };
+            let port = if plan.port == 0 { 0 } else { plan.port + (id - 1) as u16 };
+            run_node(&plan, &place, &Member { id, port, ..first.clone() }, slot).map_err(|e| e.to_string())
+        };
+        self.steering.start(Arc::new(launch)).await
+    }
+
+    fn stop_in_order(&mut self) {
+        self.stops_in_order = true;
+    }
+}
+
+impl Drop for DevCluster {
+    fn drop(&mut self) {
+        self.block_on(self.steering.end(if self.stops_in_order {
+            NodeState::Stopped
+        } else {
+            NodeState::Killed
+        }));
+    }
+}
+
+/// Where the metadata is, and the server if it runs in this process.
+fn metadata_of(
+    plan: &Plan,
+    place: &Place,
+    brokers: u32,
+) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
+    match plan.zookeeper.as_deref() {
         None => {
-            if !place.is_temporary && !place.is_of_one_node() {
+            if plan.controllers == 1 && !place.is_temporary && !place.is_of_one_node() {
                 old_quorum::migrate(&place.data, &place.nodes())
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
             }
             let dirs = (1..=brokers).map(|id| place.of_node(id)).collect::<Vec<_>>();
-            Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, port: 0 }
+            let ports = vec![0; plan.controllers as usize];
+            Ok((Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, ports }, None))
         }
         Some("") => {
             let data = (!place.is_temporary).then(|| place.of_zookeeper());
             let server = BuiltInZooKeeper::start(data.as_deref()).map_err(StartError::Unsupported)?;
-            let metadata = Metadata::ZooKeeper { connect: server.address().to_owned() };
-            _server = server;
-            metadata
+            Ok((Metadata::ZooKeeper { connect: server.address().to_owned() }, Some(server)))
         }
-        Some(connect) => Metadata::ZooKeeper { connect: connect.to_owned() },
-    };
-    let shared =
-        Shared { siblings: None, page: Some(Page::new(&host)), notice: host::notice(&host, listeners) };
-    let first = Member { id: 1, brokers, host, port: options.port, metadata };
-    if brokers == 1 {
-        node_of(options, &place, &first, shared)
-    } else {
-        cluster(options, &place, first, &shared)
+        Some(connect) => Ok((Metadata::ZooKeeper { connect: connect.to_owned() }, None)),
     }
 }
 
+/// What steering must know before a node starts, and whether any data is kept.
+fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, bool), StartError> {
+    let data = place.of_node(1).display().to_string();
+    let mut properties = properties_of(first, &data, plan.given.clone());
+    start::prepare(&mut properties, plan.metrics.as_deref())?;
+    let mut config = NodeConfig::new(StaticConfig::new(properties)?)?;
+    keep_whole(&mut config, &data);
+    if !config.is_broker {
+        return Err(StartError::Unsupported("process.roles: each node of dev is a broker".to_owned()));
+    }
+    let id_of = |id: u32| if first.brokers == 1 { config.node_id } else { id.cast_signed() };
+    let is_plain = config.broker_listeners().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
+    let setup = Setup {
+        nodes: (1..=first.brokers).map(|id| (id_of(id), place.of_node(id))).collect(),
+        host: first.host.clone(),
+        steer: plan.steer,
+        is_protected: !is_plain || config.authorizer.is_some(),
+        controllers: plan.controllers as usize,
+        has_zookeeper: plan.zookeeper.is_some(),
+    };
+    Ok((setup, place.is_kept(&config)))
+}
+
 /// The host of the listener for clients. It is empty for all interfaces.
-fn host_of(options: &DevOptions, listeners: Option<&str>) -> Result<String, StartError> {
-    let Some(given) = &options.host else { return Ok(String::new()) };
+fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
+    let Some(given) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
         // Otherwise the key would win, and the node could listen where the user has ruled it out.
         Some(listeners) => Err(format!("listeners is set too, to {listeners}. Remove one of them")),
@@ -117,11 +225,11 @@ fn host_of(options: &DevOptions, listeners: Option<&str>) -> Result<String, Star
 /// Where the cluster keeps its metadata.
 #[derive(Clone)]
 enum Metadata {
-    /// In the log of the first node, the only controller.
+    /// In the log of the controllers, which are the first nodes.
     Raft {
         cluster_id: String,
-        /// The port of the controller; 0 lets the system choose.
-        port: u16,
+        /// The port of each controller; 0 lets the system choose.
+        ports: Vec<u16>,
     },
     /// In ZooKeeper. All nodes are candidates for the controller.
     ZooKeeper {
@@ -169,6 +277,26 @@ impl Place {
             _ => return Ok(()),
         };
         Err(StartError::Unsupported(format!("The data in {} {remedy}", self.data.display())))
+    }
+
+    /// Refuses a number of controllers that the cluster or its data cannot have.
+    fn check_controllers(&self, plan: &Plan, brokers: u32) -> Result<(), StartError> {
+        let first = self.of_node(1);
+        let has_metadata = || first.join(storage::dirs::CLUSTER_METADATA_DIR).join("quorum-state").exists();
+        let why = match plan.controllers {
+            1 => return Ok(()),
+            3 if plan.zookeeper.is_some() => {
+                "with --zookeeper, each broker can become the controller".to_owned()
+            }
+            3 if brokers < 3 => "each controller is a broker too. Add --brokers 3".to_owned(),
+            // The new voters would be a majority without the log.
+            3 if has_metadata() && !old_quorum::had_several_voters(&first) => {
+                format!("the data in {} is from a cluster with one controller", self.data.display())
+            }
+            3 => return Ok(()),
+            _ => "the number must be 1 or 3".to_owned(),
+        };
+        Err(StartError::Unsupported(format!("--controllers {}: {why}", plan.controllers)))
     }
 
     /// Whether the directory belongs to a single node, which `start` or Apache Kafka has run.
@@ -232,14 +360,18 @@ struct Member {
     host: String,
     /// Port of the listener for clients.
     port: u16,
+    /// The racks of all brokers.
+    racks: Vec<String>,
     metadata: Metadata,
 }
 
 /// Runs one node until it is told to stop.
-fn node_of(options: &DevOptions, place: &Place, member: &Member, shared: Shared) -> Result<(), StartError> {
+fn run_node(plan: &Plan, place: &Place, member: &Member, slot: &Arc<Slot>) -> Result<(), StartError> {
     let data = place.of_node(member.id).display().to_string();
-    let mut properties = properties_of(member, &data, given(options)?);
-    let own = crate::start::prepare(&mut properties, options.metrics.as_deref())?;
+    let mut properties = properties_of(member, &data, plan.given.clone());
+    // Only the first node uses a fixed address for metrics.
+    let metrics = plan.metrics.as_deref().filter(|metrics| member.id == 1 || *metrics == "off");
+    let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
     keep_whole(&mut config, &data);
     let durable = place.is_kept(&config);
@@ -248,13 +380,8 @@ fn node_of(options: &DevOptions, place: &Place, member: &Member, shared: Shared)
     }
     let (mut dirs, cluster) = start::join(&mut config)?;
     dirs.durable = durable;
-    node::run(config, dirs, cluster, &own, shared)?;
+    node::run(config, dirs, cluster, &own, Some(slot))?;
     Ok(())
-}
-
-/// The properties from the environment and the overrides.
-fn given(options: &DevOptions) -> Result<BTreeMap<String, String>, StartError> {
-    Ok(properties::load(None, properties::process_environment(), &options.overrides)?)
 }
 
 /// Why several brokers cannot start with this first port and these properties. The properties apply to all brokers.
@@ -287,83 +414,13 @@ fn keep_whole(config: &mut NodeConfig, data: &str) {
     }
 }
 
-/// Runs all nodes of a cluster, each in its own thread, until they are told to stop or one fails.
-fn cluster(
-    options: &DevOptions,
-    place: &Place,
-    mut first: Member,
-    shared: &Shared,
-) -> Result<(), StartError> {
-    let brokers = first.brokers;
-    if let Metadata::Raft { port, .. } = &mut first.metadata {
-        *port = free_port().map_err(node::NodeError::from)?;
-    }
-    let (ready, addresses) = mpsc::channel();
-    let mut siblings =
-        Siblings { ended: CancellationToken::new(), ready, next_left: CancellationToken::new() };
-    std::thread::scope(|scope| {
-        let mut nodes = Vec::new();
-        // Is cancelled when the node that starts next has left.
-        let mut left = CancellationToken::new();
-        for id in 1..=brokers {
-            // These guards end the other nodes when this node ends, for whatever reason.
-            let ends = (siblings.ended.clone().drop_guard(), left.drop_guard());
-            left = CancellationToken::new();
-            siblings.next_left = left.clone();
-            let shared = Shared { siblings: Some(siblings.clone()), ..shared.clone() };
-            let port = if options.port == 0 { 0 } else { options.port + (id - 1) as u16 };
-            let member = Member { id, port, ..first.clone() };
-            let options = of_member(id, options);
-            let thread = std::thread::Builder::new().name(format!("minikafka-node-{id}"));
-            let run = move || {
-                let _ends = ends;
-                node_of(&options, place, &member, shared)
-            };
-            nodes.push(thread.spawn_scoped(scope, run).map_err(node::NodeError::from)?);
-        }
-        // No node comes after the last one, so it need not wait.
-        left.cancel();
-        drop(siblings);
-        announce(&addresses, brokers, shared);
-        let ended =
-            nodes.into_iter().map(|node| node.join().unwrap_or_else(|e| std::panic::resume_unwind(e)));
-        ended.fold(Ok(()), Result::and)
-    })
-}
-
-/// Logs the addresses of all brokers when all are ready.
-fn announce(addresses: &mpsc::Receiver<(i32, String)>, brokers: u32, shared: &Shared) {
-    let mut ready: Vec<(i32, String)> = addresses.iter().take(brokers as usize).collect();
-    if ready.len() == brokers as usize {
-        ready.sort();
-        let addresses: Vec<String> = ready.into_iter().map(|(_, address)| address).collect();
-        node::tell_addresses(&addresses.join(","), shared);
-    }
-}
-
-/// Ports that Linux does not give to outgoing connections. So none of these takes the port before the controller listens.
-const SERVER_PORTS: std::ops::Range<u16> = 20_000..32_768;
-
-/// A free port. The search begins at another place in each process.
-fn free_port() -> std::io::Result<u16> {
-    let width = SERVER_PORTS.len();
-    let first = std::process::id() as usize * 7;
-    let mut ports = (first..first + width).map(|at| SERVER_PORTS.start + (at % width) as u16);
-    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    ports.find(is_free).ok_or_else(|| std::io::ErrorKind::AddrInUse.into())
-}
-
-/// The options for one of several nodes. Only the first node uses a fixed address for metrics.
-fn of_member(id: u32, options: &DevOptions) -> DevOptions {
-    let metrics = options.metrics.clone().filter(|metrics| id == 1 || metrics == "off");
-    DevOptions { metrics, ..options.clone() }
-}
-
 /// The properties of a node: those that the user has given, and defaults for the others.
 fn properties_of(member: &Member, data: &str, given: BTreeMap<String, String>) -> BTreeMap<String, String> {
     let mut properties = defaults(member, data, &given);
     properties.extend(given);
-    if let (1, Metadata::Raft { port, .. }) = (member.id, &member.metadata) {
+    if let Metadata::Raft { ports, .. } = &member.metadata
+        && let Some(port) = ports.get(member.id as usize - 1)
+    {
         let controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
         if let Some(listeners) = properties.get_mut("listeners") {
             add_controller(listeners, &controllers, *port);
@@ -386,7 +443,7 @@ fn add_controller(listeners: &mut String, controllers: &str, port: u16) {
 /// Defaults for a node that starts and reacts fast. Some of them depend on what the user has given.
 fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let own = str::to_owned;
-    let Member { id, brokers, host, port, metadata } = member;
+    let Member { id, brokers, host, port, racks, metadata } = member;
     let listeners = format!("PLAINTEXT://{host}:{port}");
     let replicas = (*brokers).min(REPLICAS).to_string();
     let mut properties = vec![
@@ -408,20 +465,20 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
     let node_id = given.get("node.id").or_else(|| given.get("broker.id"));
     let node_id = node_id.map_or(id.to_string(), |id| id.trim().to_owned());
     match metadata {
-        Metadata::Raft { port, .. } => properties.extend([
-            ("process.roles", own(if *id == 1 { "broker,controller" } else { "broker" })),
+        Metadata::Raft { ports, .. } => properties.extend([
+            ("process.roles", own(if *id as usize <= ports.len() { "broker,controller" } else { "broker" })),
             ("controller.listener.names", own("CONTROLLER")),
-            // The first node is the controller.
-            (
-                "controller.quorum.voters",
-                format!("{}@127.0.0.1:{port}", if *id == 1 { node_id.as_str() } else { "1" }),
-            ),
+            ("controller.quorum.voters", voters(ports, (*brokers == 1).then_some(&node_id))),
             ("listener.security.protocol.map", own("PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")),
             ("node.id", node_id),
         ]),
         Metadata::ZooKeeper { connect } => {
             properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", node_id)])
         }
+    }
+    if let Some(rack) = racks.iter().cycle().nth(*id as usize - 1) {
+        properties
+            .extend([("broker.rack", rack.clone()), ("replica.selector.class", own(RACK_AWARE_SELECTOR))]);
     }
     if *brokers > 1 {
         // If one broker hangs, the others notice it within about a second.
@@ -437,17 +494,34 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
     properties.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
+/// The controllers are the first nodes. `only` is the id of a node that is alone.
+fn voters(ports: &[u16], only: Option<&String>) -> String {
+    let id = |number: u32| only.cloned().unwrap_or_else(|| number.to_string());
+    (1..)
+        .zip(ports)
+        .map(|(number, port)| format!("{}@127.0.0.1:{port}", id(number)))
+        .collect::<Vec<_>>()
+        .join(",")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn raft() -> Metadata {
-        Metadata::Raft { cluster_id: String::new(), port: 0 }
+        Metadata::Raft { cluster_id: String::new(), ports: vec![0] }
     }
 
     #[test]
     fn clients_are_told_where_the_node_listens() {
-        let member = Member { id: 1, brokers: 1, host: String::new(), port: 9092, metadata: raft() };
+        let member = Member {
+            id: 1,
+            brokers: 1,
+            host: String::new(),
+            port: 9092,
+            racks: Vec::new(),
+            metadata: raft(),
+        };
         let told = |listeners: Option<&str>| {
             let given = listeners.map(|listeners| ("listeners".to_owned(), listeners.to_owned()));
             defaults(&member, "data", &given.into_iter().collect())["advertised.listeners"].clone()
@@ -459,7 +533,14 @@ mod tests {
 
     #[test]
     fn a_node_with_its_own_id_or_listeners_keeps_its_controller() {
-        let member = Member { id: 1, brokers: 1, host: String::new(), port: 9092, metadata: raft() };
+        let member = Member {
+            id: 1,
+            brokers: 1,
+            host: String::new(),
+            port: 9092,
+            racks: Vec::new(),
+            metadata: raft(),
+        };
         let listeners = |key: &str, value: &str| {
             let given = BTreeMap::from([(key.to_owned(), value.to_owned())]);
             let config = configure(properties_of(&member, "data", given)).unwrap();

@@ -1,23 +1,22 @@
-//! Tells the page for browsers what changes in the metadata.
+//! Tells steering what changes in the metadata.
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use broker::{MetadataSource, SourceRules};
 use metadata::delta::MetadataDelta;
-use page::Page;
+use steering::Slot;
 
-/// A source of metadata that the page hears too.
+/// A source of metadata that steering hears too.
 struct News {
     source: Box<dyn MetadataSource>,
-    page: Arc<Page>,
+    slot: Arc<Slot>,
 }
 
-/// Lets the page hear the changes from this source, if it has no other one yet.
-pub(crate) fn tell(page: Arc<Page>, source: Box<dyn MetadataSource>) -> Box<dyn MetadataSource> {
-    if page.takes_news() { Box::new(News { source, page }) } else { source }
+/// Lets the slot hear the changes from this source.
+pub(crate) fn tell(slot: Arc<Slot>, source: Box<dyn MetadataSource>) -> Box<dyn MetadataSource> {
+    Box::new(News { source, slot })
 }
 
 impl MetadataSource for News {
@@ -28,8 +27,7 @@ impl MetadataSource for News {
     fn next(&mut self) -> Pin<Box<dyn Future<Output = Option<Arc<MetadataDelta>>> + Send + '_>> {
         Box::pin(async {
             let delta = self.source.next().await?;
-            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-            self.page.note(i64::try_from(now.as_millis()).unwrap_or(i64::MAX), &delta);
+            self.slot.hear(&delta);
             Some(delta)
         })
     }

@@ -11,7 +11,7 @@
 use std::io;
 use std::ops::ControlFlow;
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock, mpsc};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use broker::config::{BrokerConfig, ListenerConfig};
@@ -25,7 +25,7 @@ use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 use net::tasks::Tasks;
 use net::{BindError, Bounds, Listener};
-use page::Page;
+use steering::{Running, Slot};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -81,27 +81,28 @@ pub(crate) enum Cluster {
     ZooKeeper(Box<(Joining, ZooKeeperConfig)>),
 }
 
-/// Connects the nodes that run in the same process.
-#[derive(Clone)]
-pub(crate) struct Siblings {
-    /// Is cancelled when one node ends, so that all end.
-    pub(crate) ended: CancellationToken,
-    /// Gets the id and the client address of every node that is ready.
-    pub(crate) ready: mpsc::Sender<(i32, String)>,
-    /// Is cancelled when the next node has left. The nodes leave one by one, and the first node leaves last. So the
-    /// first node stays in every ISR that it is in, and its topics are available when the next start has fewer brokers.
-    pub(crate) next_left: CancellationToken,
+/// What tells a node to stop in order.
+enum Stops {
+    /// The node has the process to itself.
+    Signals(Signals),
+    /// It is one of a cluster that is steered.
+    Steering(CancellationToken),
 }
 
-/// What a node shares with others in the same process.
-#[derive(Clone, Default)]
-pub(crate) struct Shared {
-    /// `None` if the node is alone.
-    pub(crate) siblings: Option<Siblings>,
-    /// What browsers get.
-    pub(crate) page: Option<Arc<Page>>,
-    /// A line that goes before the bootstrap address.
-    pub(crate) notice: Option<&'static str>,
+impl Stops {
+    async fn next(&mut self) -> Stop {
+        match self {
+            Self::Signals(signals) => {
+                let stop = signals.next().await;
+                log_signal(stop);
+                stop
+            }
+            Self::Steering(stop) => {
+                stop.cancelled().await;
+                Stop::Terminate
+            }
+        }
+    }
 }
 
 /// A random id like those of Kafka: version 4, and without a leading `-` in its base64 form.
@@ -116,7 +117,7 @@ pub(crate) fn random_id() -> Uuid {
     }
 }
 
-/// Runs a node until it is told to stop, and stops it in good order.
+/// Runs a node until it is told to stop, and stops it in good order. With a `slot`, that has its ports and steers it.
 ///
 /// # Errors
 ///
@@ -126,7 +127,7 @@ pub(crate) fn run(
     dirs: OpenDirs,
     cluster: Cluster,
     own: &OwnKeys,
-    shared: Shared,
+    slot: Option<&Arc<Slot>>,
 ) -> Result<Stop, NodeError> {
     let control = runtime("minikafka-control", 1)?;
     let data = runtime("minikafka-data", broker::serving_threads())?;
@@ -140,15 +141,16 @@ pub(crate) fn run(
         listeners => Some(Observer::start(listeners, observed())?),
     };
     let advertises_reached = own.advertises_reached;
-    let around = Around { control: control.handle(), probe, observer, advertises_reached, shared };
-    let stop = data.block_on(serve(&config, dirs, cluster, around));
+    let around = Around { control: control.handle(), probe, observer, advertises_reached, slot };
+    let stop =
+        net::process::block_on(&data, serve(&config, dirs, cluster, around)).unwrap_or(Ok(Stop::Terminate));
     data.shutdown_background();
     control.shutdown_background();
     stop
 }
 
 fn runtime(name: &str, threads: usize) -> io::Result<Runtime> {
-    Builder::new_multi_thread().thread_name(name).worker_threads(threads).enable_all().build()
+    net::process::runtime(Builder::new_multi_thread().thread_name(name).worker_threads(threads))
 }
 
 /// What a node has besides its configuration and its data.
@@ -159,7 +161,7 @@ struct Around<'a> {
     observer: Option<Observer>,
     /// The value of `advertise.reached.address`.
     advertises_reached: bool,
-    shared: Shared,
+    slot: Option<&'a Arc<Slot>>,
 }
 
 /// The controller of a node, and the broker's way to the cluster.
@@ -179,15 +181,19 @@ async fn serve(
     cluster: Cluster,
     around: Around<'_>,
 ) -> Result<Stop, NodeError> {
-    let Around { control, probe, observer, advertises_reached, shared } = around;
-    let ended = shared.siblings.as_ref().map(|siblings| siblings.ended.clone());
-    let mut signals = Signals::new(ended.unwrap_or_default())?;
+    let Around { control, probe, observer, advertises_reached, slot } = around;
+    let mut stops = match slot {
+        Some(slot) => Stops::Steering(slot.stop_signal()),
+        None => Stops::Signals(Signals::new()?),
+    };
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     let security = NodeSecurity::read(config, &java_options).map_err(NodeError::Security)?;
     let mut broker_config = broker_config(config, &dirs, &security, advertises_reached);
-    let bound = BoundListeners::bind(&mut broker_config, shared.page.clone().map(|page| page as _)).await?;
+    let bound = bind_broker(&mut broker_config, slot).await?;
     let controlling = match cluster {
-        Cluster::KRaft => control_with_raft(config, &dirs, &mut broker_config, &security, control).await?,
+        Cluster::KRaft => {
+            control_with_raft(config, &dirs, &mut broker_config, &security, control, slot).await?
+        }
         Cluster::ZooKeeper(cluster) => {
             let (joining, zookeeper) = *cluster;
             let to_brokers = security.to_brokers.clone();
@@ -198,8 +204,8 @@ async fn serve(
         }
     };
     let Controlling { handle, channel, metadata, tasks: controller_tasks, member } = controlling;
-    let metadata = match &shared.page {
-        Some(page) => news::tell(page.clone(), metadata),
+    let metadata = match slot {
+        Some(slot) => news::tell(slot.clone(), metadata),
         None => metadata,
     };
     let (member, told) = member.unzip();
@@ -216,7 +222,7 @@ async fn serve(
         let around = Surroundings { channel, metadata, told, control, probe, cancel: cancel.clone() };
         // Boxed, because the future of the start is larger than everything after it.
         let starting = Box::pin(Broker::start(broker_config, bound, locked, around));
-        match start_broker(starting, cancel, &mut signals, &mut ended).await? {
+        match start_broker(starting, cancel, &mut stops, &mut ended).await? {
             ControlFlow::Continue(started) => broker = Some(started),
             ControlFlow::Break(stop) => {
                 return stop_controller(&handle, member.as_ref()).await.and(stop);
@@ -226,18 +232,13 @@ async fn serve(
         drop(metadata);
         held = dirs;
     }
-    announce(config, broker.as_ref().map(Broker::listeners), observer.as_ref(), &shared);
-    machine::unload_code();
+    announce(config, broker.as_ref(), observer.as_ref(), &handle, slot);
     let stop = tokio::select! {
-        stop = signals.next() => {
-            log_signal(stop);
-            Ok(stop)
-        }
+        stop = stops.next() => Ok(stop),
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
         () = dirs_failed(broker.as_ref()) => Err(NodeError::NoLogDir),
         never = machine::give_back_memory(broker.as_ref()) => match never {},
     };
-    wait_for_turn(shared.siblings).await;
     if let Some(broker) = broker {
         // In ZooKeeper mode, other nodes look at connections that end, and take over the roles of a node that is gone. So this
         // node gives up its roles before its connections.
@@ -269,11 +270,12 @@ async fn control_with_raft(
     broker_config: &mut BrokerConfig,
     security: &NodeSecurity,
     control: &Handle,
+    slot: Option<&Arc<Slot>>,
 ) -> Result<Controlling, NodeError> {
     let names: Vec<String> = config.controller_listeners().map(|listener| listener.name.clone()).collect();
     let (capacity, memory) = (broker_config.capacity, broker_config.memory.clone());
     let controller_bounds = broker::bounds(&Layers::of(&config.properties), &names, None, capacity, memory);
-    let (controller_listeners, endpoints) = bind_controller(config, security, control).await?;
+    let (controller_listeners, endpoints) = bind_controller(config, security, control, slot).await?;
     let incarnation_id = random_id();
     broker_config.incarnation_id = incarnation_id;
     let wait = broker::DiskWait::at(&config.metadata_log_dir);
@@ -306,15 +308,12 @@ async fn control_with_raft(
 async fn start_broker(
     mut starting: Pin<Box<impl Future<Output = Result<Broker, broker::StartError>>>>,
     cancel: CancellationToken,
-    signals: &mut Signals,
+    stops: &mut Stops,
     ended: &mut watch::Receiver<Option<Result<(), String>>>,
 ) -> Result<ControlFlow<Result<Stop, NodeError>, Broker>, NodeError> {
     let stop = tokio::select! {
         started = &mut starting => return Ok(ControlFlow::Continue(started?)),
-        stop = signals.next() => {
-            log_signal(stop);
-            Ok(stop)
-        }
+        stop = stops.next() => Ok(stop),
         failed = ended.wait_for(Option::is_some) => Err(controller_failure(failed.ok().as_deref())),
     };
     cancel.cancel();
@@ -322,15 +321,6 @@ async fn start_broker(
         broker.stop().await;
     }
     Ok(ControlFlow::Break(stop))
-}
-
-/// In a process with several nodes, waits for the nodes that leave earlier.
-async fn wait_for_turn(siblings: Option<Siblings>) {
-    if let Some(Siblings { ended, next_left, .. }) = siblings {
-        // All nodes end together, whatever the reason.
-        ended.cancel();
-        next_left.cancelled().await;
-    }
 }
 
 /// Completes when every log directory of the broker has failed.
@@ -351,7 +341,7 @@ fn controller_link(handle: &ControllerHandle, settings: &BrokerSettings, control
     }
 }
 
-fn log_signal(stop: Stop) {
+pub(crate) fn log_signal(stop: Stop) {
     tracing::info!(
         target: "org.apache.kafka.common.utils.LoggingSignalHandler",
         "Terminating process due to signal {}",
@@ -412,18 +402,36 @@ fn reachable_host(host: &str) -> String {
     if host.is_empty() { MACHINE.clone() } else { host.to_owned() }
 }
 
+async fn bind_broker(
+    config: &mut BrokerConfig,
+    slot: Option<&Arc<Slot>>,
+) -> Result<BoundListeners, BindError> {
+    let Some(slot) = slot else { return BoundListeners::bind(config).await };
+    let mut bound = Vec::new();
+    for listener in &config.listeners {
+        bound.push(slot.listener(&listener.name, (&listener.host, listener.port), true).await?);
+    }
+    Ok(BoundListeners::of(config, bound, Some(slot.clone())))
+}
+
 /// Binds the controller listeners. Returns them with their advertised addresses.
 async fn bind_controller(
     config: &NodeConfig,
     security: &NodeSecurity,
     control: &Handle,
+    slot: Option<&Arc<Slot>>,
 ) -> Result<(Vec<(String, Listener)>, Vec<Endpoint>), NodeError> {
     let mut listeners = Vec::new();
     let mut endpoints = config.advertised_controller_listeners.clone();
     for endpoint in config.controller_listeners() {
         let (host, port) = (endpoint.host.clone(), endpoint.port);
-        let binding = control.spawn(async move { Listener::bind(&host, port).await });
-        let bound = binding.await.map_err(io::Error::other)??;
+        let bound = match slot {
+            Some(slot) => slot.listener(&endpoint.name, (&host, port), false).await?,
+            None => control
+                .spawn(async move { Listener::bind(&host, port).await })
+                .await
+                .map_err(io::Error::other)??,
+        };
         for advertised in endpoints.iter_mut().filter(|a| a.name == endpoint.name && a.port == 0) {
             advertised.port = bound.address().port();
         }
@@ -452,11 +460,12 @@ fn serve_controller(
 /// the process, it appears once for all of them.
 fn announce(
     config: &NodeConfig,
-    listeners: Option<&[ListenerConfig]>,
+    broker: Option<&Broker>,
     observer: Option<&Observer>,
-    shared: &Shared,
+    controller: &ControllerHandle,
+    slot: Option<&Arc<Slot>>,
 ) {
-    let node_id = config.node_id;
+    let (node_id, listeners) = (config.node_id, broker.map(Broker::listeners));
     if listeners.is_some() && config.mode == Mode::KRaft {
         tracing::info!(
             target: "kafka.server.BrokerLifecycleManager",
@@ -479,25 +488,23 @@ fn announce(
         true => format!("[{host}]:{port}"),
         false => format!("{host}:{port}"),
     };
-    if let Some(listeners) = listeners {
-        let addresses: Vec<String> =
-            listeners.iter().filter_map(|l| l.advertised.as_ref()).map(address).collect();
-        let addresses = addresses.join(",");
-        match &shared.siblings {
-            // Sending fails only if another node has failed.
-            Some(siblings) => drop(siblings.ready.send((node_id, addresses))),
-            None => tell_addresses(&addresses, shared),
+    let addresses: Vec<String> =
+        listeners.into_iter().flatten().filter_map(|l| l.advertised.as_ref()).map(address).collect();
+    match (broker, slot) {
+        (Some(broker), Some(slot)) => {
+            let rack = BrokerSettings::of(&Layers::of(&config.properties)).broker_rack;
+            let (controller, runtime) = (controller.clone(), Handle::current());
+            slot.ready(Running { broker: broker.service(), controller, runtime, addresses, rack });
         }
+        (Some(_), None) => tell_addresses(&addresses.join(",")),
+        (None, _) => {}
+    }
+    if slot.is_none() {
+        machine::unload_code();
     }
 }
 
 /// Logs the addresses of the cluster, separated by commas.
-pub(crate) fn tell_addresses(addresses: &str, shared: &Shared) {
-    if let Some(notice) = shared.notice {
-        tracing::info!(target: "minikafka", "{notice}");
-    }
+pub(crate) fn tell_addresses(addresses: &str) {
     tracing::info!(target: "minikafka", "Bootstrap address: {addresses}");
-    if let Some(first) = addresses.split(',').next().filter(|_| shared.page.is_some()) {
-        tracing::info!(target: "minikafka", "Open http://{first}/ in a browser to see the cluster");
-    }
 }

@@ -22,7 +22,6 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
-use std::thread;
 use std::time::SystemTime;
 
 use broker::Probe;
@@ -154,7 +153,7 @@ impl Observer {
     ///
     /// An address cannot be bound, or the system provides no thread.
     pub(crate) fn start(listeners: &[MetricsListener], observed: Observed) -> Result<Self, ObserveError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = net::process::runtime(&mut tokio::runtime::Builder::new_current_thread());
         let runtime = runtime.map_err(ObserveError::Thread)?;
         let (observed, stop) = (Arc::new(observed), CancellationToken::new());
         let mut address = None;
@@ -174,9 +173,9 @@ impl Observer {
                 }
             }
         }
-        let thread = thread::Builder::new().name("minikafka-http".to_owned());
         let stopped = stop.clone();
-        thread.spawn(move || runtime.block_on(stopped.cancelled_owned())).map_err(ObserveError::Thread)?;
+        let serve = move || net::process::block_on(&runtime, stopped.cancelled_owned());
+        net::process::thread("minikafka-http", serve).map_err(ObserveError::Thread)?;
         Ok(Self { observed, address, stop })
     }
 

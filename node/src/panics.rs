@@ -13,6 +13,10 @@ const STATUS: i32 = 101;
 pub(crate) fn end_the_process() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
+        if net::process::Process::current().is_some_and(|process| process.is_killed()) {
+            // The parts of a killed node end in any order, and one may miss another.
+            return;
+        }
         print(info);
         let place = info.location().map(ToString::to_string).unwrap_or_default();
         let reason = info.payload_as_str().unwrap_or("it has no message");

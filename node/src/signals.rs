@@ -3,7 +3,6 @@
 use std::io;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
-use tokio_util::sync::CancellationToken;
 
 /// A signal that asks the process to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,8 +40,6 @@ pub(crate) struct Signals {
     terminate: Option<Signal>,
     interrupt: Option<Signal>,
     hang_up: Option<Signal>,
-    /// Is cancelled when another node of the process has ended. It counts as a signal.
-    ended: CancellationToken,
 }
 
 impl Signals {
@@ -53,13 +50,12 @@ impl Signals {
     /// # Errors
     ///
     /// The system refuses the handler.
-    pub(crate) fn new(ended: CancellationToken) -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         let take = |kind| (!tools::is_signal_ignored(kind)).then(|| signal(kind)).transpose();
         Ok(Self {
             terminate: take(SignalKind::terminate())?,
             interrupt: take(SignalKind::interrupt())?,
             hang_up: take(SignalKind::hangup())?,
-            ended,
         })
     }
 
@@ -69,7 +65,6 @@ impl Signals {
             () = received(&mut self.terminate) => Stop::Terminate,
             () = received(&mut self.interrupt) => Stop::Interrupt,
             () = received(&mut self.hang_up) => Stop::HangUp,
-            () = self.ended.cancelled() => Stop::Terminate,
         }
     }
 }

@@ -15,7 +15,7 @@ use metadata::config::{ConfigError, Kind, Layers, StaticConfig};
 use crate::cli::{Sources, StartOptions};
 use crate::format::FormatError;
 use crate::log_dirs::{self, OpenDirs, OpenError};
-use crate::node::{self, Cluster, NodeError, Shared};
+use crate::node::{self, Cluster, NodeError};
 use crate::observe::ObserveError;
 use crate::own_keys::OwnKeys;
 use crate::properties::{self, SourceError};
@@ -93,7 +93,7 @@ pub(crate) fn run_translated(mut properties: BTreeMap<String, String>) -> ExitCo
 
 fn serve(mut config: NodeConfig, own: &OwnKeys) -> Result<u8, StartError> {
     let (dirs, cluster) = join(&mut config)?;
-    Ok(node::run(config, dirs, cluster, own, Shared::default())?.exit_code())
+    Ok(node::run(config, dirs, cluster, own, None)?.exit_code())
 }
 
 /// Opens the directories. In ZooKeeper mode, the node first hears there which cluster it belongs to.

@@ -9,12 +9,13 @@
 
 mod levels;
 
-use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fmt, io};
 
 use tracing::subscriber::set_global_default;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::writer::BoxMakeWriter;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
@@ -23,9 +24,15 @@ use crate::cli::{LogFormat, LogOptions};
 
 /// Installs the log subscriber of the process.
 pub(crate) fn init(options: &LogOptions) {
+    init_to(options, false);
+}
+
+/// Like [`init`]. With `to_stderr`, standard output is left to a program that reads it.
+pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
+    let writer = if to_stderr { BoxMakeWriter::new(io::stderr) } else { BoxMakeWriter::new(io::stdout) };
     let (levels, ignored) = levels::parse(options.log_level.as_deref().unwrap_or_default());
     let registry = tracing_subscriber::registry().with(levels);
-    let lines = tracing_subscriber::fmt::layer();
+    let lines = tracing_subscriber::fmt::layer().with_writer(writer).log_internal_errors(!to_stderr);
     // This fails only if there is a subscriber already. Then that one is used.
     let _ = match options.log_format {
         LogFormat::Text => set_global_default(registry.with(lines.event_format(KafkaLines))),

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use tokio::runtime::Builder;
-use tokio_util::sync::CancellationToken;
 use zookeeper::{Config, ConfigError, DataError, Service, StartError};
 
 use crate::cli::ZooKeeperOptions;
@@ -65,7 +64,7 @@ fn serve(properties: BTreeMap<String, String>, admin_port: Option<u16>) -> Resul
         tracing::warn!("There is no dataDir. The data is in memory, and is gone at the end");
     }
     Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let mut signals = Signals::new(CancellationToken::new())?;
+        let mut signals = Signals::new()?;
         let mut service = Service::start(config).await?;
         tokio::select! {
             stop = signals.next() => {

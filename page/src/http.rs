@@ -1,28 +1,19 @@
 //! The HTTP side: three paths, only to be read.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
-use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::{TokioIo, TokioTimer};
-use net::Visit;
 use serde::Serialize;
 
 use crate::{Page, cluster, records};
 
 const INDEX: &str = include_str!("index.html");
-/// The longest time until a request is complete, and between two requests of a connection.
-const HEADER_TIME: Duration = Duration::from_secs(60);
-/// The most bytes of a request's first line and headers.
-const HEADER_BYTES: usize = 16 * 1024;
 
 const HTML: &str = "text/html; charset=utf-8";
 const JSON: &str = "application/json";
@@ -38,29 +29,14 @@ const FIXED_HEADERS: [(&str, &str); 4] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// Answers the requests of one connection.
-pub(crate) async fn serve(page: Arc<Page>, visit: Visit) {
-    let reached = visit.local();
-    let service = service_fn(move |request: Request<Incoming>| {
-        let page = page.clone();
-        async move { Ok::<_, Infallible>(answer(request, page, reached).await) }
-    });
-    let served = hyper::server::conn::http1::Builder::new()
-        .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIME)
-        .max_buf_size(HEADER_BYTES)
-        .serve_connection(TokioIo::new(visit), service)
-        .await;
-    if let Err(error) = served {
-        tracing::debug!("the connection of a browser failed: {error}");
-    }
-}
-
-async fn answer(request: Request<Incoming>, page: Arc<Page>, reached: SocketAddr) -> Response<Full<Bytes>> {
+/// Answers a request that has come to `reached`.
+pub async fn answer(
+    request: Request<Incoming>,
+    page: Arc<Page>,
+    reached: SocketAddr,
+) -> Response<Full<Bytes>> {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let name = host.split(':').next().unwrap_or_default();
-    let is_chosen = !name.is_empty() && name.eq_ignore_ascii_case(&page.host);
-    if !is_chosen && !is_own_host(host) {
+    if !page.is_own_host(host) {
         let reason = "open this page by an address or by a name without dots, such as localhost\n";
         return response(StatusCode::FORBIDDEN, TEXT, reason);
     }
@@ -93,7 +69,7 @@ async fn answer(request: Request<Incoming>, page: Arc<Page>, reached: SocketAddr
 
 /// Whether the page was opened by an address or a local name. Another site could give its own name to this address, and
 /// would then be allowed to read the answers.
-fn is_own_host(host: &str) -> bool {
+pub(crate) fn is_own_host(host: &str) -> bool {
     let name = match host.strip_prefix('[') {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.rsplit_once(':').map_or(host, |(name, _)| name),
@@ -142,7 +118,12 @@ fn failed(error: &client::Error) -> Response<Full<Bytes>> {
     response(StatusCode::BAD_GATEWAY, TEXT, format!("{error}\n"))
 }
 
-fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Full<Bytes>> {
+/// A response that no other site can show or guess the type of.
+pub fn response(
+    status: StatusCode,
+    content_type: &'static str,
+    body: impl Into<Bytes>,
+) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));

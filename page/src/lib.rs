@@ -17,22 +17,16 @@ mod http;
 mod records;
 mod timeline;
 
-use std::future::Future;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use client::Client;
 use metadata::delta::MetadataDelta;
-use net::{Site, Visit};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
+pub use http::{answer, response};
 use timeline::Timeline;
 
-/// The most connections of browsers at the same time. A browser opens up to six.
-const VISITS_MAX: usize = 32;
 /// How long the page waits for an answer of the cluster.
 const PATIENCE_MS: &str = "3000";
 
@@ -41,9 +35,6 @@ pub struct Page {
     /// Made for the first visitor.
     client: OnceLock<Client>,
     timeline: Mutex<Timeline>,
-    /// Whether some node tells the changes.
-    has_news: AtomicBool,
-    places: Arc<Semaphore>,
     /// The host at which the user has made the cluster listen.
     host: String,
 }
@@ -51,19 +42,13 @@ pub struct Page {
 impl Page {
     /// A page that nobody has looked at. Browsers may call it `host`, even if that name has dots.
     pub fn new(host: &str) -> Arc<Self> {
-        let (timeline, places) = (Mutex::default(), Arc::new(Semaphore::new(VISITS_MAX)));
-        Arc::new(Self {
-            client: OnceLock::new(),
-            timeline,
-            has_news: AtomicBool::new(false),
-            places,
-            host: host.to_owned(),
-        })
+        Arc::new(Self { client: OnceLock::new(), timeline: Mutex::default(), host: host.to_owned() })
     }
 
-    /// Whether the caller should tell all changes of the metadata. All nodes hear the same, so only the first one should.
-    pub fn takes_news(&self) -> bool {
-        !self.has_news.swap(true, Ordering::Relaxed)
+    /// Whether a request with this header `Host` may be answered.
+    pub fn is_own_host(&self, host: &str) -> bool {
+        let name = host.split(':').next().unwrap_or_default();
+        !name.is_empty() && name.eq_ignore_ascii_case(&self.host) || http::is_own_host(host)
     }
 
     /// Notes what a change of the metadata means for people. `now_ms` is the time since 1970.
@@ -83,15 +68,5 @@ impl Page {
             .set("default.api.timeout.ms", PATIENCE_MS)?
             .build()?;
         Ok(self.client.get_or_init(|| made).clone())
-    }
-}
-
-impl Site for Page {
-    fn welcome(self: Arc<Self>, visit: Visit) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        Box::pin(async move {
-            // Any more are closed at once.
-            let Ok(_place) = self.places.clone().try_acquire_owned() else { return };
-            http::serve(self, visit).await;
-        })
     }
 }

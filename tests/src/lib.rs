@@ -41,6 +41,7 @@ pub mod relay;
 pub mod report;
 pub mod scrape;
 pub mod setup;
+pub mod steered;
 pub mod wanted;
 pub mod wire;
 pub mod znodes;

@@ -29,6 +29,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("tools", &["protocol", "security", "metadata", "storage", "net", "client"]),
     ("page", &["protocol", "metadata", "net", "client"]),
     (
+        "steering",
+        &["protocol", "metadata", "storage", "net", "client", "broker", "controller", "zookeeper", "page"],
+    ),
+    (
         "node",
         &[
             "protocol",
@@ -41,7 +45,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "controller",
             "zookeeper",
             "tools",
-            "page",
+            "steering",
         ],
     ),
     ("xtask", &[]),

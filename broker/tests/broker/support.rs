@@ -283,7 +283,7 @@ impl TestBroker {
         sender.send(Arc::new(MetadataDelta::between(MetadataImage::empty(), image))).unwrap();
         *controller.deltas.lock().unwrap() = Some(sender);
         let mut config = config(setup.properties);
-        let bound = BoundListeners::bind(&mut config, None).await.unwrap();
+        let bound = BoundListeners::bind(&mut config).await.unwrap();
         let names = [("data", DIR_ID), ("data2", OTHER_DIR_ID)];
         let dirs = names[..1 + usize::from(setup.two_dirs)].iter().map(|(name, id)| {
             let path = dir.join(name);

@@ -98,7 +98,7 @@ struct Starting {
 impl Starting {
     async fn in_dir(dir: &Path, epoch: i64) -> Self {
         let mut config = config();
-        let bound = BoundListeners::bind(&mut config, None).await.unwrap();
+        let bound = BoundListeners::bind(&mut config).await.unwrap();
         let port = config.listeners[0].port;
         let channel = Arc::new(Channel { epoch: AtomicI64::new(epoch), here: Mutex::default() });
         let told = ToldMetadata::new(ME, "PLAINTEXT", Arc::new(NoZnodes));

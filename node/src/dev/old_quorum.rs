@@ -99,7 +99,7 @@ fn rename(from: &Path, to: &Path) -> Result<(), StorageError> {
 
 /// Whether the election state or the first epoch in the log of a node has several voters. This is all that other folders
 /// pay. What cannot be read here is reported by the node.
-fn had_several_voters(node: &Path) -> bool {
+pub(super) fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };
     let mut voters = None;
     let read = log.each(0, |batch| {

@@ -234,8 +234,8 @@ fn a_browser_sees_the_cluster() {
     let foreign =
         exchange(&brokers[0], b"GET /cluster.json HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
     assert_eq!(foreign.expect("an answer").status, 403, "another site gets nothing");
-    let post = exchange(&brokers[0], b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    assert!(post.is_err(), "the page changes nothing");
+    let post = exchange(&brokers[0], b"POST / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    assert_eq!(post.expect("an answer").status, 405, "only /v1 changes something");
 }
 
 /// What the page gets at this path.

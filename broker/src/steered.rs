@@ -1,0 +1,54 @@
+//! What steering may see of a broker and do to it. Under `minikafka start` nothing here is called.
+//!
+//! Each area adds its methods to [`BrokerService`] in a module of this one.
+
+use std::sync::Arc;
+
+use metadata::MetadataImage;
+use net::tasks::Tasks;
+use net::{Bounds, Listener};
+
+use crate::metadata_cache::MetadataCache;
+use crate::server::BrokerService;
+
+/// Stands between the listeners of a broker and its handlers.
+pub trait Front: Send + Sync {
+    /// Serves a listener with tasks of `tasks`, and passes its requests to `broker`.
+    fn serve(
+        &self,
+        listener: Listener,
+        name: Arc<str>,
+        broker: Arc<BrokerService>,
+        bounds: Arc<Bounds>,
+        tasks: &Tasks,
+    );
+}
+
+impl BrokerService {
+    /// The metadata that clients of this broker see.
+    pub fn image(&self) -> Arc<MetadataImage> {
+        self.ctx.metadata.image()
+    }
+
+    /// Waits until clients of this broker see metadata that `is_wanted`. The wait does not keep the broker alive.
+    pub fn wait_for_image<F: Fn(&MetadataImage) -> bool>(
+        self: Arc<Self>,
+        is_wanted: F,
+    ) -> impl Future<Output = Arc<MetadataImage>> + use<F> {
+        let metadata = self.ctx.metadata.clone();
+        async move {
+            loop {
+                let image = metadata.image();
+                if is_wanted(&image) {
+                    return image;
+                }
+                metadata.wait_for(image.provenance.last_offset + 1).await;
+            }
+        }
+    }
+}
+
+/// Whether clients are told of this broker.
+pub fn is_in_metadata(image: &MetadataImage, node: i32) -> bool {
+    MetadataCache::alive(image).any(|broker| broker.id == node)
+}

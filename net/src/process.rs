@@ -1,0 +1,237 @@
+//! What would be the process of a node, when several nodes share one: its threads, which freeze and die together.
+//!
+//! A node makes its runtimes and threads here. They belong to the [`Process`] of the thread that makes them. Under
+//! `minikafka start` there is none, and each function is the plain one of tokio or of the standard library.
+//!
+//! A process is frozen by giving each worker a task that blocks. So no task knows of it, and polling costs nothing more.
+
+use std::cell::RefCell;
+use std::future::{Future, poll_fn};
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio_util::sync::CancellationToken;
+
+/// How long a freeze waits for a worker that hangs, as on a disk. That worker stops when it comes back.
+const FREEZE_PATIENCE: Duration = Duration::from_secs(1);
+
+thread_local! {
+    static CURRENT: RefCell<Option<Member>> = const { RefCell::new(None) };
+}
+
+/// One run of a node, from its start to its end.
+pub struct Process {
+    node: i32,
+    state: Mutex<State>,
+    changed: Condvar,
+    killed: CancellationToken,
+}
+
+#[derive(Default)]
+struct State {
+    is_frozen: bool,
+    runtimes: Vec<Handle>,
+    /// Workers that run no task: they are frozen, or they rest.
+    still: usize,
+    threads: usize,
+}
+
+/// Counts as a thread of a process until it is dropped.
+struct Member(Arc<Process>);
+
+impl Member {
+    fn of(process: &Arc<Process>) -> Self {
+        process.state.lock().threads += 1;
+        Self(process.clone())
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.0.change(|state| state.threads -= 1);
+    }
+}
+
+impl Process {
+    /// A process without threads, for the node with this id.
+    pub fn new(node: i32) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            state: Mutex::default(),
+            changed: Condvar::new(),
+            killed: CancellationToken::new(),
+        })
+    }
+
+    /// The process of this thread.
+    pub fn current() -> Option<Arc<Self>> {
+        CURRENT.try_with(|member| member.borrow().as_ref().map(|member| member.0.clone())).ok().flatten()
+    }
+
+    /// The id of its node.
+    pub fn node(&self) -> i32 {
+        self.node
+    }
+
+    /// Starts a thread of this process.
+    pub fn spawn<T: Send + 'static>(
+        self: &Arc<Self>,
+        name: &str,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> io::Result<JoinHandle<T>> {
+        let member = Member::of(self);
+        std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+            CURRENT.set(Some(member));
+            let result = work();
+            CURRENT.set(None);
+            result
+        })
+    }
+
+    /// Like SIGSTOP: sockets stay open, and timers ring after [`Process::thaw`]. Blocks until no task runs.
+    pub fn freeze(self: &Arc<Self>) {
+        let mut state = self.state.lock();
+        state.is_frozen = true;
+        let runtimes = state.runtimes.clone();
+        drop(state);
+        let mut workers = 0;
+        for runtime in runtimes {
+            for _ in 0..runtime.metrics().num_workers() {
+                let process = self.clone();
+                runtime.spawn(async move { process.stand_still(|| ()) });
+                workers += 1;
+            }
+        }
+        self.changed.wait_while_for(&mut self.state.lock(), |state| state.still < workers, FREEZE_PATIENCE);
+    }
+
+    /// Like SIGCONT.
+    pub fn thaw(&self) {
+        self.change(|state| state.is_frozen = false);
+    }
+
+    /// Like SIGKILL: each [`block_on`] gives up its future, and its caller drops the runtime with all tasks.
+    pub fn kill(&self) {
+        self.killed.cancel();
+        self.thaw();
+    }
+
+    /// Whether it was killed. What its threads still do or fail to do means nothing then.
+    pub fn is_killed(&self) -> bool {
+        self.killed.is_cancelled()
+    }
+
+    /// Blocks until all threads have ended. False if some are left after `patience`.
+    pub fn wait_for_end(&self, patience: Duration) -> bool {
+        let mut state = self.state.lock();
+        self.changed.wait_while_for(&mut state, |state| state.threads > 0, patience);
+        state.runtimes.clear();
+        state.threads == 0
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.state.lock());
+        self.changed.notify_all();
+    }
+
+    /// Blocks a worker during `wait`, and after it for as long as the process is frozen.
+    fn stand_still(&self, wait: impl FnOnce()) {
+        self.change(|state| state.still += 1);
+        wait();
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, |state| state.is_frozen);
+        state.still -= 1;
+    }
+}
+
+/// Builds a runtime with all drivers, as a part of this thread's process. It must live as long as that process.
+pub fn runtime(builder: &mut Builder) -> io::Result<Runtime> {
+    builder.enable_all();
+    let Some(process) = Process::current() else { return builder.build() };
+    let joined = Arc::downgrade(&process);
+    let runtime = builder
+        .on_thread_start(move || CURRENT.set(joined.upgrade().as_ref().map(Member::of)))
+        .on_thread_stop(|| CURRENT.set(None))
+        .build()?;
+    process.state.lock().runtimes.push(runtime.handle().clone());
+    Ok(runtime)
+}
+
+/// Starts a thread of this thread's process.
+pub fn thread<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<JoinHandle<T>> {
+    match Process::current() {
+        Some(process) => process.spawn(name, work),
+        None => std::thread::Builder::new().name(name.to_owned()).spawn(work),
+    }
+}
+
+/// Runs the main future of a thread. `None` if its process is killed.
+pub fn block_on<F: Future>(runtime: &Runtime, work: F) -> Option<F::Output> {
+    let Some(process) = Process::current() else { return Some(runtime.block_on(work)) };
+    // The thread of a runtime without workers is frozen by its task.
+    let is_worker = runtime.handle().runtime_flavor() == tokio::runtime::RuntimeFlavor::CurrentThread;
+    let (mut work, mut killed) = (pin!(work), pin!(process.killed.cancelled()));
+    runtime.block_on(poll_fn(|cx| {
+        if !is_worker {
+            process.changed.wait_while(&mut process.state.lock(), |state| state.is_frozen);
+        }
+        if killed.as_mut().poll(cx).is_ready() {
+            return std::task::Poll::Ready(None);
+        }
+        work.as_mut().poll(cx).map(Some)
+    }))
+}
+
+/// Blocks a worker that is out of service. A freeze does not wait for it.
+pub(crate) fn rest(wait: impl FnOnce()) {
+    match Process::current() {
+        Some(process) => process.stand_still(wait),
+        None => wait(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn a_busy_task_freezes_goes_on_and_dies() {
+        let (process, turns) = (Process::new(1), Arc::new(AtomicUsize::new(0)));
+        let (counted, (begun, has_begun)) = (turns.clone(), mpsc::channel());
+        let node = process.spawn("node", move || {
+            let runtime = runtime(Builder::new_multi_thread().worker_threads(3)).unwrap();
+            runtime.spawn(async move {
+                begun.send(Process::current().unwrap().node()).unwrap();
+                loop {
+                    counted.fetch_add(1, Ordering::Relaxed);
+                    tokio::task::yield_now().await;
+                }
+            });
+            block_on(&runtime, std::future::pending::<()>())
+        });
+        assert_eq!(has_begun.recv(), Ok(1));
+        process.freeze();
+        assert_eq!(process.state.lock().still, 3);
+        let frozen = turns.load(Ordering::Relaxed);
+        process.thaw();
+        while turns.load(Ordering::Relaxed) == frozen {
+            std::thread::yield_now();
+        }
+        process.freeze();
+        process.kill();
+        assert_eq!(node.unwrap().join().unwrap(), None);
+        assert!(process.wait_for_end(Duration::from_secs(30)));
+        assert_eq!(Arc::strong_count(&turns), 1, "the task is dropped");
+    }
+}

@@ -1,0 +1,90 @@
+//! The command `minikafka dev`: what only the owner of the process may do. It takes the signals and the standard streams.
+
+use std::io::{self, Write};
+use std::process::ExitCode;
+
+use serde_json::json;
+use steering::Steer;
+use tokio_util::sync::CancellationToken;
+
+use super::{DevCluster, Plan};
+use crate::cli::{DevOptions, SteerOption};
+use crate::node::{self, NodeError};
+use crate::signals::Signals;
+use crate::start::{self, StartError};
+use crate::{machine, properties, telemetry};
+
+/// Runs the command.
+pub(crate) fn run(options: &DevOptions) -> ExitCode {
+    telemetry::init_to(&options.log, options.ready_json);
+    match dev(options) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(e) => start::fail(&e),
+    }
+}
+
+fn dev(options: &DevOptions) -> Result<(), StartError> {
+    let mut cluster = DevCluster::new(plan(options)?)?;
+    let stdin_closed = CancellationToken::new();
+    if options.until_stdin_closes {
+        let closed = stdin_closed.clone().drop_guard();
+        let read = move || drop((io::copy(&mut io::stdin(), &mut io::sink()), closed));
+        net::process::thread("minikafka-stdin", read).map_err(NodeError::from)?;
+    }
+    let served = async {
+        cluster.start().await?;
+        announce(&cluster, options.ready_json);
+        Err::<(), _>(cluster.steering().failed().await)
+    };
+    let is_signalled = cluster.block_on(async {
+        let mut signals = Signals::new().map_err(NodeError::from)?;
+        tokio::select! {
+            failed = served => failed.map(|()| false).map_err(StartError::Unsupported),
+            stop = signals.next() => {
+                node::log_signal(stop);
+                Ok(true)
+            }
+            () = stdin_closed.cancelled() => Ok(false),
+        }
+    })?;
+    // With several controllers, the last ones would wait in vain for a quorum.
+    if is_signalled && options.controllers == 1 {
+        cluster.stop_in_order();
+    }
+    Ok(())
+}
+
+fn plan(options: &DevOptions) -> Result<Plan, StartError> {
+    Ok(Plan {
+        host: options.host.clone(),
+        port: options.port,
+        data: options.data.clone(),
+        brokers: options.brokers,
+        controllers: options.controllers,
+        racks: options.racks.clone(),
+        zookeeper: options.zookeeper.clone(),
+        metrics: options.metrics.clone(),
+        steer: options.steer.map(|steer| match steer {
+            SteerOption::Loopback => Steer::Loopback,
+            SteerOption::All => Steer::All,
+            SteerOption::Off => Steer::Off,
+        }),
+        given: properties::load(None, properties::process_environment(), &options.overrides)?,
+    })
+}
+
+fn announce(cluster: &DevCluster, as_json: bool) {
+    let view = cluster.steering().view();
+    let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
+    if as_json {
+        let line = json!({"bootstrap": view.bootstrap, "url": url, "brokers": view.nodes});
+        // A parent that has gone does not read it.
+        let _ = writeln!(io::stdout(), "{line}");
+    }
+    if let Some(notice) = cluster.notice {
+        tracing::info!(target: "minikafka", "{notice}");
+    }
+    node::tell_addresses(&view.bootstrap);
+    tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
+    machine::unload_code();
+}

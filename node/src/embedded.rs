@@ -1,0 +1,134 @@
+//! A cluster in the process of its user, such as a test.
+
+use std::ops::Deref;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio::sync::oneshot;
+
+use crate::dev::{DevCluster, Plan};
+
+/// Why a cluster did not start.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct StartError(String);
+
+/// Describes a cluster, as the options of `minikafka dev` do. It takes free ports of 127.0.0.1, and reads no variable `KAFKA_*`
+/// as a key.
+#[must_use]
+pub struct Builder(Plan);
+
+impl Builder {
+    /// The number of brokers.
+    pub fn brokers(mut self, brokers: u32) -> Self {
+        self.0.brokers = Some(brokers);
+        self
+    }
+
+    /// The number of brokers that are controllers too: 1 or 3.
+    pub fn controllers(mut self, controllers: u32) -> Self {
+        self.0.controllers = controllers;
+        self
+    }
+
+    /// The racks, which the brokers get in turn.
+    pub fn racks<S: Into<String>>(mut self, racks: impl IntoIterator<Item = S>) -> Self {
+        self.0.racks = racks.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Keeps the metadata in a ZooKeeper server in this process.
+    pub fn zookeeper(mut self) -> Self {
+        self.0.zookeeper = Some(String::new());
+        self
+    }
+
+    /// Keeps the data in this directory. Otherwise it is deleted at the end.
+    pub fn data(mut self, data: impl Into<PathBuf>) -> Self {
+        self.0.data = Some(data.into());
+        self
+    }
+
+    /// Sets a key of the broker configuration.
+    pub fn set(mut self, key: &str, value: &str) -> Self {
+        self.0.given.insert(key.to_owned(), value.to_owned());
+        self
+    }
+
+    /// Starts the cluster, and waits until it is ready. Its threads are its own, so any runtime may wait for it.
+    ///
+    /// # Errors
+    ///
+    /// The description is invalid, or a node has failed.
+    pub async fn start(self) -> Result<Cluster, StartError> {
+        let (sender, started) = oneshot::channel();
+        let start = move || {
+            let cluster = DevCluster::new(self.0).map_err(|error| error.to_string());
+            let started = cluster.and_then(|cluster| cluster.block_on(cluster.start()).map(|()| cluster));
+            // If nobody waits any more, the cluster ends here.
+            let _ = sender.send(started.map(|cluster| Cluster(Some(cluster))));
+        };
+        net::process::thread("minikafka-start", start).map_err(|error| StartError(error.to_string()))?;
+        started.await.unwrap_or_else(|_| Err("the start has panicked".to_owned())).map_err(StartError)
+    }
+}
+
+/// A running cluster. It ends when this is dropped. The methods of [`steering::Cluster`] steer it.
+pub struct Cluster(Option<DevCluster>);
+
+impl Cluster {
+    /// Describes a cluster of one broker.
+    pub fn builder() -> Builder {
+        Builder(Plan {
+            host: Some("127.0.0.1".to_owned()),
+            metrics: Some("off".to_owned()),
+            ..Plan::default()
+        })
+    }
+}
+
+impl Deref for Cluster {
+    type Target = Arc<steering::Cluster>;
+
+    fn deref(&self) -> &Self::Target {
+        self.0.as_ref().expect("kept until dropped").steering()
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        // The end blocks, which tokio forbids on a thread of the caller's runtime.
+        let cluster = self.0.take();
+        let _ = std::thread::spawn(move || drop(cluster)).join();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpStream;
+
+    use steering::NodeState;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn two_clusters_share_the_process_of_a_test_and_leave_nothing() {
+        let (one, other) =
+            tokio::join!(Cluster::builder().brokers(3).start(), Cluster::builder().zookeeper().start());
+        let (one, other) = (one.unwrap(), other.unwrap());
+        let second = one.set_state(2, NodeState::Killed).await.unwrap().address.unwrap();
+        assert!(TcpStream::connect(&second).is_err());
+        one.set_state(2, NodeState::Running).await.unwrap();
+        let dir = one.slots()[0].dir().to_owned();
+        assert!(dir.exists() && TcpStream::connect(&second).is_ok());
+        drop(one);
+        assert!(!dir.exists() && TcpStream::connect(&second).is_err());
+        assert!(TcpStream::connect(other.bootstrap()).is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_wrong_description_is_an_error() {
+        let refused = Cluster::builder().controllers(3).start().await.err().unwrap();
+        assert!(refused.to_string().contains("--brokers 3"), "{refused}");
+    }
+}

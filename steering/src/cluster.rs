@@ -1,0 +1,202 @@
+//! The cluster: its nodes, and what each area of steering keeps.
+
+mod clock;
+mod disks;
+mod events;
+mod expect;
+mod groups;
+mod journal;
+mod leaders;
+mod links;
+mod node_state;
+mod nodes;
+mod port;
+mod records;
+pub(crate) mod route;
+mod rules;
+mod service;
+mod slot;
+mod snapshots;
+mod topics;
+mod zookeeper_server;
+
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock, Weak};
+
+use broker::BrokerService;
+use net::{Site, Visit};
+use page::Page;
+use tokio::runtime::Handle;
+use tokio::sync::{Mutex, Notify, mpsc, watch};
+
+#[allow(unused_imports, unreachable_pub)]
+pub use self::clock::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::disks::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::events::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::expect::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::groups::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::journal::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::leaders::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::links::*;
+pub use self::node_state::NodeState;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::nodes::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::records::*;
+use self::route::Route;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::rules::*;
+pub use self::slot::{Running, Slot};
+#[allow(unused_imports, unreachable_pub)]
+pub use self::snapshots::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::topics::*;
+#[allow(unused_imports, unreachable_pub)]
+pub use self::zookeeper_server::*;
+use crate::problem::Problem;
+
+/// Who may steer: the option `--steer`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Steer {
+    /// Programs on this machine.
+    Loopback,
+    /// Everybody who reaches a port.
+    All,
+    /// Nobody.
+    Off,
+}
+
+/// What does not change while a cluster runs.
+#[derive(Clone, Debug, Default)]
+pub struct Setup {
+    /// The id and the directory of each node, in the order in which they start.
+    pub nodes: Vec<(i32, PathBuf)>,
+    /// The host at which the user has made the cluster listen. Browsers may call it so.
+    pub host: String,
+    /// `None` if the user has not said it.
+    pub steer: Option<Steer>,
+    /// Whether the cluster has TLS, SASL or an authorizer.
+    pub is_protected: bool,
+    /// How many of the first nodes are voters in KRaft mode.
+    pub controllers: usize,
+    /// Whether the metadata is in ZooKeeper.
+    pub has_zookeeper: bool,
+}
+
+/// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. The text says why
+/// it has failed.
+pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
+
+/// A cluster of nodes in this process.
+#[allow(dead_code)]
+pub struct Cluster {
+    pub(crate) setup: Setup,
+    pub(crate) page: Arc<Page>,
+    /// The runtime of steering. It belongs to no node.
+    runtime: Handle,
+    slots: Vec<Arc<Slot>>,
+    site: Arc<Visits>,
+    launcher: OnceLock<Arc<Launcher>>,
+    /// No node starts any more.
+    is_ended: AtomicBool,
+    /// Held while nodes start or end, so that one order does not cross another.
+    turn: Mutex<()>,
+    /// Notified whenever something has happened that a test may wait for.
+    changed: Notify,
+    /// Once a test has given a node or a disk a fault, a node that fails no longer ends the cluster.
+    has_faults: AtomicBool,
+    /// Why the cluster must end.
+    failure: watch::Sender<Option<String>>,
+
+    rules: rules::Rules,
+
+    journal: journal::Journal,
+
+    events: events::Events,
+
+    links: links::Links,
+
+    clock: clock::Clock,
+
+    snapshots: snapshots::Snapshots,
+}
+
+/// Passes connections that speak HTTP to the runtime of steering.
+struct Visits(mpsc::Sender<Visit>);
+
+impl Site for Visits {
+    fn welcome(&self, visit: Visit) {
+        // If too many wait, the connection is closed.
+        let _ = self.0.try_send(visit);
+    }
+}
+
+impl Cluster {
+    pub(crate) fn new(setup: Setup, runtime: Handle, visits: mpsc::Sender<Visit>) -> Arc<Self> {
+        Arc::new_cyclic(|cluster: &Weak<Self>| Self {
+            slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
+            page: Page::new(&setup.host),
+            setup,
+            runtime,
+            site: Arc::new(Visits(visits)),
+            launcher: OnceLock::new(),
+            is_ended: AtomicBool::new(false),
+            turn: Mutex::default(),
+            changed: Notify::new(),
+            has_faults: AtomicBool::new(false),
+            failure: watch::Sender::default(),
+            rules: rules::Rules::default(),
+            journal: journal::Journal::default(),
+            events: events::Events::default(),
+            links: links::Links::default(),
+            clock: clock::Clock::default(),
+            snapshots: snapshots::Snapshots::default(),
+        })
+    }
+
+    /// The places of the nodes, in the order of [`Setup::nodes`].
+    pub fn slots(&self) -> &[Arc<Slot>] {
+        &self.slots
+    }
+
+    fn slot(&self, node: i32) -> Result<&Arc<Slot>, Problem> {
+        self.slots.iter().find(|slot| slot.id() == node).ok_or_else(|| {
+            let known: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
+            Problem::not_found("node", format!("there is no node {node}; the nodes are {known:?}"))
+        })
+    }
+
+    /// The brokers that are neither frozen nor down. A killed node keeps its directory locked while somebody holds its broker.
+    fn brokers(&self) -> impl Iterator<Item = (&Arc<Slot>, Arc<BrokerService>)> {
+        self.slots.iter().filter_map(|slot| Some((slot, slot.running()?.broker)))
+    }
+}
+
+/// All routes. The first one that matches answers.
+pub(crate) fn routes() -> Vec<Route> {
+    let areas = [
+        nodes::routes(),
+        rules::routes(),
+        journal::routes(),
+        events::routes(),
+        expect::routes(),
+        topics::routes(),
+        records::routes(),
+        groups::routes(),
+        leaders::routes(),
+        links::routes(),
+        disks::routes(),
+        zookeeper_server::routes(),
+        clock::routes(),
+        snapshots::routes(),
+    ];
+    areas.into_iter().flatten().collect()
+}

@@ -1,0 +1,360 @@
+//! Starts, freezes, kills and stops nodes.
+//!
+//! Invariant: a node starts only after all threads of its last run have ended. So two runs never write to one directory.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hyper::Method;
+use metadata::MetadataImage;
+use net::process::Process;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use tokio_util::sync::CancellationToken;
+use utoipa::{IntoParams, ToSchema};
+
+use super::node_state::NodeState;
+use super::route::{NoParameters, Route};
+use super::slot::Slot;
+use super::{Cluster, Launcher};
+use crate::problem::Problem;
+
+/// How long an order waits for a node to be ready. It goes on starting after that.
+const START_PATIENCE: Duration = Duration::from_secs(30);
+/// How long the threads of a node may take to end.
+const END_PATIENCE: Duration = Duration::from_secs(10);
+/// How long an order waits until the cluster has noticed that a node has ended or come back.
+const SETTLE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The cluster and its nodes.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ClusterView {
+    /// `kraft` or `zookeeper`.
+    pub mode: &'static str,
+    /// The addresses for `bootstrap.servers`.
+    pub bootstrap: String,
+    /// The node with the active controller, if a running node knows one that runs.
+    pub controller: Option<i32>,
+    /// All nodes, whatever their state.
+    pub nodes: Vec<NodeView>,
+}
+
+/// A node.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct NodeView {
+    /// `node.id`.
+    pub id: i32,
+    /// Its state.
+    pub state: NodeState,
+    /// The address of its first listener for clients.
+    pub address: Option<String>,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+    /// Why it has failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NodeChange {
+    state: NodeState,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NodePath {
+    /// The id of the node.
+    pub(super) node: i32,
+}
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(
+            (Method::GET, "/v1/cluster"),
+            "The nodes and the controller",
+            |cluster, _: NoParameters| async move { Ok(cluster.view()) },
+        ),
+        Route::new((Method::GET, "/v1/nodes/{node}"), "A node", |cluster, path: NodePath| async move {
+            cluster.node(path.node)
+        }),
+        Route::with_body(
+            (Method::PUT, "/v1/nodes/{node}"),
+            "Kill, freeze, stop or run a node",
+            |cluster, path: NodePath, change: NodeChange| async move {
+                cluster.set_state(path.node, change.state).await
+            },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// The nodes and the controller.
+    pub fn view(&self) -> ClusterView {
+        ClusterView {
+            mode: if self.setup.has_zookeeper { "zookeeper" } else { "kraft" },
+            bootstrap: self.bootstrap(),
+            controller: self.controller().map(|slot| slot.id()),
+            nodes: self.slots.iter().map(|slot| view(slot)).collect(),
+        }
+    }
+
+    /// A node.
+    pub fn node(&self, node: i32) -> Result<NodeView, Problem> {
+        Ok(view(self.slot(node)?))
+    }
+
+    /// The addresses for `bootstrap.servers`, separated by commas.
+    pub fn bootstrap(&self) -> String {
+        self.slots.iter().flat_map(|slot| slot.life.lock().addresses.clone()).collect::<Vec<_>>().join(",")
+    }
+
+    /// The running node that has the active controller, as the newest knowledge of a running node has it.
+    pub(super) fn controller(&self) -> Option<&Arc<Slot>> {
+        let known =
+            self.slots.iter().filter_map(|slot| Some(slot.running()?.controller.leader().borrow().clone()));
+        let id = known.max_by_key(|leader| (leader.epoch, leader.leader_id.is_some()))?.leader_id?;
+        self.slot(id).ok().filter(|slot| slot.running().is_some())
+    }
+
+    /// Starts all nodes, and waits until they are ready. The text says why one has failed.
+    pub async fn start(self: &Arc<Self>, launcher: Arc<Launcher>) -> Result<(), String> {
+        let _turn = self.turn.lock().await;
+        self.launcher.get_or_init(|| launcher);
+        self.slots.iter().try_for_each(|slot| self.launch(slot))?;
+        let ready = async {
+            for slot in &self.slots {
+                let _ = slot.state.subscribe().wait_for(|state| *state == NodeState::Running).await;
+            }
+        };
+        tokio::select! {
+            why = self.failed() => Err(why),
+            () = ready => Ok(()),
+        }
+    }
+
+    /// Completes when a node has failed without a test's doing.
+    pub async fn failed(&self) -> String {
+        let mut failure = self.failure.subscribe();
+        let failed = failure.wait_for(Option::is_some).await;
+        failed.ok().and_then(|why| why.clone()).unwrap_or_default()
+    }
+
+    /// Ends all nodes with `state`, which is `stopped` or `killed`, and closes their ports. The first node leaves last. So it
+    /// stays in every ISR that it is in, and its topics are available when the next start has fewer brokers.
+    pub async fn end(&self, state: NodeState) {
+        // An order may wait for a node that cannot start, so this does not wait for its turn.
+        self.is_ended.store(true, Ordering::SeqCst);
+        for slot in &self.slots {
+            match state {
+                NodeState::Killed => signal_kill(slot),
+                _ => thaw(slot),
+            }
+        }
+        for slot in self.slots.iter().rev() {
+            if let Err(problem) = self.end_node(slot, state).await {
+                tracing::warn!("{problem}");
+            }
+            let ports = slot.ports.lock().clone();
+            for port in ports {
+                let _ = port.set_open(false).await;
+            }
+        }
+    }
+
+    /// Kills, freezes, stops or runs a node. If a controller runs, the answer also waits until the running brokers know that
+    /// the node has ended or is back. Of a frozen node they learn only when its session ends.
+    pub async fn set_state(self: &Arc<Self>, node: i32, state: NodeState) -> Result<NodeView, Problem> {
+        let slot = self.slot(node)?;
+        let turn = self.turn.lock().await;
+        match (slot.state(), state) {
+            (_, NodeState::Starting | NodeState::Failed) => {
+                return Err(Problem::invalid(
+                    "state",
+                    "a node can be set to running, frozen, killed or stopped",
+                ));
+            }
+            (now, wanted) if now == wanted => return Ok(view(slot)),
+            (NodeState::Running, NodeState::Frozen) => {
+                self.has_faults.store(true, Ordering::Relaxed);
+                slot.enter(NodeState::Frozen);
+                if let Some(process) = process_of(slot) {
+                    let _ = spawn_blocking(move || process.freeze()).await;
+                }
+                return Ok(view(slot));
+            }
+            (_, NodeState::Frozen) => return Err(Problem::conflict("only a running node can be frozen")),
+            (NodeState::Frozen | NodeState::Starting, NodeState::Running) => thaw(slot),
+            (_, NodeState::Running) => self.start_again(slot).await?,
+            (NodeState::Killed | NodeState::Failed, NodeState::Stopped) => {
+                return Err(Problem::conflict("the node has ended without a stop; run it first"));
+            }
+            (_, NodeState::Killed | NodeState::Stopped) => {
+                self.has_faults.store(true, Ordering::Relaxed);
+                self.end_node(slot, state).await?;
+                self.arrange_ports(slot).await?;
+            }
+        }
+        // The node may need another one to start, such as that of the controller.
+        drop(turn);
+        self.wait_until_started(slot).await?;
+        self.wait_until_known(slot).await;
+        Ok(view(slot))
+    }
+
+    /// Starts a node that is down. It is not ready yet.
+    pub(super) async fn start_again(self: &Arc<Self>, slot: &Arc<Slot>) -> Result<(), Problem> {
+        wait_for_threads(slot).await?;
+        slot.enter(NodeState::Starting);
+        let started =
+            self.arrange_ports(slot).await.and_then(|()| self.launch(slot).map_err(Problem::conflict));
+        started.inspect_err(|problem| {
+            slot.life.lock().failure = Some(problem.detail.clone());
+            slot.enter(NodeState::Failed);
+        })
+    }
+
+    fn launch(self: &Arc<Self>, slot: &Arc<Slot>) -> Result<(), String> {
+        let launcher = self.launcher.get().ok_or("the cluster has not started")?.clone();
+        let process = Process::new(slot.id());
+        let mut life = slot.life.lock();
+        if self.is_ended.load(Ordering::SeqCst) {
+            return Err("the cluster has ended".to_owned());
+        }
+        (life.process, life.stop) = (Some(process.clone()), CancellationToken::new());
+        (life.heeds_stop, life.failure) = (false, None);
+        let (cluster, slot, own) = (self.clone(), slot.clone(), process.clone());
+        let run = move || {
+            let ended = launcher(&slot);
+            if !own.is_killed() {
+                // What is left of it must not go on.
+                own.kill();
+                cluster.node_ended(&slot, ended);
+            }
+        };
+        let name = format!("minikafka-node-{}", process.node());
+        process.spawn(&name, run).map(drop).map_err(|error| format!("the node cannot be started: {error}"))
+    }
+
+    fn node_ended(self: &Arc<Self>, slot: &Arc<Slot>, ended: Result<(), String>) {
+        let running = slot.life.lock().running.take();
+        drop(running);
+        let Err(why) = ended else { return slot.enter(NodeState::Stopped) };
+        slot.life.lock().failure = Some(why.clone());
+        slot.enter(NodeState::Failed);
+        if self.has_faults.load(Ordering::Relaxed) {
+            tracing::error!("Node {} has failed: {why}", slot.id());
+            let (cluster, slot) = (self.clone(), slot.clone());
+            self.runtime.spawn(async move {
+                let _turn = cluster.turn.lock().await;
+                cluster.arrange_ports(&slot).await
+            });
+        } else {
+            self.failure.send_modify(|first| *first = first.take().or(Some(why)));
+        }
+    }
+
+    /// Ends a node with `state`, which is `stopped` or `killed`. Its ports stay open.
+    pub(super) async fn end_node(&self, slot: &Arc<Slot>, state: NodeState) -> Result<(), Problem> {
+        let heeds_stop = slot.life.lock().heeds_stop;
+        if state == NodeState::Killed || !heeds_stop {
+            signal_kill(slot);
+        } else {
+            thaw(slot);
+            slot.life.lock().stop.cancel();
+            let _ = slot.state.subscribe().wait_for(|state| state.is_down()).await;
+        }
+        if heeds_stop { wait_for_threads(slot).await } else { Ok(()) }
+    }
+
+    /// Closes the ports of nodes that are down. If all are down, those of `last` stay open for HTTP.
+    async fn arrange_ports(&self, last: &Slot) -> Result<(), Problem> {
+        let are_all_down = self.slots.iter().all(|slot| slot.state().is_down());
+        for slot in &self.slots {
+            let ports = slot.ports.lock().clone();
+            for port in ports {
+                let is_last = are_all_down && slot.id() == last.id() && port.door().is_some();
+                let opened = port.set_open(is_last || !slot.state().is_down()).await;
+                opened.map_err(|error| {
+                    Problem::conflict(format!("{} cannot be bound again: {error}", port.address))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until a node is no longer `starting`.
+    pub(super) async fn wait_until_started(&self, slot: &Slot) -> Result<(), Problem> {
+        let mut state = slot.state.subscribe();
+        let started =
+            tokio::time::timeout(START_PATIENCE, state.wait_for(|state| *state != NodeState::Starting));
+        let is_late = started.await.is_err();
+        match slot.life.lock().failure.clone() {
+            Some(why) if slot.state() == NodeState::Failed => {
+                Err(Problem::conflict(format!("the node has failed: {why}")))
+            }
+            _ if is_late => Err(Problem::conflict(format!(
+                "the node is not ready after {START_PATIENCE:?}, and goes on trying. It needs a controller that it can reach"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until the running brokers tell clients of a node if and only if it is up.
+    async fn wait_until_known(&self, slot: &Slot) {
+        let is_up = !slot.state().is_down();
+        let is_known = |image: &MetadataImage| broker::is_in_metadata(image, slot.id()) == is_up;
+        let known = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_known)));
+        if self.may_have_controller() {
+            // A broker that is cut off never hears of it.
+            let _ = tokio::time::timeout(SETTLE_PATIENCE, known).await;
+        }
+    }
+
+    fn may_have_controller(&self) -> bool {
+        let voters = self.slots.iter().take(self.setup.controllers);
+        self.setup.has_zookeeper
+            || 2 * voters.filter(|slot| slot.running().is_some()).count() > self.setup.controllers
+    }
+}
+
+fn view(slot: &Slot) -> NodeView {
+    let (state, life) = (slot.state(), slot.life.lock());
+    let (address, rack) = (life.addresses.first().cloned(), life.rack.clone());
+    NodeView { id: slot.id(), state, address, rack, failure: life.failure.clone() }
+}
+
+fn process_of(slot: &Slot) -> Option<Arc<Process>> {
+    slot.life.lock().process.clone()
+}
+
+fn thaw(slot: &Slot) {
+    if slot.state() == NodeState::Frozen {
+        process_of(slot).inspect(|process| process.thaw());
+        slot.enter(NodeState::Running);
+    }
+}
+
+/// Kills a node that is not down. Its threads end soon.
+pub(super) fn signal_kill(slot: &Slot) {
+    if !slot.state().is_down() {
+        process_of(slot).inspect(|process| process.kill());
+        let running = slot.life.lock().running.take();
+        drop(running);
+        slot.enter(NodeState::Killed);
+    }
+}
+
+async fn wait_for_threads(slot: &Slot) -> Result<(), Problem> {
+    let Some(process) = process_of(slot) else { return Ok(()) };
+    match spawn_blocking(move || process.wait_for_end(END_PATIENCE)).await {
+        Ok(true) => Ok(()),
+        _ => Err(Problem::conflict(format!(
+            "a thread of node {} has not ended: it may wait for a disk",
+            slot.id()
+        ))),
+    }
+}

@@ -1,0 +1,179 @@
+//! One row of the table of routes: a function of [`Cluster`], and the types of its request and its answer.
+//!
+//! The same types parse a request and describe it in the OpenAPI file, so the two cannot differ.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use hyper::Method;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use utoipa::openapi::RefOr;
+use utoipa::openapi::path::{Parameter, ParameterIn};
+use utoipa::openapi::schema::Schema;
+use utoipa::{IntoParams, ToSchema};
+
+use super::Cluster;
+use crate::problem::{Problem, unknown};
+
+pub(crate) const JSON: &str = "application/json";
+
+/// Schemas by their names.
+pub(crate) type Components = Vec<(String, RefOr<Schema>)>;
+/// Returns the schema of a type, and adds those that it refers to.
+pub(crate) type Describe = fn(&mut Components) -> RefOr<Schema>;
+type Answer = BoxFuture<'static, Result<Bytes, Problem>>;
+/// Takes the parameters as a query, and the body.
+type Call = Box<dyn Fn(Arc<Cluster>, &str, &[u8]) -> Result<Answer, Problem> + Send + Sync>;
+
+/// A route. Its parameters are one struct: those that `path` names in braces come from there, the others from the query.
+pub(crate) struct Route {
+    pub(crate) method: Method,
+    pub(crate) path: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) parameters: fn() -> Vec<Parameter>,
+    pub(crate) body: Option<Describe>,
+    /// The content type of the answer. Only JSON has a schema.
+    pub(crate) answer: (&'static str, Option<Describe>),
+    pub(crate) call: Call,
+}
+
+/// The parameters of a route that has none.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NoParameters {}
+
+impl IntoParams for NoParameters {
+    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        Vec::new()
+    }
+}
+
+impl Route {
+    /// A route without a body.
+    pub(crate) fn new<P, A, F>(
+        (method, path): (Method, &'static str),
+        summary: &'static str,
+        handle: fn(Arc<Cluster>, P) -> F,
+    ) -> Self
+    where
+        P: DeserializeOwned + IntoParams + 'static,
+        A: Serialize + ToSchema + 'static,
+        F: Future<Output = Result<A, Problem>> + Send + 'static,
+    {
+        let call: Call =
+            Box::new(move |cluster, query, _| Ok(handle(cluster, parse_query(query)?).map(json).boxed()));
+        let answer = (JSON, Some(describe::<A> as Describe));
+        Self { method, path, summary, parameters: parameters::<P>, body: None, answer, call }
+    }
+
+    /// A route with a body of JSON.
+    pub(crate) fn with_body<P, B, A, F>(
+        (method, path): (Method, &'static str),
+        summary: &'static str,
+        handle: fn(Arc<Cluster>, P, B) -> F,
+    ) -> Self
+    where
+        P: DeserializeOwned + IntoParams + 'static,
+        B: DeserializeOwned + ToSchema + 'static,
+        A: Serialize + ToSchema + 'static,
+        F: Future<Output = Result<A, Problem>> + Send + 'static,
+    {
+        let call: Call = Box::new(move |cluster, query, body| {
+            Ok(handle(cluster, parse_query(query)?, parse_body(body)?).map(json).boxed())
+        });
+        let answer = (JSON, Some(describe::<A> as Describe));
+        Self { method, path, summary, parameters: parameters::<P>, body: Some(describe::<B>), answer, call }
+    }
+
+    /// The parameters in `path`, encoded as a query. `None` if the path is not that of this route.
+    pub(crate) fn matches(&self, path: &str) -> Option<String> {
+        if path.split('/').count() != self.path.split('/').count() {
+            return None;
+        }
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        for (pattern, part) in self.path.split('/').zip(path.split('/')) {
+            match pattern.strip_prefix('{').and_then(|rest| rest.split_once('}')) {
+                Some((name, suffix)) => {
+                    let part = part.strip_suffix(suffix).filter(|part| !part.is_empty())?;
+                    query.append_pair(name, &percent_encoding::percent_decode_str(part).decode_utf8().ok()?);
+                }
+                None if pattern == part => {}
+                None => return None,
+            }
+        }
+        Some(query.finish())
+    }
+}
+
+fn parameters<P: IntoParams>() -> Vec<Parameter> {
+    P::into_params(|| Some(ParameterIn::Query))
+}
+
+pub(crate) fn describe<T: ToSchema>(components: &mut Components) -> RefOr<Schema> {
+    T::schemas(components);
+    T::schema()
+}
+
+fn json<A: Serialize>(answer: Result<A, Problem>) -> Result<Bytes, Problem> {
+    let mut text = serde_json::to_vec(&answer?).map_err(|error| Problem::new(500, error.to_string()))?;
+    text.push(b'\n');
+    Ok(text.into())
+}
+
+pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem> {
+    let pairs = serde_urlencoded::Deserializer::new(form_urlencoded::parse(query.as_bytes()));
+    serde_path_to_error::deserialize(pairs).map_err(|error| refusal(error.path(), &error.inner().to_string()))
+}
+
+/// No body means the same as `{}`.
+fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
+    let mut text = serde_json::Deserializer::from_slice(if body.is_empty() { b"{}" } else { body });
+    let parsed = serde_path_to_error::deserialize(&mut text);
+    let parsed = parsed.map_err(|error| refusal(error.path(), &error.inner().to_string()))?;
+    text.end().map_err(|error| Problem::new(400, error.to_string()))?;
+    Ok(parsed)
+}
+
+fn refusal(path: &serde_path_to_error::Path, message: &str) -> Problem {
+    // Serde tells the unknown name and the known ones only in its text, each in backticks.
+    let mut names = message.split('`').skip(1).step_by(2);
+    let detail = match message.split('`').next() {
+        Some("unknown field ") => unknown(names.next().unwrap_or_default(), "no field here", names),
+        Some("unknown variant ") => unknown(names.next().unwrap_or_default(), "no value here", names),
+        _ => message.chars().take(500).collect(),
+    };
+    let field = path.iter().next().map(|_| path.to_string().chars().take(500).collect());
+    Problem { field, ..Problem::new(400, detail) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Wish {
+        leader: Option<i32>,
+        then: Option<Box<Wish>>,
+    }
+
+    #[test]
+    fn a_refusal_names_the_field_and_the_nearest_name() {
+        let refused = parse_body::<Wish>(br#"{"then":{"leadr":1}}"#).unwrap_err();
+        assert_eq!(refused.to_string(), "then.leadr: leadr is no field here; nearest: leader");
+        assert_eq!(parse_query::<Wish>("leader=x").unwrap_err().field.as_deref(), Some("leader"));
+        assert_eq!(parse_body::<Wish>(b"{} x").unwrap_err().status, 400);
+        let wish = parse_body::<Wish>(b"").unwrap();
+        assert!(wish.leader.is_none() && wish.then.is_none());
+    }
+
+    #[test]
+    fn a_deep_body_is_refused() {
+        let deep = r#"{"then":"#.repeat(100_000);
+        assert!(parse_body::<Wish>(deep.as_bytes()).unwrap_err().detail.contains("recursion limit"));
+    }
+}

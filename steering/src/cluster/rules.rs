@@ -1,0 +1,10 @@
+//! To be written.
+
+use super::route::Route;
+
+pub(super) fn routes() -> Vec<Route> {
+    Vec::new()
+}
+
+#[derive(Default)]
+pub(super) struct Rules {}

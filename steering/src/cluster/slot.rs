@@ -1,0 +1,172 @@
+//! The place of one node. It outlives the node: its ports and its directory stay when the node is killed and started again.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
+
+use broker::{BrokerService, Front};
+use controller::ControllerHandle;
+use metadata::MetadataDelta;
+use net::process::Process;
+use net::tasks::Tasks;
+use net::{BindError, Bounds, Listener};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use super::Cluster;
+use super::node_state::NodeState;
+use super::port::{Door, Port};
+use super::service::SteeredService;
+
+/// A node that is ready for clients.
+#[derive(Clone)]
+pub struct Running {
+    /// Its broker.
+    pub broker: Arc<BrokerService>,
+    /// Its controller, or its observer of the metadata.
+    pub controller: ControllerHandle,
+    /// The runtime of its broker. Work that needs one belongs there, so that it dies with the node.
+    pub runtime: Handle,
+    /// The advertised address of each listener for clients.
+    pub addresses: Vec<String>,
+    /// `broker.rack`.
+    pub rack: Option<String>,
+}
+
+/// One run of the node.
+#[derive(Default)]
+pub(super) struct Life {
+    pub(super) process: Option<Arc<Process>>,
+    pub(super) stop: CancellationToken,
+    /// False while the node waits for ZooKeeper, which it cannot give up.
+    pub(super) heeds_stop: bool,
+    pub(super) running: Option<Running>,
+    /// Why it has failed.
+    pub(super) failure: Option<String>,
+    /// These two stay when the node ends.
+    pub(super) addresses: Vec<String>,
+    pub(super) rack: Option<String>,
+}
+
+/// The place of one node.
+pub struct Slot {
+    id: i32,
+    dir: PathBuf,
+    cluster: Weak<Cluster>,
+    pub(super) state: watch::Sender<NodeState>,
+    pub(super) life: Mutex<Life>,
+    pub(super) ports: Mutex<Vec<Arc<Port>>>,
+}
+
+impl Slot {
+    pub(super) fn new(id: i32, dir: PathBuf, cluster: Weak<Cluster>) -> Arc<Self> {
+        let state = watch::Sender::new(NodeState::Starting);
+        Arc::new(Self { id, dir, cluster, state, life: Mutex::default(), ports: Mutex::default() })
+    }
+
+    /// `node.id`.
+    pub fn id(&self) -> i32 {
+        self.id
+    }
+
+    /// The directory of the node, unless the user has set `log.dirs`.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
+    /// The state of the node.
+    pub fn state(&self) -> NodeState {
+        *self.state.borrow()
+    }
+
+    /// The node, if its state is `running`.
+    pub(super) fn running(&self) -> Option<Running> {
+        (self.state() == NodeState::Running).then(|| self.life.lock().running.clone()).flatten()
+    }
+
+    /// Is cancelled when the node must stop in order. The node watches it from now on.
+    pub fn stop_signal(&self) -> CancellationToken {
+        let mut life = self.life.lock();
+        life.heeds_stop = true;
+        life.stop.clone()
+    }
+
+    /// The listener with this name or port. Its port is bound only once, so port 0 gives the same one after each start.
+    /// A port `for_clients` also speaks HTTP.
+    ///
+    /// # Errors
+    ///
+    /// The port cannot be bound.
+    pub async fn listener(
+        &self,
+        name: &str,
+        (host, port): (&str, u16),
+        for_clients: bool,
+    ) -> Result<Listener, BindError> {
+        let is_it = |known: &&Arc<Port>| known.name() == name || known.address.port() == port;
+        let known = self
+            .ports
+            .lock()
+            .iter()
+            .find(is_it)
+            .filter(|known| known.door().is_some() == for_clients)
+            .cloned();
+        if let Some(known) = known {
+            return Ok(known.listener());
+        }
+        let failed = |source| BindError { host: host.to_owned(), port, source };
+        let cluster = self.cluster.upgrade().ok_or_else(|| failed(std::io::ErrorKind::Interrupted.into()))?;
+        let setup = &cluster.setup;
+        let looks_first = setup.is_protected && setup.steer.is_some();
+        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first });
+        let socket = net::bind(host, port).await?;
+        let bound =
+            Port::new(name, socket, door, self.state.subscribe(), &cluster.runtime).map_err(failed)?;
+        self.ports.lock().push(bound.clone());
+        Ok(bound.listener())
+    }
+
+    /// The node tells each change of its metadata, before it applies it.
+    pub fn hear(&self, delta: &MetadataDelta) {
+        if let Some(cluster) = self.cluster.upgrade() {
+            cluster.hear(self.id, delta);
+        }
+    }
+
+    /// The node is ready for clients.
+    pub fn ready(&self, running: Running) {
+        let mut life = self.life.lock();
+        if Process::current().is_some_and(|process| process.is_killed()) {
+            return;
+        }
+        (life.addresses, life.rack) = (running.addresses.clone(), running.rack.clone());
+        life.running = Some(running);
+        drop(life);
+        self.enter(NodeState::Running);
+    }
+
+    pub(super) fn enter(&self, state: NodeState) {
+        if self.state.send_replace(state) != state
+            && let Some(cluster) = self.cluster.upgrade()
+        {
+            cluster.node_entered(self.id, state);
+            cluster.changed.notify_waiters();
+        }
+    }
+}
+
+impl Front for Slot {
+    fn serve(
+        &self,
+        listener: Listener,
+        name: Arc<str>,
+        broker: Arc<BrokerService>,
+        bounds: Arc<Bounds>,
+        tasks: &Tasks,
+    ) {
+        let Some(cluster) = self.cluster.upgrade() else { return };
+        let service = Arc::new(SteeredService { cluster, node: self.id, broker });
+        tasks.spawn(listener.serve(name, service, bounds, tasks.clone()));
+    }
+}

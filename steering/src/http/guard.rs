@@ -1,0 +1,81 @@
+//! Who may look at a cluster, and who may steer it.
+//!
+//! | | look | steer |
+//! |---|---|---|
+//! | this machine | yes | unless `--steer off` |
+//! | another machine | yes | with `--steer all` |
+//! | anybody, if the cluster has TLS, SASL or an authorizer | as steer | as above, but only if `--steer` is given |
+//! | a web page of another site | no | no |
+
+use hyper::HeaderMap;
+use hyper::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN};
+
+use crate::cluster::route::JSON;
+use crate::cluster::{Setup, Steer};
+use crate::problem::Problem;
+
+fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
+    headers.get(name).map(|value| value.to_str().unwrap_or_default())
+}
+
+/// Refuses what a browser sends for another site. That site may have given its own name to this address.
+pub(super) fn check_page(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool) -> Result<(), Problem> {
+    let host = text(headers, &HOST).unwrap_or_default();
+    if !is_own_host(host) {
+        return Err(Problem::new(403, "use an address or a name without dots, such as localhost"));
+    }
+    let is_own = |origin: &str| origin.split_once("://").is_some_and(|(_, at)| at.eq_ignore_ascii_case(host));
+    match text(headers, &ORIGIN).is_none_or(is_own) {
+        true => Ok(()),
+        false => Err(Problem::new(403, "a web page of another site may not steer the cluster")),
+    }
+}
+
+pub(super) fn check_visitor(setup: &Setup, is_loopback: bool, is_order: bool) -> Result<(), Problem> {
+    let why = match setup.steer {
+        _ if !is_order && !setup.is_protected => return Ok(()),
+        None if setup.is_protected => {
+            "the cluster has TLS, SASL or an authorizer, and steering passes them by. Allow it with --steer loopback"
+        }
+        Some(Steer::Off) => "the cluster runs with --steer off",
+        None | Some(Steer::Loopback) if !is_loopback => "another machine may steer only with --steer all",
+        None | Some(Steer::Loopback | Steer::All) => return Ok(()),
+    };
+    Err(Problem::new(403, why))
+}
+
+/// A form of a web page cannot send this type.
+pub(super) fn check_content_type(headers: &HeaderMap) -> Result<(), Problem> {
+    let given = text(headers, &CONTENT_TYPE).and_then(|given| given.split(';').next());
+    match given.is_some_and(|given| given.trim().eq_ignore_ascii_case(JSON)) {
+        true => Ok(()),
+        false => Err(Problem::new(415, format!("send the header Content-Type: {JSON}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_may_look_and_who_may_steer() {
+        // For this machine: look, steer. Then the same for another machine.
+        for (steer, is_protected, allowed) in [
+            (None, false, [true, true, true, false]),
+            (Some(Steer::Off), false, [true, false, true, false]),
+            (Some(Steer::All), false, [true; 4]),
+            (None, true, [false; 4]),
+            (Some(Steer::Off), true, [false; 4]),
+            (Some(Steer::Loopback), true, [true, true, false, false]),
+            (Some(Steer::All), true, [true; 4]),
+        ] {
+            let setup = Setup { steer, is_protected, ..Setup::default() };
+            let asked = [(true, false), (true, true), (false, false), (false, true)];
+            assert_eq!(
+                asked.map(|(near, order)| check_visitor(&setup, near, order).is_ok()),
+                allowed,
+                "{steer:?}"
+            );
+        }
+    }
+}

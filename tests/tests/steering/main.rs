@@ -1,0 +1,19 @@
+//! A cluster of `minikafka dev` that tests steer by HTTP.
+
+// A test of both modes is a plain function, in which clippy does not see a test.
+#![allow(clippy::unwrap_used)]
+
+mod clock;
+mod disks;
+mod expect;
+mod groups;
+mod journal;
+mod leaders;
+mod links;
+mod nodes;
+mod page;
+mod readiness;
+mod rules;
+mod snapshots;
+mod topics;
+mod zookeeper_server;
