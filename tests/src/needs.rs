@@ -51,6 +51,8 @@ needs! {
     ZooKeeper = "Apache ZooKeeper",
     /// A JDK, and the brokers, clients and tools of Apache Kafka.
     Java = "Java",
+    /// The time for a JVM as a broker or a controller: `cargo xtask test --all`.
+    ApacheNode = "Apache Kafka as a node",
     /// Python, and its clients.
     Python = "Python",
     /// Node.js, and kafkajs.

@@ -66,6 +66,7 @@ impl Target {
                 command.args(words);
             }
             Target::Apache => {
+                Need::ApacheNode.require();
                 let java = jvm.words();
                 command = dying_with_the_test(&java[0]);
                 command.args(&java[1..]).arg(main_class);

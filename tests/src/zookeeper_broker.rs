@@ -20,6 +20,7 @@ pub struct ZooKeeperBroker {
 impl ZooKeeperBroker {
     /// Starts a broker with a properties file, and waits until it is ready.
     pub fn start(config: &Path) -> ZooKeeperBroker {
+        crate::needs::Need::ApacheNode.require();
         let words = java(KAFKA);
         let mut child = dying_with_the_test(&words[0])
             .args(&words[1..])

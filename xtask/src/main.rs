@@ -28,7 +28,8 @@ cargo xtask setup                     download what the tests need into target/t
 cargo xtask tidy                      formatting, lints, sizes, layers, and the links of rustdoc
 cargo xtask run [ARGUMENTS]           run a node that is not optimised: after a change, it is built in seconds
 cargo xtask check [NAME...]           tidy without rustdoc, and every test that needs only Rust; with names, only those tests
-cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Apache Kafka, the image
+cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Kafka's tools, the image
+cargo xtask test --all                also the tests beside nodes of Apache Kafka, and those of the portable node
 cargo xtask package                   write an archive with the static program to target/packages
 cargo xtask docker-test [--quick]     build the container image and test it, with compose files and test libraries
 cargo xtask docker-test --arm64       compile its program for arm64, and run it in an emulator
@@ -42,9 +43,10 @@ cargo xtask fuzz --merge [--target T]  write the smallest inputs with full cover
 cargo xtask sim [--seeds N] [--first S] [--bugs] ...   simulate clusters from seeds: `cargo xtask sim help`
 cargo xtask soak kill [--rounds N] [--first-round M] [--damage-every K]
                                       kill -9 under load, rounds M to N (0 to 1000); damage to files in one of K (5)
-cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache]
+cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache | --faults steered]
                                       clusters with killed, frozen, disconnected or full nodes: rounds M to N (0 to 200);
-                                      with `--beside apache`, one of the nodes is Apache Kafka
+                                      with `--beside apache`, one of the nodes is Apache Kafka;
+                                      with `--faults steered`, the cluster is `dev`, and steering causes the faults
 cargo xtask failover [OPTIONS]        measure how long partitions are down when nodes die, hang, return or restart
 cargo xtask bench [WHAT] [OPTIONS]    compare the speed with the floor and Apache Kafka: `cargo xtask bench --help`
 cargo xtask profile CELL [OPTIONS]    draw a flame graph of the node during a cell of the benchmark";
@@ -61,7 +63,9 @@ fn main() -> ExitCode {
             test::Builder::new(&shell).unoptimised_node().and_then(|node| shell.run(&node, words))
         }
         ["check", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Check, filters),
-        ["test", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Test, filters),
+        ["test"] => test::run(&shell, test::Scope::Test, &[]),
+        ["test", "--all"] => test::run(&shell, test::Scope::All, &[]),
+        ["test", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::All, filters),
         ["package"] => package::run(&shell),
         ["docker-test"] => docker::run(&shell, docker::Extent::Full),
         ["docker-test", "--quick"] => docker::run(&shell, docker::Extent::Quick),
@@ -80,7 +84,7 @@ fn main() -> ExitCode {
             None => return usage(),
         },
         ["soak", "chaos", options @ ..] => match chaos_options(options) {
-            Some((mode, env)) => soak_chaos(&shell, mode, &env),
+            Some((program, mode, env)) => soak_chaos(&shell, program, mode, &env),
             None => return usage(),
         },
         ["failover", words @ ..] => failover(&shell, words),
@@ -157,12 +161,13 @@ fn soak_kill(shell: &Shell, env: &[(&str, &str)]) -> Result<(), Failed> {
     test::Builder::new(shell).cargo_test(env, &["--test", "disk", "--", "--nocapture", "kill::"])
 }
 
-/// Converts the options of a soak to the mode, and to the environment variables of its test.
-fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, Vec<(&'static str, &'a str)>)> {
-    let (mut mode, mut env) = ("kraft", vec![("MINIKAFKA_CHAOS_ROUNDS", "200")]);
+/// Converts the options of a soak to the test program, the mode, and the environment variables of its test.
+fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Vec<(&'a str, &'a str)>)> {
+    let (mut program, mut mode, mut env) = ("cluster", "kraft", vec![("MINIKAFKA_CHAOS_ROUNDS", "200")]);
     for pair in words.chunks(2) {
         match *pair {
             ["--mode", chosen @ ("kraft" | "zookeeper")] => mode = chosen,
+            ["--faults", "steered"] => program = "steering",
             ["--beside", "apache"] => env.push(("MINIKAFKA_CHAOS_BESIDE_APACHE", "1")),
             ["--rounds", number] if number.parse::<u32>().is_ok() => {
                 env.push(("MINIKAFKA_CHAOS_ROUNDS", number));
@@ -173,14 +178,14 @@ fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, Vec<(&'static str, &
             _ => return None,
         }
     }
-    Some((mode, env))
+    Some((program, mode, env))
 }
 
 /// The number of a round decides its faults, so a single round can be repeated.
-fn soak_chaos(shell: &Shell, mode: &str, env: &[(&str, &str)]) -> Result<(), Failed> {
+fn soak_chaos(shell: &Shell, program: &str, mode: &str, env: &[(&str, &str)]) -> Result<(), Failed> {
     shell.build_node("release")?;
     let tests = format!("chaos::{mode}::");
-    test::Builder::new(shell).cargo_test(env, &["--test", "cluster", "--", "--nocapture", &tests])
+    test::Builder::new(shell).cargo_test(env, &["--test", program, "--", "--nocapture", &tests])
 }
 
 /// Builds the node and runs the failover measurement.

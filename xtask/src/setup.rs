@@ -27,7 +27,7 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
         Need::Python => &[("python3", "python3-venv")],
         Need::Node => &[("npm", "npm")],
         Need::Rdkafka => &[("make", "make"), ("c++", "g++"), ("/usr/include/openssl/ssl.h", "libssl-dev")],
-        Need::OpenFiles | Need::Go => &[],
+        Need::OpenFiles | Need::Go | Need::ApacheNode => &[],
     }
 }
 
@@ -137,7 +137,9 @@ fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         Need::Node => node(shell),
         Need::Go => go(shell),
         Need::Rdkafka => rust(shell),
-        Need::Linux | Need::Kcat | Need::Openssl | Need::Chromium | Need::ZooKeeper => Ok(()),
+        Need::Linux | Need::Kcat | Need::Openssl | Need::Chromium | Need::ZooKeeper | Need::ApacheNode => {
+            Ok(())
+        }
     }
 }
 

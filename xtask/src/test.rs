@@ -29,8 +29,10 @@ use crate::{cross, docker, linters, setup, tidy};
 pub(crate) enum Scope {
     /// Format, lints, and the tests that need only Rust, with a node that is not optimised.
     Check,
-    /// Everything that can be set up on this machine.
+    /// What can be set up on this machine, and fits the time of CI on two processors.
     Test,
+    /// Also the tests beside nodes of Apache Kafka, and those of a node with the feature `portable`.
+    All,
 }
 
 /// The groups that did not run, and why not.
@@ -48,17 +50,20 @@ pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), F
     let (unmet, tests) = thread::scope(|threads| {
         let unmet = threads.spawn(|| match scope {
             Scope::Check => Ok(setup::only_rust(shell)),
-            Scope::Test => shell.in_background("set-up", |shell| Ok(setup::what_it_can(shell))),
+            Scope::Test | Scope::All => shell.in_background("set-up", |shell| Ok(setup::what_it_can(shell))),
         });
         let tests = build(shell, scope, is_whole, &mut steps);
         (joined(unmet), tests)
     });
-    let (unmet, mut tests) = (unmet?, tests?);
-    if let Some((need, why)) = unmet.iter().next().filter(|_| scope == Scope::Test && is_ci()) {
+    let (mut unmet, mut tests) = (unmet?, tests?);
+    if let Some((need, why)) = unmet.iter().next().filter(|_| scope != Scope::Check && is_ci()) {
         return Err(Failed(format!(
             "with CI=true nothing may be left out, but {} is missing: {why}",
             need.name()
         )));
+    }
+    if scope == Scope::Test {
+        unmet.insert(Need::ApacheNode, "`cargo xtask test --all` runs them".to_owned());
     }
     tests.retain(|test| is_whole || filters.iter().any(|filter| test.to_string().contains(filter)));
     if tests.is_empty() {
@@ -87,7 +92,7 @@ fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> 
     let mut builder = Builder::new(shell);
     let tests = match scope {
         Scope::Check => builder.tests_with_unoptimised_node()?,
-        Scope::Test => build_for_release(shell, &mut builder, is_whole, steps)?,
+        Scope::Test | Scope::All => build_for_release(shell, &mut builder, scope, is_whole, steps)?,
     };
     let lints = match (builder.has_warned, builder.has_clippy) {
         (true, _) => Err(Failed("the build has printed warnings".to_owned())),
@@ -101,12 +106,17 @@ fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> 
 fn build_for_release(
     shell: &Shell,
     builder: &mut Builder<'_>,
+    scope: Scope,
     has_image: bool,
     steps: &mut Vec<Step>,
 ) -> Result<Vec<Test>, Failed> {
     // Other systems have only the portable way.
     let has_portable = cfg!(target_os = "linux");
-    let portable = if has_portable { builder.portable()? } else { Vec::new() };
+    let portable = match scope {
+        _ if !has_portable => Vec::new(),
+        Scope::All => builder.portable()?,
+        Scope::Check | Scope::Test => builder.portable_without_node()?,
+    };
     let node = shell.build_node("release")?;
     let mut tests = thread::scope(|threads| {
         let image = has_image.then(|| {
@@ -116,10 +126,10 @@ fn build_for_release(
         steps.extend(image.map(|image| ("the container image", joined(image))));
         tests
     })?;
-    if has_portable {
+    if has_portable && scope == Scope::All {
         tests.extend(programs::with_portable_node(shell, &tests)?);
-        tests.extend(portable);
     }
+    tests.extend(portable);
     Ok(tests)
 }
 
@@ -128,7 +138,7 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     let shell = shell.at_lowest_priority();
     let doc_tests = |shell: &Shell| Builder::new(shell).cargo_test(&[], &["-q", "--doc"]);
     let mut steps = vec![("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None))];
-    if scope == Scope::Test {
+    if scope != Scope::Check {
         steps.push(("shellcheck and javac -Xlint", shell.in_background("linters", linters::run)));
         let types = shell.in_background("cross", |shell| match cross::setup(shell) {
             Ok(()) => cross::run(shell).map(|()| None),
@@ -152,7 +162,7 @@ fn conclude(
     for (test, _) in tests.iter().zip(outcomes).filter(|(_, outcome)| **outcome == Outcome::Failed) {
         failures.push(test.to_string());
     }
-    let is_told = |need: Need| scope == Scope::Test && count(Outcome::LeftOut(need)) > 0;
+    let is_told = |need: Need| scope != Scope::Check && count(Outcome::LeftOut(need)) > 0;
     for (need, why) in unmet.iter().filter(|(need, _)| is_told(**need)) {
         let group = format!("the tests that need {} ({})", need.name(), count(Outcome::LeftOut(*need)));
         left_out.insert(group, why.clone());

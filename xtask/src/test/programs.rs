@@ -93,6 +93,13 @@ impl<'a> Builder<'a> {
             .collect())
     }
 
+    /// Builds only the tests of the log and the network with that feature. The crates above them are not compiled again.
+    pub(super) fn portable_without_node(&mut self) -> Result<Vec<Test>, Failed> {
+        let words = ["build", "--features", "minikafka-node/portable", "--test", "log", "--test", "net"];
+        let programs = self.compile(&words)?;
+        Ok(list(self.shell, &programs)?.into_iter().map(|test| Test { is_portable: true, ..test }).collect())
+    }
+
     /// Builds all tests and examples, and a node for them that is not optimised. After a small change, that takes seconds.
     pub(super) fn tests_with_unoptimised_node(&mut self) -> Result<Vec<Test>, Failed> {
         let node = unoptimised_node(self.shell);
