@@ -291,9 +291,10 @@ macro_rules! nullable_struct {
                 form: $crate::wire::Form,
                 input: &mut $crate::wire::Reader<'_>,
             ) -> Result<Self, $crate::wire::DecodeError> {
+                // The guard looks into the struct only after a 1. No other byte may lead past it.
                 match i8::take(form, input)? {
-                    ..0 => Ok(None),
-                    _ => <$type>::take(form, input).map(Some),
+                    1 => <$type>::take(form, input).map(Some),
+                    _ => Ok(None),
                 }
             }
 

@@ -121,3 +121,22 @@ message! {
 }
 
 nullable_struct!(Topology);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::{Form, Reader, Wire};
+
+    #[test]
+    fn what_the_guard_takes_for_null_is_not_decoded() {
+        for first in [0xff, 0, 2] {
+            let bytes = [first, 0, 0, 0, 0, 1, 0];
+            let mut input = Reader::new(&bytes);
+            assert_eq!(
+                Option::<Topology>::take(Form { version: 0, flexible: true }, &mut input).unwrap(),
+                None
+            );
+            assert_eq!(input.left(), bytes.len() - 1);
+        }
+    }
+}
