@@ -24,10 +24,10 @@ use protocol::batch;
 use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 
-use crate::cluster::{Cluster, Layout, PartitionView, Role, text};
+use crate::cluster::{Cluster, Layout, PartitionView, Role, log_bytes, partition_view, text};
 use crate::history::{Chain, Event, History, Limits, Place, now, violations};
 use crate::network::Network;
-use crate::node::{Node, PATIENCE, Target};
+use crate::node::PATIENCE;
 use crate::random::Random;
 use crate::setup;
 use crate::wire::{Wire, name};
@@ -42,17 +42,20 @@ pub mod plan;
 pub mod producer;
 pub mod reader;
 pub mod sharers;
+pub mod stage;
+pub mod steered;
 pub mod successors;
 
 use breaker::Breaker;
 use directory::Addresses;
 use foreign::Foreign;
 use library::Work;
-use observer::Asked;
 use plan::{Step, plan};
 use producer::{Care, Producer};
 use reader::{Ends, Reader, latest, read_whole};
 use sharers::Sharers;
+use stage::Stage;
+use steered::SteeredStage;
 
 /// Three nodes, each both controller and broker.
 pub const COMBINED: &[Role] = &[Role::Combined; 3];
@@ -112,7 +115,9 @@ pub struct Run {
     seed: u64,
     // Dropped before the nodes end. Otherwise this client reports errors about their end.
     foreign: Foreign,
-    breaker: Breaker,
+    stage: Box<dyn Stage>,
+    /// The options of `cargo xtask soak chaos` that choose this kind of cluster.
+    options: &'static str,
     brokers: Addresses,
     /// Number, topic and history of each round so far.
     rounds: Vec<(u64, String, History)>,
@@ -149,9 +154,17 @@ impl Run {
         breaker.cluster.format();
         breaker.cluster.start_all();
         println!("{} nodes after {:?}", roles.len(), started.elapsed());
-        let address = |id: usize| (id, breaker.cluster.node(id).bootstrap());
-        let brokers: Addresses = breaker.brokers().into_iter().map(address).collect();
-        Run { seed, foreign: Foreign::start(&brokers), breaker, brokers, rounds: Vec::new() }
+        Run::on(Box::new(breaker), seed, "")
+    }
+
+    /// Starts `minikafka dev` with the options of a mode. Its faults are steered.
+    pub fn steered(seed: u64, mode: &[&str]) -> Run {
+        Run::on(Box::new(SteeredStage::start(mode, SETTINGS)), seed, " --faults steered")
+    }
+
+    fn on(stage: Box<dyn Stage>, seed: u64, options: &'static str) -> Run {
+        let brokers = stage.addresses();
+        Run { seed, foreign: Foreign::start(&brokers), stage, options, brokers, rounds: Vec::new() }
     }
 
     /// Runs one round. A failure panics with the violations and the command to repeat the round.
@@ -180,17 +193,7 @@ impl Run {
             self.judge(round, &topic, &history, &[]);
         }
         let started = Instant::now();
-        let nodes = &mut self.breaker.cluster.nodes;
-        // Apache Kafka needs a controller for its shutdown, so it ends before the others.
-        for is_first in [true, false] {
-            let mut ending: Vec<&mut Node> =
-                nodes.iter_mut().filter(|node| (node.target() == Target::Apache) == is_first).collect();
-            ending.iter_mut().for_each(|node| node.terminate());
-            for node in ending {
-                let code = node.wait_end();
-                assert!(matches!(code, Some(0 | 143)), "{code:?}; last lines:\n{}", node.output().tail());
-            }
-        }
+        self.stage.stop_all();
         println!("stopped after {:?}", started.elapsed());
     }
 
@@ -220,16 +223,22 @@ impl Run {
 
     /// Whether the clients beside the topic of a round run. Apache Kafka does not keep their rules.
     fn is_all_ours(&self) -> bool {
-        self.breaker.cluster.nodes.iter().all(|node| node.target() == Target::Ours)
+        !self.brokers.iter().any(|(id, _)| self.stage.is_apache(*id))
     }
 
     fn create(&mut self, topic: &str, history: &History) {
         self.create_topic(topic, PARTITIONS, &[("segment.ms", "400")]);
         for partition in 0..PARTITIONS {
             let broker = self.brokers[0].0;
-            let view =
-                self.breaker.cluster.wait_partition(broker, topic, partition, |view| view.isr.len() == 3);
-            let (place, leader) = (Place::new(topic, partition), view.leader.unwrap_or_default());
+            let (place, deadline) = (Place::new(topic, partition), Instant::now() + PATIENCE);
+            let view = loop {
+                match self.view(broker, &place) {
+                    Some(view) if view.isr.len() == 3 => break view,
+                    view => assert!(Instant::now() < deadline, "{topic}-{partition} stays {view:?}"),
+                }
+                std::thread::sleep(LOOK_AGAIN);
+            };
+            let leader = view.leader.unwrap_or_default();
             history.add(Event::Led { at: now(), observer: broker, place, epoch: view.epoch, leader });
         }
     }
@@ -246,10 +255,10 @@ impl Run {
         let (writing_ends, watching_ends, ends) =
             (AtomicBool::new(false), AtomicBool::new(false), Ends::default());
         let brokers = &self.brokers.clone();
-        let nodes = self.nodes();
+        let nodes = self.stage.nodes();
         self.foreign.begin(topic, PARTITIONS);
         // ZooKeeper mode has only classic groups.
-        let is_classic = round.is_multiple_of(2) || self.breaker.cluster.has_zookeeper();
+        let is_classic = round.is_multiple_of(2) || self.stage.has_zookeeper();
         let protocol = if is_classic { "classic" } else { "consumer" };
         let mut recovered = Duration::ZERO;
         let beside = self.clients_beside(topic, history, random);
@@ -307,7 +316,7 @@ impl Run {
             add(format!("replaced-{topic}"), successors::replace_topic);
         }
         // ZooKeeper mode has no share groups.
-        if self.is_all_ours() && !self.breaker.cluster.has_zookeeper() {
+        if self.is_all_ours() && !self.stage.has_zookeeper() {
             let shared = format!("shared-{topic}");
             self.create_topic(&shared, 1, &[]);
             add(shared, |brokers, topic, history, random, stop| {
@@ -317,35 +326,19 @@ impl Run {
         clients
     }
 
-    /// All nodes, with the port for clients or else that for controllers.
-    fn nodes(&self) -> Vec<Asked> {
-        let cluster = &self.breaker.cluster;
-        let asked = |id: usize| {
-            let is_broker = self.brokers.iter().any(|(broker, _)| *broker == id);
-            let mut address = cluster.node(id).bootstrap();
-            if !is_broker {
-                let host = address.split(':').next().unwrap_or_default();
-                address = format!("{host}:{}", cluster.node(id).controller_port());
-            }
-            Asked { id, address, is_broker, is_in_quorum: !cluster.has_zookeeper() }
-        };
-        (1..=cluster.nodes.len()).map(asked).collect()
-    }
-
     fn break_and_mend(&mut self, steps: &[Step], topic: &str, history: &History) {
         for (index, step) in steps.iter().enumerate() {
             std::thread::sleep(Duration::from_millis(step.after_ms));
             if step.mend_before {
-                self.breaker.mend(history);
+                self.stage.repair(history);
                 std::thread::sleep(Duration::from_millis(step.after_ms));
             }
-            let hits = self.breaker.break_it(step, topic, history);
-            println!("    {:?} {hits:?} for {} ms", self.breaker.possible(step.kind), step.lasts_ms);
+            println!("    {} for {} ms", self.stage.cause(step, topic, history), step.lasts_ms);
             let is_last = index + 1 == steps.len();
             let waits = if is_last || steps[index + 1].mend_before { step.lasts_ms } else { 0 };
             std::thread::sleep(Duration::from_millis(waits));
         }
-        self.breaker.mend(history);
+        self.stage.repair(history);
         history.add(Event::Healed { at: now() });
     }
 
@@ -373,21 +366,24 @@ impl Run {
             std::thread::sleep(LOOK_AGAIN);
         }
         let recovered = started.elapsed();
-        self.breaker.wait_ready(history);
-        self.breaker.note_ends(history);
+        self.stage.check_nodes(history);
         recovered
+    }
+
+    fn connect(&self, broker: usize, limit: Duration) -> Option<Wire> {
+        let (_, address) = self.brokers.iter().find(|(id, _)| *id == broker)?;
+        Wire::connect_within(address, limit, limit).ok()
+    }
+
+    /// A partition in the metadata of a broker.
+    fn view(&self, broker: usize, place: &Place) -> Option<PartitionView> {
+        partition_view(&mut self.connect(broker, Duration::from_millis(500))?, &place.topic, place.partition)
     }
 
     /// Whether all brokers report all replicas as in sync.
     fn is_in_sync(&self, place: &Place) -> bool {
-        let view = |broker: usize| -> Option<PartitionView> {
-            let (_, address) = self.brokers.iter().find(|(id, _)| *id == broker)?;
-            let limit = Duration::from_millis(500);
-            let mut wire = Wire::connect_within(address, limit, limit).ok()?;
-            crate::cluster::partition_view(&mut wire, &place.topic, place.partition)
-        };
         let is_full = |view: PartitionView| view.leader.is_some() && view.isr.len() == 3;
-        self.brokers.iter().all(|(broker, _)| view(*broker).is_some_and(is_full))
+        self.brokers.iter().all(|(broker, _)| self.view(*broker, place).is_some_and(is_full))
     }
 
     /// The end offsets of the partitions, from their leaders.
@@ -395,10 +391,10 @@ impl Run {
         let end = |partition| {
             let deadline = Instant::now() + PATIENCE;
             loop {
-                let view = self.breaker.cluster.partition(self.brokers[0].0, topic, partition);
+                let view = self.view(self.brokers[0].0, &Place::new(topic, partition));
                 let leader = view.and_then(|view| Some((view.leader?, view.epoch)));
                 let asked = leader.and_then(|(leader, epoch)| {
-                    let mut wire = Wire::connect(&self.breaker.cluster.node(leader).bootstrap()).ok()?;
+                    let mut wire = self.connect(leader, PATIENCE)?;
                     latest(&mut wire, &Place::new(topic, partition), epoch, 0).ok()
                 });
                 if let Some(end) = asked {
@@ -432,7 +428,7 @@ impl Run {
     fn copy(&self, place: &Place, history: &History) {
         let deadline = Instant::now() + Duration::from_secs(20);
         let copies = || -> Vec<(usize, Chain)> {
-            let chain = |id| chain(&self.breaker.cluster.log_bytes(id, &place.topic, place.partition));
+            let chain = |id| chain(&log_bytes(&self.stage.data(id), &place.topic, place.partition));
             self.brokers.iter().map(|(id, _)| (*id, chain(*id))).collect()
         };
         let mut found = copies();
@@ -450,7 +446,7 @@ impl Run {
         let mut events = history.events();
         for event in &mut events {
             if let Event::Polled { source: Some(node), high_watermark, .. } = event
-                && self.breaker.cluster.node(*node).target() == Target::Apache
+                && self.stage.is_apache(*node)
             {
                 // Apache Kafka reads the records after the high watermark that it tells.
                 *high_watermark = None;
@@ -463,14 +459,15 @@ impl Run {
         }
         let path = self.keep(topic, history);
         let shown = found.iter().take(SHOWN).map(String::as_str).collect::<Vec<_>>().join("\n");
-        let mode = if self.breaker.cluster.has_zookeeper() { " --mode zookeeper" } else { "" };
+        let mode = if self.stage.has_zookeeper() { " --mode zookeeper" } else { "" };
         panic!(
             "round {round}: {} violations\n{shown}\nhistory and output of the nodes: {}\n\
-             replay: MINIKAFKA_SEED={} cargo xtask soak chaos --rounds {} --first-round {round}{mode}",
+             replay: MINIKAFKA_SEED={} cargo xtask soak chaos --rounds {} --first-round {round}{mode}{}",
             found.len(),
             path.display(),
             self.seed,
             round + 1,
+            self.options,
         );
     }
 
@@ -480,9 +477,9 @@ impl Run {
         fs::create_dir_all(&dir).expect("a directory for the history");
         let file = fs::File::create(dir.join("history")).expect("a file for the history");
         history.write(&mut std::io::BufWriter::new(file)).expect("the history can be written");
-        for (id, node) in (1..).zip(&self.breaker.cluster.nodes) {
+        for (id, output) in (1..).zip(self.stage.outputs()) {
             let path = dir.join(format!("node-{id}.log"));
-            fs::write(path, node.output().text(0)).expect("the output can be written");
+            fs::write(path, output).expect("the output can be written");
         }
         dir
     }

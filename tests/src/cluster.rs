@@ -436,13 +436,17 @@ impl Cluster {
 
     /// All segments of the partition's log on one node, joined together.
     pub fn log_bytes(&self, id: usize, topic: &str, index: i32) -> Vec<u8> {
-        let dir = self.node(id).data().join(format!("{topic}-{index}"));
-        let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
-        let mut segments: Vec<_> =
-            entries.filter(|path| path.extension().is_some_and(|e| e == "log")).collect();
-        segments.sort();
-        segments.iter().flat_map(|path| std::fs::read(path).unwrap_or_default()).collect()
+        log_bytes(&self.node(id).data(), topic, index)
     }
+}
+
+/// The bytes of all segments of a partition in this log directory.
+pub fn log_bytes(data: &std::path::Path, topic: &str, index: i32) -> Vec<u8> {
+    let dir = data.join(format!("{topic}-{index}"));
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    let mut segments: Vec<_> = entries.filter(|path| path.extension().is_some_and(|e| e == "log")).collect();
+    segments.sort();
+    segments.iter().flat_map(|path| std::fs::read(path).unwrap_or_default()).collect()
 }
 
 /// The partition in the metadata of the connected broker; `None` if the broker does not know it or does not answer.

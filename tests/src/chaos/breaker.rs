@@ -17,7 +17,7 @@ use crate::random::Random;
 use crate::wire::Wire;
 
 /// Texts that a node must never print, whatever the fault.
-const COMPLAINTS: [&str; 2] = ["panicked", "what the leader sent cannot be appended"];
+pub(super) const COMPLAINTS: [&str; 2] = ["panicked", "what the leader sent cannot be appended"];
 const FILLER: &str = "filler";
 /// Size of a node's disk, in MiB.
 const DISK_MIB: u32 = 96;

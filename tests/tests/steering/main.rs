@@ -3,6 +3,7 @@
 // A test of both modes is a plain function, in which clippy does not see a test.
 #![allow(clippy::unwrap_used)]
 
+mod chaos;
 mod clock;
 mod disks;
 mod expect;
@@ -14,6 +15,7 @@ mod nodes;
 mod page;
 mod readiness;
 mod rules;
+mod situations;
 mod snapshots;
 mod topics;
 mod zookeeper_server;
