@@ -2,7 +2,9 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+pub mod journal;
 pub mod refusals;
+pub mod selector;
 
 use std::sync::Arc;
 

@@ -523,6 +523,10 @@ impl<S: Service> Connection<S> {
                 RequestOutcome::Early(wait) => {
                     self.read.put_back(size);
                     self.hold(wait);
+                    if let Some(Parked::Pending(_, kept)) = self.parked.back_mut() {
+                        // The service may want to know if the peer leaves meanwhile.
+                        kept.wait = self.service.kept(&mut self.session).wait;
+                    }
                     return Ok(false);
                 }
                 RequestOutcome::Pending(answer) => self.park(answer),

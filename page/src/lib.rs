@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 
 pub use http::{answer, response};
 use timeline::Timeline;
+pub use timeline::told;
 
 /// How long the page waits for an answer of the cluster.
 const PATIENCE_MS: &str = "3000";

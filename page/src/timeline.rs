@@ -1,16 +1,16 @@
-//! What happened in the cluster, in words: brokers that come and go, elections, and topics.
+//! What happened in the cluster, in words: brokers that come and go, elections, ISRs and topics.
 
 use std::collections::VecDeque;
 
 use metadata::delta::MetadataDelta;
-use metadata::image::{BrokerRegistration, MetadataImage};
+use metadata::image::BrokerRegistration;
 use metadata::partition::PartitionRegistration;
 use serde::Serialize;
 
 /// The number of events that are kept.
 const EVENTS: usize = 200;
-/// If one change moves more leaders than this, only their number is told.
-const FEW_LEADERS: usize = 5;
+/// If one change has the same kind of news of more partitions than this, only their number is told.
+const FEW_PARTITIONS: usize = 5;
 
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -32,10 +32,6 @@ pub(crate) struct Timeline {
 
 impl Timeline {
     pub(crate) fn note(&mut self, now_ms: i64, delta: &MetadataDelta) {
-        // The first change has everything that was there before the process.
-        if delta.before().cluster.brokers.is_empty() && delta.before().topics.iter().next().is_none() {
-            return;
-        }
         for (kind, text) in told(delta) {
             self.events.push_back(Event { number: self.next, at: now_ms, kind, text });
             self.next += 1;
@@ -49,10 +45,14 @@ impl Timeline {
     }
 }
 
-/// The events of one change.
-fn told(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
+/// The kind and the text of each event in one change.
+pub fn told(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
     let (before, after) = (delta.before(), delta.after());
     let mut told = Vec::new();
+    // The first change has everything that was there before the process.
+    if before.cluster.brokers.is_empty() && before.topics.iter().next().is_none() {
+        return told;
+    }
     for id in &delta.changes.brokers {
         let news = broker_news(before.cluster.broker(*id), after.cluster.broker(*id));
         told.extend(news.map(|news| ("broker", format!("Broker {id} {news}"))));
@@ -63,10 +63,12 @@ fn told(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
     for topic in delta.changes.topics_created.iter().filter_map(|id| after.topics.by_id(*id)) {
         told.push(("topic", format!("Topic {} was created", topic.name)));
     }
-    let leaders = leader_news(delta, before, after);
-    match leaders.len() {
-        0..=FEW_LEADERS => told.extend(leaders.into_iter().map(|news| ("leader", news))),
-        many => told.push(("leader", format!("{many} partitions changed their leaders"))),
+    for (kind, what, news) in [("leader", "leaders", leader_news as News), ("isr", "ISRs", isr_news)] {
+        let news = partition_news(delta, news);
+        match news.len() {
+            0..=FEW_PARTITIONS => told.extend(news.into_iter().map(|news| (kind, news))),
+            many => told.push((kind, format!("{many} partitions changed their {what}"))),
+        }
     }
     told
 }
@@ -84,24 +86,39 @@ fn broker_news(was: Option<&BrokerRegistration>, is: Option<&BrokerRegistration>
     }
 }
 
-fn leader_news(delta: &MetadataDelta, before: &MetadataImage, after: &MetadataImage) -> Vec<String> {
-    let mut news = Vec::new();
+/// Tells a change of a partition. It takes the topic, the index, the old state and the new one.
+type News = fn(&str, i32, &PartitionRegistration, &PartitionRegistration) -> Option<String>;
+
+fn leader_news(
+    topic: &str,
+    index: i32,
+    was: &PartitionRegistration,
+    is: &PartitionRegistration,
+) -> Option<String> {
+    (was.leader != is.leader).then(|| match is.leader {
+        ..0 => format!("{topic}-{index} has no leader"),
+        leader => format!("Broker {leader} leads {topic}-{index}"),
+    })
+}
+
+fn isr_news(
+    topic: &str,
+    index: i32,
+    was: &PartitionRegistration,
+    is: &PartitionRegistration,
+) -> Option<String> {
+    (was.isr != is.isr).then(|| format!("The ISR of {topic}-{index} is {:?}", is.isr))
+}
+
+fn partition_news(delta: &MetadataDelta, news: News) -> Vec<String> {
+    let mut all = Vec::new();
     for (topic, partitions) in &delta.changes.partitions {
-        let (Some(was), Some(is)) = (before.topics.by_id(*topic), after.topics.by_id(*topic)) else {
-            continue;
-        };
-        for partition in partitions {
-            let of = |registration: Option<&PartitionRegistration>| registration.map(|r| r.leader);
-            match (of(was.partition(*partition)), of(is.partition(*partition))) {
-                (Some(old), Some(new)) if old != new && new < 0 => {
-                    news.push(format!("{}-{partition} has no leader", is.name));
-                }
-                (Some(old), Some(new)) if old != new => {
-                    news.push(format!("Broker {new} leads {}-{partition}", is.name));
-                }
-                _ => {}
-            }
+        if let (Some(was), Some(is)) =
+            (delta.before().topics.by_id(*topic), delta.after().topics.by_id(*topic))
+        {
+            let news = |index: &i32| news(&is.name, *index, was.partition(*index)?, is.partition(*index)?);
+            all.extend(partitions.iter().filter_map(news));
         }
     }
-    news
+    all
 }

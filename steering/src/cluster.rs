@@ -110,7 +110,7 @@ pub struct Cluster {
     /// Held while nodes start or end, so that one order does not cross another.
     turn: Mutex<()>,
     /// Notified whenever something has happened that a test may wait for.
-    changed: Notify,
+    changed: Arc<Notify>,
     /// Once a test has given a node or a disk a fault, a node that fails no longer ends the cluster.
     has_faults: AtomicBool,
     /// Why the cluster must end.
@@ -118,7 +118,7 @@ pub struct Cluster {
 
     rules: rules::Rules,
 
-    journal: journal::Journal,
+    journal: Arc<broker::journal::Journal>,
 
     events: events::Events,
 
@@ -141,6 +141,7 @@ impl Site for Visits {
 
 impl Cluster {
     pub(crate) fn new(setup: Setup, runtime: Handle, visits: mpsc::Sender<Visit>) -> Arc<Self> {
+        let changed = Arc::new(Notify::new());
         Arc::new_cyclic(|cluster: &Weak<Self>| Self {
             slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
             page: Page::new(&setup.host),
@@ -150,11 +151,11 @@ impl Cluster {
             launcher: OnceLock::new(),
             is_ended: AtomicBool::new(false),
             turn: Mutex::default(),
-            changed: Notify::new(),
+            changed: changed.clone(),
             has_faults: AtomicBool::new(false),
             failure: watch::Sender::default(),
             rules: rules::Rules::default(),
-            journal: journal::Journal::default(),
+            journal: broker::journal::Journal::new(changed),
             events: events::Events::default(),
             links: links::Links::default(),
             clock: clock::Clock::default(),

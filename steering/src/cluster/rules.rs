@@ -1,10 +1,218 @@
-//! To be written.
+//! Rules: faults for the requests that match. This module has the list; [`effect`] does what a rule says.
+//!
+//! Invariants: a request is matched once, when it arrives, and the first rule that takes it wins. A rule that is deleted keeps
+//! no request waiting.
 
-use super::route::Route;
+mod effect;
+mod rule;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use broker::selector::{Asked, Selector};
+use hyper::Method;
+use parking_lot::Mutex;
+use protocol::versions::ApiKey;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+pub(super) use self::effect::Requester;
+use self::rule::ActiveRule;
+pub use self::rule::{At, Rule, RuleView, Then};
+use super::Cluster;
+use super::route::{NoParameters, Route};
+use crate::problem::Problem;
+
+/// The most rules at the same time.
+const RULES_MAX: usize = 1000;
+/// How long a new rule waits for the fetches that were parked before it. One may be stuck behind a slow client or disk.
+const HURRY_PATIENCE: Duration = Duration::from_secs(2);
+/// Requests of these APIs name topics that do not exist yet.
+const CREATING: [i16; 2] = [ApiKey::CREATE_TOPICS, ApiKey::METADATA];
+
+/// The rules, in the order in which they are tried.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct RuleList {
+    /// A rule that is used up stays until it is deleted.
+    pub rules: Vec<RuleView>,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+struct RulePath {
+    /// The id of the rule, such as `r1`.
+    rule: String,
+}
 
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![
+        Route::new((Method::GET, "/v1/rules"), "The rules", |cluster, _: NoParameters| async move {
+            Ok(cluster.rules())
+        }),
+        Route::with_body(
+            (Method::POST, "/v1/rules"),
+            "Add a fault for requests",
+            |cluster, _: NoParameters, rule: Rule| async move { cluster.add_rule(rule).await },
+        ),
+        Route::new(
+            (Method::DELETE, "/v1/rules"),
+            "Delete all rules",
+            |cluster, _: NoParameters| async move { Ok(cluster.delete_rules()) },
+        ),
+        Route::new((Method::GET, "/v1/rules/{rule}"), "A rule", |cluster, path: RulePath| async move {
+            cluster.rule(&path.rule)
+        }),
+        Route::new(
+            (Method::DELETE, "/v1/rules/{rule}"),
+            "Delete a rule, and release the requests that it holds",
+            |cluster, path: RulePath| async move { cluster.delete_rule(&path.rule) },
+        ),
+    ]
 }
 
 #[derive(Default)]
-pub(super) struct Rules {}
+pub(super) struct Rules {
+    /// Spares requests the lock while there is no rule.
+    has_any: AtomicBool,
+    list: Mutex<List>,
+}
+
+#[derive(Default)]
+struct List {
+    /// Requests are matched against a copy, because that may have to decode them.
+    rules: Arc<Vec<Arc<ActiveRule>>>,
+    last_number: u64,
+}
+
+impl Rules {
+    fn all(&self) -> Arc<Vec<Arc<ActiveRule>>> {
+        self.list.lock().rules.clone()
+    }
+
+    fn change<T>(&self, change: impl FnOnce(&mut Vec<Arc<ActiveRule>>, &mut u64) -> T) -> T {
+        let list = &mut *self.list.lock();
+        let changed = change(Arc::make_mut(&mut list.rules), &mut list.last_number);
+        self.has_any.store(!list.rules.is_empty(), Ordering::SeqCst);
+        changed
+    }
+
+    /// The first rule that takes a request.
+    fn take(&self, asked: Asked<'_>, is_between: bool) -> Option<Arc<ActiveRule>> {
+        self.all().iter().find(|rule| rule.takes(asked, is_between)).cloned()
+    }
+}
+
+impl Cluster {
+    /// All rules.
+    pub fn rules(&self) -> RuleList {
+        RuleList { rules: self.rules.all().iter().map(|rule| rule.view()).collect() }
+    }
+
+    /// The rule with this id.
+    pub fn rule(&self, id: &str) -> Result<RuleView, Problem> {
+        let rules = self.rules.all();
+        Ok(rules[place_of(&rules, id)?].view())
+    }
+
+    /// How often the rule with this id has fired.
+    pub fn rule_hits(&self, id: &str) -> Result<u64, Problem> {
+        Ok(self.rule(id)?.hits)
+    }
+
+    /// Adds a rule behind the others.
+    pub async fn add_rule(&self, rule: Rule) -> Result<RuleView, Problem> {
+        let in_when = |problem: Problem| Problem {
+            field: problem.field.map(|field| format!("when.{field}")),
+            ..problem
+        };
+        let selector = rule.when.selector().map_err(in_when)?;
+        let effect = rule.effect()?;
+        self.check_selector(&selector).map_err(in_when)?;
+        let added = self.rules.change(|rules, last_number| {
+            if rules.len() >= RULES_MAX {
+                return Err(Problem::conflict(format!("there are {RULES_MAX} rules; delete some")));
+            }
+            *last_number += 1;
+            let added = Arc::new(ActiveRule::new(*last_number, rule, selector, effect));
+            let text = serde_json::to_string(&added.rule).unwrap_or_default();
+            self.note_event(format!("Rule {} was added: {text}", added.id));
+            rules.push(added.clone());
+            Ok(added)
+        })?;
+        let view = added.view();
+        if !added.rule.between {
+            self.hurry_fetches(&added.selector).await;
+        }
+        Ok(view)
+    }
+
+    /// Deletes a rule, and returns it. The requests that it holds or delays go on.
+    pub fn delete_rule(&self, id: &str) -> Result<RuleView, Problem> {
+        let rule = self.rules.change(|rules, _| Ok::<_, Problem>(rules.remove(place_of(rules, id)?)))?;
+        Ok(self.end_rule(&rule))
+    }
+
+    /// Deletes all rules, and returns them.
+    pub fn delete_rules(&self) -> RuleList {
+        let rules = self.rules.change(|rules, _| std::mem::take(rules));
+        RuleList { rules: rules.iter().map(|rule| self.end_rule(rule)).collect() }
+    }
+
+    /// Deletes all rules. The next one is `r1` again.
+    pub fn reset_rules(&self) {
+        let rules = self.rules.change(|rules, last_number| {
+            *last_number = 0;
+            std::mem::take(rules)
+        });
+        rules.iter().for_each(|rule| _ = self.end_rule(rule));
+    }
+
+    fn end_rule(&self, rule: &ActiveRule) -> RuleView {
+        rule.deleted.cancel();
+        let view = rule.view();
+        self.note_event(format!("Rule {} was deleted (hits: {})", view.id, view.hits));
+        view
+    }
+
+    /// Refuses conditions that no request can meet: the test would pass for nothing.
+    fn check_selector(&self, selector: &Selector) -> Result<(), Problem> {
+        selector.node.map(|node| self.slot(node)).transpose()?;
+        let apis = selector.apis.as_deref();
+        if selector.group.is_some()
+            && let Some([ApiKey::PRODUCE | ApiKey::FETCH | ApiKey::LIST_OFFSETS | ApiKey::METADATA]) = apis
+        {
+            return Err(Problem::invalid("group", "a request of this API names no group; select its client"));
+        }
+        match &selector.topic {
+            Some(topic) if !apis.is_some_and(|apis| apis.iter().any(|api| CREATING.contains(api))) => {
+                self.check_topic_pattern(&topic.0, selector.partition)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Answers the parked fetches that a new rule would have matched. Otherwise they would carry the next records past it.
+    async fn hurry_fetches(&self, selector: &Selector) {
+        let running: Vec<i32> = self.brokers().map(|(slot, _)| slot.id()).collect();
+        let hurried = self.journal.hurry(selector, &running);
+        let answered = async {
+            loop {
+                let changed = self.changed.notified();
+                if !self.journal.has_waiting(&hurried) {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        let _ = tokio::time::timeout(HURRY_PATIENCE, answered).await;
+    }
+}
+
+fn place_of(rules: &[Arc<ActiveRule>], id: &str) -> Result<usize, Problem> {
+    rules.iter().position(|rule| rule.id == id).ok_or_else(|| {
+        let newest: Vec<&str> = rules.iter().rev().take(10).map(|rule| rule.id.as_str()).collect();
+        let id = &id[..id.floor_char_boundary(32)];
+        Problem::not_found("rule", format!("there is no rule {id}; the newest rules are {newest:?}"))
+    })
+}

@@ -10,6 +10,7 @@ use protocol::Principal;
 use tokio::time::Instant;
 
 use super::Cluster;
+use super::rules::Requester;
 
 /// The service of one listener, for one run of its node.
 pub(super) struct SteeredService {
@@ -25,6 +26,8 @@ pub(super) struct SteeredConnection {
     ends: (SocketAddr, SocketAddr),
     /// The node that has opened the connection, or `None` for a client. Known from the first request on.
     from: Option<Option<i32>>,
+    /// Rules and the journal. Made for the first request too.
+    requester: Option<Requester>,
 }
 
 impl SteeredConnection {
@@ -35,7 +38,8 @@ impl SteeredConnection {
 
 impl Reception for SteeredService {
     fn open(&self, info: &ConnectionInfo) -> SteeredConnection {
-        SteeredConnection { broker: self.broker.open(info), ends: (info.peer, info.local), from: None }
+        let (broker, ends) = (self.broker.open(info), (info.peer, info.local));
+        SteeredConnection { broker, ends, from: None, requester: None }
     }
 
     fn logged_in(&self, connection: &mut SteeredConnection, principal: &Arc<Principal>) {
@@ -53,9 +57,8 @@ impl Service for SteeredService {
     fn call(&self, connection: &mut SteeredConnection, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
         let from = connection.from();
 
-        let _ = (&self.cluster, self.node, from);
-
-        self.broker.call(&mut connection.broker, frame, out)
+        let first = || Requester::new(self.cluster.clone(), self.broker.clone(), self.node, from);
+        connection.requester.get_or_insert_with(first).call(&mut connection.broker, frame, out)
     }
 
     fn may_overtake(&self, frame: &[u8]) -> bool {
@@ -63,7 +66,11 @@ impl Service for SteeredService {
     }
 
     fn kept(&self, connection: &mut SteeredConnection) -> Kept {
-        self.broker.kept(&mut connection.broker)
+        let kept = self.broker.kept(&mut connection.broker);
+        match &connection.requester {
+            Some(requester) => requester.kept(kept),
+            None => kept,
+        }
     }
 
     fn is_turn_over(&self, connection: &SteeredConnection) -> bool {

@@ -1,1 +1,278 @@
-//! To be written.
+//! Rules: errors, delays, holds, closed connections and throttling.
+
+mod every_api;
+
+use std::time::{Duration, Instant};
+
+use client::{Client, Record};
+use minikafka_tests::node::PATIENCE;
+use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::{Wire, batch, name, produce_request};
+use protocol::ErrorCode;
+use protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
+use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use protocol::messages::{BrokerId, CreateTopicsRequest, FetchRequest, MetadataRequest};
+use serde_json::{Value, json};
+
+minikafka_tests::steered_in_both_modes!(
+    every_api_answers_each_fault,
+    errors_are_counted_and_the_first_rule_wins,
+    the_answer_comes_after_the_replication,
+    a_lost_response_gives_one_copy_with_idempotence_and_two_without,
+);
+
+/// Long enough for a response that must not come.
+const SILENCE: Duration = Duration::from_millis(50);
+
+pub(crate) fn wire(kafka: &Steered, node: i64) -> Wire {
+    Wire::connect(kafka.address(node)).expect("it listens")
+}
+
+/// Creates a topic of two partitions with these replicas. Node 1 leads both.
+pub(crate) fn create(kafka: &Steered, topic: &str, replicas: i32) {
+    let partition = |index| {
+        let brokers = (1..=replicas).map(BrokerId).collect();
+        CreatableReplicaAssignment::default().with_partition_index(index).with_broker_ids(brokers)
+    };
+    let topic = CreatableTopic::default()
+        .with_name(name(topic))
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_assignments(vec![partition(0), partition(1)]);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(30_000);
+    let controller = until(kafka, "cluster", |cluster| cluster["controller"].is_i64())["controller"].as_i64();
+    assert_eq!(wire(kafka, controller.unwrap()).call(7, &request).unwrap().topics[0].error_code, 0);
+}
+
+/// Asks until the answer is as wanted.
+pub(crate) fn until(kafka: &Steered, path: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let answer = kafka.get(path);
+        if is_wanted(&answer) {
+            return answer;
+        }
+        assert!(Instant::now() < deadline, "{path}: {answer}");
+        std::thread::sleep(Duration::from_millis(2));
+    }
+}
+
+/// Returns the id.
+pub(crate) fn add(kafka: &Steered, rule: Value) -> String {
+    kafka.post("rules", rule)["id"].as_str().unwrap().to_owned()
+}
+
+fn hits(kafka: &Steered, rule: &str) -> usize {
+    kafka.get(&format!("rules/{rule}"))["hits"].as_u64().unwrap() as usize
+}
+
+fn wait_for_hits(kafka: &Steered, rule: &str, hits: usize) {
+    until(kafka, &format!("rules/{rule}"), |rule| rule["hits"] == hits);
+}
+
+fn produce(wire: &mut Wire, topic: &str) -> (ErrorCode, i64) {
+    wire.produce(topic, 0, batch(&["order"])).unwrap()
+}
+
+fn send(wire: &mut Wire, acks: i16) -> i32 {
+    wire.send(9, &produce_request("orders", 0, batch(&["order"])).with_acks(acks)).unwrap()
+}
+
+/// The high watermark.
+fn committed(kafka: &Steered, topic: &str) -> i64 {
+    wire(kafka, 1).fetch(topic, 0, 0, 1).unwrap().1
+}
+
+fn with_orders(mode: &[&str], brokers: i32) -> Steered {
+    let kafka = Steered::start(&[&["--brokers", &brokers.to_string()], mode].concat());
+    create(&kafka, "orders", brokers);
+    kafka
+}
+
+fn every_api_answers_each_fault(mode: &[&str]) {
+    every_api::answers_each_fault(mode);
+}
+
+fn errors_are_counted_and_the_first_rule_wins(mode: &[&str]) {
+    let kafka = with_orders(mode, 1);
+    create(&kafka, "bills", 1);
+    let when = json!({"api": "Produce", "topic": "orders", "client": "wi*", "node": 1});
+    let first =
+        add(&kafka, json!({"when": when, "then": {"error": "NOT_ENOUGH_REPLICAS"}, "after": 1, "times": 2}));
+    let second = add(
+        &kafka,
+        json!({"when": when, "then": {"error": "REQUEST_TIMED_OUT"}, "after": 1, "times": 1, "at": "answer"}),
+    );
+    let mut wire = wire(&kafka, 1);
+    assert_eq!(produce(&mut wire, "bills"), (ErrorCode::NONE, 0));
+    let (few, late) = ((ErrorCode::NOT_ENOUGH_REPLICAS, -1), (ErrorCode::REQUEST_TIMED_OUT, -1));
+    for wanted in [(ErrorCode::NONE, 0), few, few, late, (ErrorCode::NONE, 2)] {
+        assert_eq!(produce(&mut wire, "orders"), wanted);
+    }
+    assert_eq!((hits(&kafka, &first), hits(&kafka, &second)), (2, 1));
+
+    add(
+        &kafka,
+        json!({"when": {"topic": "orders", "partition": 1}, "then": {"error": "KAFKA_STORAGE_ERROR"}}),
+    );
+    let mut both = produce_request("orders", 0, batch(&["order"]));
+    let partitions = &mut both.topic_data[0].partition_data;
+    partitions.push(partitions[0].clone().with_index(1));
+    let answered = wire.call(9, &both).unwrap().responses.remove(0).partition_responses;
+    let results: Vec<_> = answered.iter().map(|p| (ErrorCode(p.error_code), p.base_offset)).collect();
+    assert_eq!(results, [(ErrorCode::NONE, 3), (ErrorCode::KAFKA_STORAGE_ERROR, -1)]);
+}
+
+fn the_answer_comes_after_the_replication(mode: &[&str]) {
+    let kafka = with_orders(mode, 3);
+    let mut wire = wire(&kafka, 1);
+    produce(&mut wire, "orders");
+    let followers =
+        add(&kafka, json!({"when": {"api": "Fetch", "node": 1}, "then": {"hold": true}, "between": true}));
+    let lost = add(&kafka, json!({"when": {"api": "Produce"}, "then": {"close": true}, "at": "answer"}));
+    let id = send(&mut wire, -1);
+    until(&kafka, "requests?api=Produce", |found| found["requests"][1]["state"] == "waiting");
+    let held = until(&kafka, &format!("requests?rule={followers}"), |found| found["requests"][0].is_object());
+    assert!(held["requests"][0]["from"].as_i64().unwrap() > 1, "{held}");
+    assert!(!wire.is_answered(SILENCE).unwrap());
+    assert_eq!((hits(&kafka, &lost), committed(&kafka, "orders")), (0, 1));
+    kafka.delete(&format!("rules/{followers}"));
+    assert!(wire.produced(id).is_err());
+    assert_eq!((hits(&kafka, &lost), committed(&kafka, "orders")), (1, 2));
+}
+
+/// `MINIKAFKA_LOST_RESPONSES` sets the number of rounds.
+fn a_lost_response_gives_one_copy_with_idempotence_and_two_without(mode: &[&str]) {
+    let rounds = std::env::var("MINIKAFKA_LOST_RESPONSES").map_or(20, |rounds| rounds.parse().unwrap());
+    let kafka = Steered::three(mode);
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let _entered = runtime.enter();
+    for (topic, is_idempotent, copies) in [("once", true, 1), ("twice", false, 2)] {
+        create(&kafka, topic, 3);
+        let client = Client::builder().set("bootstrap.servers", kafka.bootstrap()).unwrap();
+        let client = client.enable_idempotence(is_idempotent).linger(Duration::ZERO);
+        let pause = Duration::from_millis(1);
+        let producer =
+            client.retry_backoff(pause).reconnect_backoff(pause).build().unwrap().producer().unwrap();
+        for round in 1..=rounds {
+            let when = json!({"api": "Produce", "topic": topic});
+            let rule =
+                add(&kafka, json!({"when": when, "then": {"close": true}, "at": "answer", "times": 1}));
+            let record = Record::to(topic).partition(0).value("order");
+            runtime.block_on(async { producer.send(record).await.unwrap().await.unwrap() });
+            assert_eq!(kafka.delete(&format!("rules/{rule}"))["hits"], 1);
+            assert_eq!(committed(&kafka, topic), round * copies);
+        }
+    }
+}
+
+#[test]
+fn a_hold_keeps_the_order_of_its_connection_and_counts_once() {
+    let kafka = with_orders(&[], 1);
+    let mut wire = wire(&kafka, 1);
+    for (at, before, meanwhile) in [("arrival", 0, 0), ("answer", 3, 4)] {
+        let rule =
+            add(&kafka, json!({"when": {"api": "Produce"}, "then": {"hold": true}, "at": at, "times": 1}));
+        let ids = [(); 3].map(|()| send(&mut wire, -1));
+        wait_for_hits(&kafka, &rule, 1);
+        assert!(!wire.is_answered(SILENCE).unwrap());
+        assert_eq!(committed(&kafka, "orders"), meanwhile);
+        assert_eq!(kafka.delete(&format!("rules/{rule}"))["hits"], 1);
+        assert_eq!(ids.map(|id| wire.produced(id).unwrap().1), [before, before + 1, before + 2]);
+    }
+    assert_eq!(kafka.get("requests?api=Produce")["requests"].as_array().unwrap().len(), 6);
+}
+
+#[test]
+fn a_request_ends_with_its_peer_unless_it_has_acks_0() {
+    let kafka = with_orders(&[], 1);
+    for (acks, at, then, state, records) in [
+        (-1, "arrival", json!({"hold": true}), "closed", 0),
+        (-1, "arrival", json!({"delay": "1h"}), "closed", 0),
+        (-1, "answer", json!({"hold": true}), "closed", 1),
+        (0, "arrival", json!({"delay": "50ms"}), "unanswered", 2),
+        (0, "arrival", json!({"close": true}), "closed", 2),
+        (0, "answer", json!({"close": true}), "closed", 3),
+        (0, "answer", json!({"error": "NOT_ENOUGH_REPLICAS"}), "closed", 4),
+    ] {
+        let rule = add(&kafka, json!({"when": {"api": "Produce"}, "then": then, "at": at}));
+        let mut wire = wire(&kafka, 1);
+        send(&mut wire, acks);
+        wait_for_hits(&kafka, &rule, 1);
+        drop(wire);
+        until(&kafka, &format!("requests?rule={rule}"), |found| found["requests"][0]["state"] == state);
+        kafka.delete("rules");
+        assert_eq!(committed(&kafka, "orders"), records, "acks={acks}: {then} at {at}");
+    }
+}
+
+#[test]
+fn no_fetch_carries_records_past_a_new_rule() {
+    let kafka = with_orders(&[], 1);
+    let partition = FetchPartition::default().with_partition_max_bytes(1000);
+    let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
+    let fetch = FetchRequest::default().with_max_wait_ms(600_000).with_min_bytes(1).with_session_epoch(0);
+    let mut consumer = wire(&kafka, 1);
+    let id = consumer.send(12, &fetch.clone().with_topics(vec![topic])).unwrap();
+    until(&kafka, "requests?api=Fetch", |found| found["requests"][0]["state"] == "waiting");
+    add(
+        &kafka,
+        json!({"when": {"api": "Fetch", "topic": "orders"}, "then": {"error": "KAFKA_STORAGE_ERROR"}}),
+    );
+    produce(&mut wire(&kafka, 1), "orders");
+    let before = consumer.receive::<FetchRequest>(12, id).unwrap();
+    assert_eq!(before.responses[0].partitions[0].high_watermark, 0);
+    // Only its session has the topic.
+    let next = consumer.call(12, &fetch.with_session_id(before.session_id).with_session_epoch(1)).unwrap();
+    assert_eq!(ErrorCode(next.responses[0].partitions[0].error_code), ErrorCode::KAFKA_STORAGE_ERROR);
+}
+
+#[test]
+fn a_throttled_client_is_told_and_waits() {
+    let kafka = Steered::start(&[]);
+    let mut wire = wire(&kafka, 1);
+    let rule = add(&kafka, json!({"when": {"api": "Metadata"}, "then": {"throttle": "1h"}, "times": 1}));
+    assert_eq!(wire.call(12, &MetadataRequest::default()).unwrap().throttle_time_ms, 3_600_000);
+    let id = wire.send(12, &MetadataRequest::default()).unwrap();
+    assert!(!wire.is_answered(SILENCE).unwrap());
+    kafka.delete(&format!("rules/{rule}"));
+    assert_eq!(wire.receive::<MetadataRequest>(12, id).unwrap().throttle_time_ms, 0);
+
+    add(&kafka, json!({"then": {"throttle": "100ms"}, "times": 1}));
+    let began = Instant::now();
+    let told = [(); 2].map(|()| wire.call(12, &MetadataRequest::default()).unwrap().throttle_time_ms);
+    assert!(told == [100, 0] && began.elapsed().as_millis() >= 100, "{told:?}");
+}
+
+#[test]
+fn what_is_wrong_in_a_rule_is_named() {
+    let kafka = with_orders(&[], 1);
+    let when = |when: Value| json!({"when": when, "then": {"close": true}});
+    for (rule, status, field, detail) in [
+        (
+            json!({"then": {"error": "NOT_LEADR_OR_FOLLOWER"}}),
+            400,
+            "then.error",
+            "nearest: NOT_LEADER_OR_FOLLOWER",
+        ),
+        (json!({"then": {"error": "NONE"}}), 400, "then.error", "no error of Kafka"),
+        (json!({"then": {"close": true, "hold": true}}), 400, "then", "exactly one"),
+        (json!({"then": {"close": false}}), 400, "then", "exactly one"),
+        (json!({"then": {"throttle": "30d"}}), 400, "then.throttle", "at most"),
+        (json!({"then": {"close": true}, "times": 0}), 400, "times", "at least once"),
+        (when(json!({"api": "produce"})), 400, "when.api", "nearest: Produce"),
+        (when(json!({"api": "Fetch", "group": "billing"})), 400, "when.group", "names no group"),
+        (when(json!({"client": "x".repeat(256)})), 400, "when.client", "at most 255"),
+        (when(json!({"topic": "ordrs"})), 404, "when.topic", "nearest: orders"),
+        (when(json!({"topic": "orders", "partition": 2})), 404, "when.partition", "has 2 partitions"),
+        (when(json!({"node": 7})), 404, "when.node", "the nodes are [1]"),
+    ] {
+        let (got, problem) = kafka.call("POST", "rules", &rule);
+        let is_named = problem["field"] == field && problem["detail"].as_str().unwrap().contains(detail);
+        assert!(got == status && is_named, "{rule}: {problem}");
+    }
+    assert_eq!(kafka.call("DELETE", "rules/r1", &Value::Null).0, 404);
+    add(&kafka, when(json!({"topic": "later*"})));
+    add(&kafka, when(json!({"api": "CreateTopics", "topic": "later"})));
+    assert_eq!(kafka.get("rules")["rules"][1]["id"], "r2");
+}

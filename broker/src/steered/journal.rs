@@ -1,0 +1,428 @@
+//! The newest requests of all brokers of a process, for steering to show.
+//!
+//! Every request of `dev` passes here, so this part of steering is in a crate that every build optimises. A request costs two
+//! looks at the clock and two short locks. Once the ring is full, only a parked request allocates.
+//!
+//! Invariants: an entry is made when its request arrives, and is complete before the response is sent. A frame that is passed
+//! again has one entry. Of the bytes of a request, an entry has only the names of the client, its groups and its topics.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use net::{EarlyAnswer, Outbox, PendingAnswer, RequestOutcome, Service};
+use parking_lot::Mutex;
+use protocol::ErrorCode;
+use protocol::request::HeaderView;
+use protocol::versions::ApiKey;
+use tokio::sync::Notify;
+
+use super::refusals::{Subject, with_first_error};
+use super::selector::{Asked, Selector};
+use crate::api::produce::request::ProduceRequest;
+use crate::connection_state::ConnectionState;
+use crate::server::BrokerService;
+
+/// The number of entries that are kept.
+const ENTRIES: usize = 10_000;
+/// The most bytes of the names in one entry.
+const NAMES_BYTES: usize = 2048;
+/// The bytes of the names of most requests.
+const USUAL_NAMES_BYTES: usize = 64;
+
+/// The kinds of the items in [`Names`].
+const CLIENT: u8 = 0;
+const GROUP: u8 = 1;
+const TOPIC: u8 = 2;
+/// A partition of the last topic before it.
+const PARTITION: u8 = 3;
+
+/// The names in a request, in one buffer that later requests use again. Each item is its kind, its length and its bytes.
+/// The client comes first.
+#[derive(Clone, Default)]
+struct Names {
+    bytes: Vec<u8>,
+    /// Something did not fit.
+    is_cut: bool,
+}
+
+impl Names {
+    fn fill(&mut self, client: &str, broker: &BrokerService, frame: &[u8]) {
+        self.bytes.clear();
+        self.bytes.reserve(USUAL_NAMES_BYTES);
+        self.is_cut = false;
+        self.push_name(CLIENT, client);
+        let mut last_topic = None;
+        broker.subjects(frame, &mut |subject| match subject {
+            _ if self.bytes.len() + 2 * (2 + usize::from(u8::MAX)) > NAMES_BYTES => self.is_cut = true,
+            Subject::Group(group) => _ = self.push_name(GROUP, group),
+            Subject::Topic(topic) => last_topic = Some(self.push_name(TOPIC, topic)),
+            Subject::Partition(topic, index) => {
+                if last_topic.clone().is_none_or(|last| &self.bytes[last] != topic.as_bytes()) {
+                    last_topic = Some(self.push_name(TOPIC, topic));
+                }
+                self.bytes.extend_from_slice(&[PARTITION, 4]);
+                self.bytes.extend_from_slice(&index.to_be_bytes());
+            }
+        });
+    }
+
+    /// Returns the place of the name.
+    fn push_name(&mut self, kind: u8, name: &str) -> std::ops::Range<usize> {
+        let len = name.floor_char_boundary(u8::MAX.into());
+        self.is_cut |= len < name.len();
+        self.bytes.extend_from_slice(&[kind, len as u8]);
+        self.bytes.extend_from_slice(&name.as_bytes()[..len]);
+        self.bytes.len() - len..self.bytes.len()
+    }
+
+    fn items(&self) -> impl Iterator<Item = (u8, &[u8])> {
+        let mut rest = &self.bytes[..];
+        std::iter::from_fn(move || {
+            let ([kind, len], behind) = rest.split_first_chunk()?;
+            let item;
+            (item, rest) = behind.split_at_checked(usize::from(*len))?;
+            Some((*kind, item))
+        })
+    }
+}
+
+fn text(name: &[u8]) -> &str {
+    std::str::from_utf8(name).unwrap_or_default()
+}
+
+/// How a request has ended.
+#[derive(Clone, Copy, Debug)]
+pub struct Ending {
+    /// The time since its arrival.
+    pub took: Duration,
+    /// The first error in its response, even if that was never sent.
+    pub error: ErrorCode,
+    /// The bytes of its response: 0 if it needs none, and `None` if the connection has ended first.
+    pub response_bytes: Option<usize>,
+}
+
+/// One request.
+#[derive(Clone)]
+pub struct Entry {
+    /// Grows by one with each entry.
+    pub seq: u64,
+    /// When it has arrived.
+    pub arrived: Instant,
+    /// The node that has received it.
+    pub node: i32,
+    /// The node that has sent it, or `None` for a client.
+    pub from: Option<i32>,
+    /// The key of its API.
+    pub api: i16,
+    /// The version of its API.
+    pub version: i16,
+    /// Its bytes, without the size field.
+    pub request_bytes: usize,
+    /// The number of the rule that has matched it.
+    pub rule: Option<u64>,
+    /// `None` while it waits.
+    pub ending: Option<Ending>,
+    names: Names,
+    /// The way to end the wait of a parked fetch.
+    wait: Option<Arc<dyn EarlyAnswer>>,
+}
+
+impl Entry {
+    /// The client id.
+    pub fn client(&self) -> &str {
+        self.names.items().next().map_or("", |(_, name)| text(name))
+    }
+
+    /// Passes all that the request was about to `found`. A topic comes before its partitions.
+    pub fn subjects(&self, found: &mut dyn FnMut(Subject<'_>)) {
+        let mut topic = "";
+        for (kind, item) in self.names.items() {
+            match (kind, item.first_chunk()) {
+                (GROUP, _) => found(Subject::Group(text(item))),
+                (TOPIC, _) => {
+                    topic = text(item);
+                    found(Subject::Topic(topic));
+                }
+                (PARTITION, Some(index)) => found(Subject::Partition(topic, i32::from_be_bytes(*index))),
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether some names did not fit into the entry.
+    pub fn is_cut(&self) -> bool {
+        self.names.is_cut
+    }
+
+    fn is_selected(&self, selector: &Selector) -> bool {
+        let (api, node, client) = (self.api, self.node, self.client());
+        selector.matches(Asked { api, node, client, subjects: &|found| self.subjects(found) })
+    }
+}
+
+/// Conditions on entries. All must hold.
+#[derive(Debug, Default)]
+pub struct Query {
+    /// The conditions on the request.
+    pub selector: Selector,
+    /// The lowest [`Entry::seq`].
+    pub since: u64,
+    /// [`Ending::error`].
+    pub error: Option<ErrorCode>,
+    /// [`Entry::rule`].
+    pub rule: Option<u64>,
+}
+
+#[derive(Default)]
+struct Ring {
+    entries: VecDeque<Entry>,
+    next: u64,
+}
+
+impl Ring {
+    /// The place of the first entry with this number or a higher one.
+    fn place(&self, seq: u64) -> usize {
+        let first = self.next - self.entries.len() as u64;
+        (seq.clamp(first, self.next) - first) as usize
+    }
+
+    fn entry(&mut self, seq: u64) -> Option<&mut Entry> {
+        let place = self.place(seq);
+        self.entries.get_mut(place).filter(|entry| entry.seq == seq)
+    }
+
+    fn select<'a>(&'a self, query: &'a Query) -> impl Iterator<Item = &'a Entry> {
+        self.entries.range(self.place(query.since)..).filter(|entry| {
+            query.rule.is_none_or(|rule| entry.rule == Some(rule))
+                && query.error.is_none_or(|error| entry.ending.is_some_and(|ending| ending.error == error))
+                && entry.is_selected(&query.selector)
+        })
+    }
+}
+
+/// The newest requests, oldest first.
+pub struct Journal {
+    ring: Mutex<Ring>,
+    changed: Arc<Notify>,
+    /// One moment by both clocks, so that a request needs only the steady one.
+    origin: (Instant, i64),
+}
+
+impl Journal {
+    /// An empty journal. It notifies `changed` when a request was handled, and when a parked one has ended.
+    pub fn new(changed: Arc<Notify>) -> Arc<Self> {
+        Arc::new(Self { ring: Mutex::default(), changed, origin: (Instant::now(), net::wall_ms()) })
+    }
+
+    /// [`Entry::arrived`] in milliseconds since 1970.
+    pub fn wall_ms(&self, arrived: Instant) -> i64 {
+        self.origin.1 + (arrived - self.origin.0).as_millis() as i64
+    }
+
+    /// The entries that match, and the number of the next entry.
+    pub fn find(&self, query: &Query) -> (Vec<Entry>, u64) {
+        let ring = self.ring.lock();
+        (ring.select(query).cloned().collect(), ring.next)
+    }
+
+    /// The number of entries that match.
+    pub fn count(&self, query: &Query) -> usize {
+        self.ring.lock().select(query).count()
+    }
+
+    /// Forgets all entries. The numbers go on.
+    pub fn clear(&self) {
+        self.ring.lock().entries.clear();
+    }
+
+    /// Makes the parked fetches at these nodes answer with what is there, if they are selected. Returns their numbers.
+    pub fn hurry(&self, selector: &Selector, nodes: &[i32]) -> Vec<u64> {
+        let ring = self.ring.lock();
+        let parked = ring.entries.iter().filter_map(|entry| Some((entry, entry.wait.as_ref()?)));
+        let selected = parked.filter(|(entry, _)| nodes.contains(&entry.node) && entry.is_selected(selector));
+        selected.inspect(|(_, wait)| wait.answer_now()).map(|(entry, _)| entry.seq).collect()
+    }
+
+    /// Whether one of these requests still waits.
+    pub fn has_waiting(&self, seqs: &[u64]) -> bool {
+        let mut ring = self.ring.lock();
+        seqs.iter().any(|seq| ring.entry(*seq).is_some_and(|entry| entry.ending.is_none()))
+    }
+
+    fn end(&self, seq: u64, error: ErrorCode, response_bytes: Option<usize>) {
+        let now = Instant::now();
+        if let Some(entry) = self.ring.lock().entry(seq) {
+            entry.ending = Some(Ending { took: now - entry.arrived, error, response_bytes });
+            entry.wait = None;
+        }
+        self.changed.notify_waiters();
+    }
+}
+
+/// Serves a frame, as [`Service::call`] does.
+pub type Serve<'a> = &'a dyn Fn(&mut ConnectionState, &mut [u8], &mut Outbox) -> RequestOutcome;
+
+/// Writes the requests of one connection into the journal.
+pub struct Recorder {
+    journal: Arc<Journal>,
+    broker: Arc<BrokerService>,
+    node: i32,
+    /// The node that has opened the connection. Its requests get an entry only if a rule matches them.
+    from: Option<i32>,
+    /// The buffer for the next entry.
+    names: Names,
+    /// The key, version and correlation id of the frame that will be passed again, and the number of its entry.
+    early: Option<([u8; 8], Option<u64>)>,
+}
+
+impl Recorder {
+    /// For a connection to the broker of `node`, which the node `from` or a client has opened.
+    pub fn new(journal: Arc<Journal>, broker: Arc<BrokerService>, node: i32, from: Option<i32>) -> Self {
+        Self { journal, broker, node, from, names: Names::default(), early: None }
+    }
+
+    /// Whether this frame was here before, and has got [`RequestOutcome::Early`].
+    pub fn is_again(&self, frame: &[u8]) -> bool {
+        self.early.is_some_and(|(start, _)| frame.starts_with(&start))
+    }
+
+    /// Lets the broker serve a frame, or what a rule with this number puts in its place.
+    pub fn call(
+        &mut self,
+        connection: &mut ConnectionState,
+        frame: &mut [u8],
+        out: &mut Outbox,
+        rule: Option<(u64, Serve<'_>)>,
+    ) -> RequestOutcome {
+        let seq = if self.is_again(frame) {
+            self.early.take().and_then(|(_, seq)| seq)
+        } else {
+            self.give_up();
+            self.begin(frame, rule.map(|(number, _)| number))
+        };
+        let before = out.len();
+        let mut serve = || match rule {
+            Some((_, serve)) => serve(connection, frame, out),
+            None => self.broker.call(connection, frame, out),
+        };
+        let (outcome, error) =
+            if seq.is_some() { with_first_error(serve) } else { (serve(), ErrorCode::NONE) };
+        if matches!(outcome, RequestOutcome::Early(_)) {
+            self.early = frame.first_chunk().map(|start| (*start, seq));
+        }
+        let response_bytes = match outcome {
+            RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(before)),
+            RequestOutcome::Close(_) => None,
+            waits => {
+                return self.park(seq, error, waits, connection.kept.wait.as_ref().filter(|_| rule.is_none()));
+            }
+        };
+        match seq {
+            Some(seq) => self.journal.end(seq, error, response_bytes),
+            // The fetch of a follower may have committed records.
+            None => self.journal.changed.notify_waiters(),
+        }
+        outcome
+    }
+
+    /// Makes the entry of a request, if it gets one. Returns its number.
+    fn begin(&mut self, frame: &[u8], rule: Option<u64>) -> Option<u64> {
+        if self.from.is_some() && rule.is_none() {
+            return None;
+        }
+        let header = HeaderView::parse(frame).ok()?;
+        self.names.fill(&header.client_id(frame).unwrap_or_default(), &self.broker, frame);
+        let arrived = Instant::now();
+        let mut ring = self.journal.ring.lock();
+        let oldest = if ring.entries.len() == ENTRIES { ring.entries.pop_front() } else { None };
+        let names = std::mem::replace(&mut self.names, oldest.map(|entry| entry.names).unwrap_or_default());
+        let (seq, node, from) = (ring.next, self.node, self.from);
+        let (api, version, request_bytes) = (header.api_key, header.api_version, frame.len());
+        let (ending, wait) = (None, None);
+        let entry =
+            Entry { seq, arrived, node, from, api, version, request_bytes, rule, ending, names, wait };
+        ring.entries.push_back(entry);
+        ring.next += 1;
+        Some(seq)
+    }
+
+    fn park(
+        &self,
+        seq: Option<u64>,
+        error: ErrorCode,
+        outcome: RequestOutcome,
+        wait: Option<&Arc<dyn EarlyAnswer>>,
+    ) -> RequestOutcome {
+        self.journal.changed.notify_waiters();
+        let Some(seq) = seq else { return outcome };
+        if wait.is_some()
+            && let Some(entry) = self.journal.ring.lock().entry(seq)
+        {
+            entry.wait = wait.cloned();
+        }
+        let parked = |answer| Box::pin(Parked { journal: Some(self.journal.clone()), seq, error, answer });
+        match outcome {
+            RequestOutcome::Pending(answer) => RequestOutcome::Pending(parked(answer)),
+            RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(parked(answer)),
+            RequestOutcome::Last(answer) => RequestOutcome::Last(parked(answer)),
+            early => early,
+        }
+    }
+
+    /// Ends the entry of a frame that is not passed again after all.
+    fn give_up(&mut self) {
+        if let Some((_, Some(seq))) = self.early.take() {
+            self.journal.end(seq, ErrorCode::NONE, None);
+        }
+    }
+}
+
+impl Drop for Recorder {
+    fn drop(&mut self) {
+        self.give_up();
+    }
+}
+
+/// A pending answer that ends its entry.
+struct Parked {
+    /// `None` once the entry has ended.
+    journal: Option<Arc<Journal>>,
+    seq: u64,
+    /// A rule may keep a response back, so the error can be known before the last poll.
+    error: ErrorCode,
+    answer: PendingAnswer,
+}
+
+impl Future for Parked {
+    type Output = Option<Outbox>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let (polled, error) = with_first_error(|| self.answer.as_mut().poll(cx));
+        if !self.error.is_error() {
+            self.error = error;
+        }
+        if let Poll::Ready(out) = &polled
+            && let Some(journal) = self.journal.take()
+        {
+            journal.end(self.seq, self.error, out.as_ref().map(Outbox::len));
+        }
+        polled
+    }
+}
+
+impl Drop for Parked {
+    fn drop(&mut self) {
+        if let Some(journal) = &self.journal {
+            journal.end(self.seq, self.error, None);
+        }
+    }
+}
+
+/// Whether the sender of a request waits for a response. A producer with acks=0 does not.
+pub fn awaits_response(header: &HeaderView, frame: &[u8]) -> bool {
+    header.api_key != ApiKey::PRODUCE || ProduceRequest::read(header, frame).is_none_or(|read| read.acks != 0)
+}

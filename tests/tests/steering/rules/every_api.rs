@@ -1,0 +1,132 @@
+//! Each fault for each API that ApiVersions lists, so that a new API cannot be forgotten.
+
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use minikafka_tests::steered::Steered;
+use protocol::messages::*;
+use protocol::request::{RequestHeader, parse_response_header};
+use protocol::versions::{self, ApiKey};
+use protocol::{Decodable, ErrorCode, Request, guard};
+use serde_json::{Value, json};
+
+use super::{add, hits, wait_for_hits, wire};
+
+/// No handler gives this error by itself.
+const CODE: ErrorCode = ErrorCode::REASSIGNMENT_IN_PROGRESS;
+
+/// The newest version of a request, with one element in each list and one byte in each string. All other bytes are 0.
+fn request(key: i16, version: i16) -> Vec<u8> {
+    let mut body = vec![0; 400];
+    let mut before = guard::check(key, version, &body).unwrap();
+    for at in 0..300 {
+        // A byte is a length if it makes the request a little longer. Tagged fields would take much memory.
+        body[at] = if versions::is_flexible(key, version) { 2 } else { 1 };
+        let is_length = |now: &guard::Checked| {
+            (before.body_len + 1..before.body_len + 100).contains(&now.body_len)
+                && now.decoded_bytes < before.decoded_bytes + 500
+        };
+        match guard::check(key, version, &body).ok().filter(is_length) {
+            Some(now) => before = now,
+            None => body[at] = 0,
+        }
+    }
+    if key == ApiKey::PRODUCE {
+        // The acks, behind the transactional id.
+        body[3] = 1;
+    }
+    let mut frame = BytesMut::new();
+    RequestHeader::put(key, version, 7, Some("table"), &mut frame);
+    [&frame, &body[..before.body_len]].concat()
+}
+
+/// The fields of a response as text.
+fn shown(key: i16, version: i16, response: &[u8]) -> String {
+    let (_, start) = parse_response_header(key, version, response).unwrap();
+    let mut body = Bytes::copy_from_slice(&response[start..]);
+    macro_rules! show {
+        ($($key:ident => $request:ident,)+) => {
+            match key {
+                $(ApiKey::$key => format!("{:?}", <$request as Request>::Response::decode(&mut body, version).unwrap()),)+
+                _ => panic!("API {key} is unknown"),
+            }
+        };
+    }
+    protocol::each_request!(show)
+}
+
+struct Table<'a> {
+    kafka: &'a Steered,
+    /// The name, the key, the version and a request of each API.
+    apis: Vec<(&'static str, i16, i16, Vec<u8>)>,
+}
+
+impl Table<'_> {
+    /// Sends all requests at once, each on its own connection. Returns the name of each API, its response and its time.
+    fn send(&self, meanwhile: impl FnOnce()) -> Vec<(&'static str, Option<String>, Duration)> {
+        std::thread::scope(|scope| {
+            let send = |(name, key, version, frame): &(&'static str, i16, i16, Vec<u8>)| {
+                let (mut wire, began) = (wire(self.kafka, 1), Instant::now());
+                let response = wire.exchange(frame).ok();
+                (*name, response.map(|response| shown(*key, *version, &response)), began.elapsed())
+            };
+            let threads: Vec<_> = self.apis.iter().map(|api| scope.spawn(move || send(api))).collect();
+            meanwhile();
+            threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        })
+    }
+
+    /// Adds a rule that must hit every API once, and lets `check` judge each response and its time.
+    fn check(&self, then: Value, at: &str, check: impl Fn(Option<&str>, Duration) -> bool) {
+        let rule = add(self.kafka, json!({"when": {"client": "table"}, "then": then, "at": at}));
+        let is_hold = then["hold"] == true;
+        let responses = self.send(|| {
+            if is_hold {
+                wait_for_hits(self.kafka, &rule, self.apis.len());
+                let journal = self.kafka.get(&format!("requests?rule={rule}"));
+                assert!(
+                    journal["requests"].as_array().unwrap().iter().all(|entry| entry["state"] == "waiting")
+                );
+                self.kafka.delete("rules");
+            }
+        });
+        let wrong: Vec<_> =
+            responses.iter().filter(|(_, response, took)| !check(response.as_deref(), *took)).collect();
+        assert!(wrong.is_empty(), "{then} at {at}: {wrong:#?}");
+        if !is_hold {
+            assert_eq!(hits(self.kafka, &rule), self.apis.len(), "{then} at {at}");
+            self.kafka.delete("rules");
+        }
+    }
+}
+
+pub(super) fn answers_each_fault(mode: &[&str]) {
+    let kafka = Steered::start(mode);
+    let listed = wire(&kafka, 1).call(2, &ApiVersionsRequest::default()).unwrap().api_keys;
+    let row = |key, version| (versions::api(key).unwrap().name, key, version, request(key, version));
+    let table =
+        Table { kafka: &kafka, apis: listed.iter().map(|api| row(api.api_key, api.max_version)).collect() };
+    assert!(table.apis.len() > 50);
+
+    for (name, ..) in &table.apis {
+        add(&kafka, json!({"when": {"api": name}, "then": {"error": CODE.name()}, "times": 1}));
+    }
+    let code = format!("error_code: {}", CODE.code());
+    for (name, response, _) in table.send(|| ()) {
+        assert!(response.as_ref().is_some_and(|response| response.contains(&code)), "{name}: {response:?}");
+    }
+    let rules = kafka.delete("rules");
+    assert!(rules["rules"].as_array().unwrap().iter().all(|rule| rule["hits"] == 1), "{rules}");
+
+    let is_served = |response: Option<&str>| response.is_some_and(|response| !response.contains(&code));
+    table.check(json!({"error": CODE.name()}), "answer", |response, _| {
+        response.is_some() && !is_served(response)
+    });
+    for at in ["arrival", "answer"] {
+        table.check(json!({"delay": "100ms"}), at, |response, took| {
+            is_served(response) && took.as_millis() >= 100
+        });
+        table.check(json!({"hold": true}), at, |response, _| is_served(response));
+        table.check(json!({"close": true}), at, |response, _| response.is_none());
+    }
+}
