@@ -46,6 +46,7 @@ pub(crate) mod offset_fetch;
 pub(crate) mod offset_for_leader_epoch;
 mod old_versions;
 pub(crate) mod produce;
+mod refusals;
 mod sasl;
 pub(crate) mod share_acknowledge;
 pub(crate) mod share_fetch;
@@ -92,6 +93,7 @@ pub(crate) struct Api {
     pub(crate) key: i16,
     work: Work,
     handler: Handler,
+    refuse: refusals::Refuse,
 }
 
 /// How much work a request may cause. Requests with much work run on a few extra threads ([`crate::heavy`]).
@@ -119,7 +121,7 @@ impl Work {
 }
 
 enum Handler {
-    /// Like `ByHand`, but the handler also checks the form of the request.
+    /// Like `ByHand`, but the handler also checks the form of the request, and refuses it for a test.
     InPlace(fn(Request<'_>, &mut Outbox) -> RequestOutcome),
     /// Reads the request in the connection's buffer, writes the
     /// response field by field, and notes the error codes itself.
@@ -132,12 +134,15 @@ enum Handler {
 /// - the key;
 /// - how much [`Work`] a request may cause;
 /// - in brackets, what the client needs: a function of [`rights`]; `handler` if the handler itself asks for the rights,
-///   `controller` if the controller does; `cluster_action` for requests of brokers to the controller; or `nothing`;
+///   `controller` if the controller does; `cluster_action` for requests of brokers to the controller; or `nothing`.
+///   A second function takes out single partitions that a test refuses;
 /// - the handler, called by one of the methods of [`Call`]: `now` and `later` pass the broker, the client and the
 ///   request; `group` passes the group coordinator, the client and the request; `controller` forwards the frame
 ///   unchanged, and the type in brackets is that of the response. Only in ZooKeeper mode: `told` passes what the
 ///   controller tells this broker, and `controller_here` forwards the frame to the controller in this process;
 /// - the error codes in the response, for the metrics. They are the codes that Apache Kafka counts.
+///
+/// The response that refuses a whole request is the constant of [`refusals`] that has the name of the key.
 macro_rules! apis {
     ($(#[$doc:meta])* $table:ident: $(
         $key:ident, $work:ident, [$($needs:tt)+],
@@ -147,6 +152,7 @@ macro_rules! apis {
         pub(crate) static $table: &[Api] = &[$(Api {
             key: ApiKey::$key,
             work: Work::$work,
+            refuse: refusals::$key,
             handler: apis!(@$how [$($needs)+] ($($handler)+) $(, |$answer| $codes)?),
         },)+];
     };
@@ -178,6 +184,11 @@ macro_rules! apis {
     (@$how:ident [controller] ($handler:expr), |$answer:ident| $codes:expr) => {
         apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$answer| $codes)
     };
+    (@$how:ident [$check:expr, $in_part:expr] ($handler:expr), |$answer:ident| $codes:expr) => {
+        Handler::Decoded(|call, out| {
+            call.check($check).without($in_part).$how($handler, |$answer, found| $codes.for_each(found), out)
+        })
+    };
     (@$how:ident [$check:expr] ($handler:expr), |$answer:ident| $codes:expr) => {
         Handler::Decoded(|call, out| {
             call.check($check).$how($handler, |$answer, found| $codes.for_each(found), out)
@@ -190,7 +201,7 @@ apis! {
     APIS:
     PRODUCE, Records, [handler], in_place(produce::answer);
     FETCH, BySize, [handler], by_hand(fetch::answer);
-    LIST_OFFSETS, BySize, [rights::topics::list_offsets],
+    LIST_OFFSETS, BySize, [rights::topics::list_offsets, refusals::list_offsets],
         later(|b, client, request| list_offsets::handle(b.replicas.clone(), client.version, request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     METADATA, BySize, [handler],
@@ -198,7 +209,8 @@ apis! {
             metadata::handle(b.metadata.clone(), b.auto_topics.clone(), client, request)
         }),
         |a| a.topics.iter().flat_map(|t| once(t.error_code).chain(t.partitions.iter().map(|p| p.error_code)));
-    OFFSET_COMMIT, BySize, [rights::groups::offset_commit], group(offset_commit::handle),
+    OFFSET_COMMIT, BySize, [rights::groups::offset_commit, refusals::offset_commit],
+        group(offset_commit::handle),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     OFFSET_FETCH, BySize, [rights::offsets::offset_fetch],
         group(offset_fetch::handle), |a| offset_fetch::error_codes(a);
@@ -427,7 +439,8 @@ apis! {
     /// The APIs whose version 0 has another meaning than the later ones.
     OF_VERSION_0:
     LIST_OFFSETS, BySize, [handler], in_place(old_versions::list_offsets::answer);
-    OFFSET_COMMIT, BySize, [rights::groups::offset_commit], later(|b, _, request| Store::of(b).commit(request)),
+    OFFSET_COMMIT, BySize, [rights::groups::offset_commit, refusals::offset_commit],
+        later(|b, _, request| Store::of(b).commit(request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     OFFSET_FETCH, BySize, [rights::offsets::offset_fetch], later(|b, _, request| Store::of(b).fetch(request)),
         |a| offset_fetch::error_codes(a);
@@ -526,6 +539,13 @@ impl Api {
         let is_of_member = matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
         connection.kept = Kept::bytes(if is_of_member { 0 } else { kept_bytes });
         let request = Request { ctx, connection, header, frame };
+        if let Some(refusal) = &request.connection.refusal
+            && refusal.only.is_none()
+            && let (Handler::ByHand(_) | Handler::Decoded(_), Some(refuse)) = (&self.handler, self.refuse)
+        {
+            let code = refusal.code;
+            return refuse(request.into_call(), code, out);
+        }
         match self.handler {
             Handler::ByHand(answer) | Handler::InPlace(answer) => answer(request, out),
             Handler::Decoded(answer) => answer(request.into_call(), out),

@@ -1,11 +1,15 @@
 //! The state that the broker keeps for a connection.
 
+mod release;
+
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use net::{ConnectionInfo, Kept};
-use protocol::Principal;
+use protocol::{ErrorCode, Principal};
 
+pub use self::release::Release;
 use crate::client_quotas::Muting;
 use crate::metrics::OpenConnection;
 use crate::permits::Permits;
@@ -13,6 +17,7 @@ use crate::reached::Reached;
 use crate::replica::partition::Partition;
 use crate::share::SessionGuard;
 use crate::unpacking::Unpacking;
+use crate::wire::TopicKey;
 
 /// The state of one connection to a client.
 pub struct ConnectionState {
@@ -29,8 +34,26 @@ pub struct ConnectionState {
     pub(crate) muting: Arc<Muting>,
     /// The share session that the client has opened. It ends with the connection.
     pub(crate) share_session: Option<SessionGuard>,
+    /// Set only during a request that a test makes fail.
+    pub(crate) refusal: Option<Arc<Refusal>>,
+    /// The release whose versions ApiVersions offers, if it is an older one.
+    pub(crate) release: Option<Release>,
     /// Counts as an open connection until it is dropped.
     _open: Option<OpenConnection>,
+}
+
+/// The error that a test has chosen for a request.
+pub(crate) struct Refusal {
+    pub(crate) code: ErrorCode,
+    /// The partitions that fail, by the name and by the id of their topic. `None` if the whole request fails.
+    pub(crate) only: Option<HashMap<TopicKey, HashSet<i32>>>,
+}
+
+impl Refusal {
+    /// Whether this partition fails.
+    pub(crate) fn hits(&self, topic: &TopicKey, index: i32) -> bool {
+        self.only.as_ref().is_none_or(|only| only.get(topic).is_some_and(|indexes| indexes.contains(&index)))
+    }
 }
 
 /// The effects of the Produce requests in one turn of a connection. They are processed at the end of the turn.
@@ -54,8 +77,15 @@ impl ConnectionState {
             kept: Kept::default(),
             muting: Arc::default(),
             share_session: None,
+            refusal: None,
+            release: None,
             _open: Some(open),
         }
+    }
+
+    /// Makes ApiVersions offer only what an older release has. The broker still serves all versions.
+    pub fn offer_apis_of(&mut self, release: Option<Release>) {
+        self.release = release;
     }
 
     /// A copy for the request log. It does not count as a connection.
@@ -69,6 +99,8 @@ impl ConnectionState {
             kept: Kept::default(),
             muting: Arc::default(),
             share_session: None,
+            refusal: None,
+            release: None,
             _open: None,
         }
     }

@@ -161,6 +161,11 @@ impl SessionState {
         }
     }
 
+    /// All partitions of the session, in no order.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &PartitionKey> {
+        self.partitions.keys()
+    }
+
     /// Stores the request that is parked now. Returns the timer for it.
     pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());
@@ -334,8 +339,7 @@ impl FetchSessions {
         if request.id == NO_SESSION {
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        let session =
-            self.cache.lock().get(&request.id).cloned().ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
+        let session = self.find(request.id).ok_or(ErrorCode::FETCH_SESSION_ID_NOT_FOUND)?;
         let mut locked = session.lock();
         if locked.epoch != request.epoch {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
@@ -375,6 +379,11 @@ impl FetchSessions {
         drop(locked);
         let (session_id, session) = (request.id, Some(session));
         Ok(FetchContext { partitions, session_id, session, incremental: true, has_idle, epoch })
+    }
+
+    /// The session with this id.
+    pub(crate) fn find(&self, id: i32) -> Option<Arc<FetchSession>> {
+        self.cache.lock().get(&id).cloned()
     }
 
     /// Ends a session.

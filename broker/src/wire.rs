@@ -1,6 +1,6 @@
 //! Reads and writes fields of the Kafka protocol by hand, where a generated message would copy records.
 //!
-//! Only Produce, the response to Fetch and version 0 of ListOffsets use this. Every other API uses the generated messages.
+//! Only Produce, Fetch and version 0 of ListOffsets use this. Every other API uses the generated messages.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use protocol::guard::LONGEST_STRING;
 use uuid::Uuid;
 
 /// The topic in a request: a name up to version 12, an id in later versions.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum TopicKey {
     Name(Arc<str>),
     Id(Uuid),
@@ -71,7 +71,7 @@ impl<'a> FieldReader<'a> {
         self.at
     }
 
-    fn take(&mut self, n: usize) -> Option<&'a [u8]> {
+    pub(crate) fn take(&mut self, n: usize) -> Option<&'a [u8]> {
         let bytes = self.bytes.get(self.at..)?.get(..n)?;
         self.at += n;
         Some(bytes)

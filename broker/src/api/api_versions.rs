@@ -9,11 +9,12 @@ use protocol::api_versions::{
     FeaturesAnswer, is_software_name, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
 };
 use protocol::features::{FEATURES, FinalizedFeature};
-use protocol::messages::ApiVersionsRequest;
+use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use protocol::versions::Listener;
-use protocol::{Decodable, ErrorCode};
+use protocol::{Decodable, Encodable, ErrorCode};
 
 use crate::api::{Request, served};
+use crate::connection_state::Release;
 use crate::metrics::codes;
 
 /// The response to an unknown version.
@@ -26,7 +27,7 @@ pub(crate) fn unsupported(correlation_id: i32, out: &mut Outbox) {
 
 /// Lists the APIs and features of this broker.
 pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
-    let Request { ctx, header, frame, .. } = request;
+    let Request { ctx, connection, header, frame } = request;
     let mut body = Bytes::copy_from_slice(&frame[header.body_start..]);
     let request = match ApiVersionsRequest::decode(&mut body, header.api_version) {
         Ok(request) => request,
@@ -60,9 +61,21 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         let is_served = |key| served(key).is_some();
         let (version, id) = (header.api_version, header.correlation_id);
         put_api_versions(ctx.listeners, version, id, is_served, &features, &mut answer);
+        if connection.release.is_some_and(|release| narrow(release, version, &mut answer).is_none()) {
+            return RequestOutcome::Close("the response to ApiVersions cannot be narrowed".to_owned());
+        }
     }
     push(&answer, out);
     RequestOutcome::Answered
+}
+
+/// Makes an encoded response that of an older release.
+#[cold]
+fn narrow(release: Release, version: i16, answer: &mut BytesMut) -> Option<()> {
+    let mut body = answer.split_off(size_of::<i32>()).freeze();
+    let mut response = ApiVersionsResponse::decode(&mut body, version).ok()?;
+    release.narrow(&mut response);
+    response.encode(answer, version).ok()
 }
 
 fn push(answer: &[u8], out: &mut Outbox) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{self, Poll, Waker};
 
 use bytes::Bytes;
-use metadata::authorizer::{Access, Checked, Requester, Resource};
+use metadata::authorizer::{Access, Checked, Completion, Requester, Resource};
 use metadata::image::BrokerRegistration;
 use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
@@ -15,7 +15,7 @@ use protocol::versions;
 use protocol::{Decodable, Encodable, ErrorCode};
 
 use crate::api::told::Listening;
-use crate::connection_state::ConnectionState;
+use crate::connection_state::{ConnectionState, Refusal};
 use crate::context::Context;
 use crate::controller_channel::{ControllerCall, Origin};
 use crate::group::{ClientContext, GroupCoordinator, Reply};
@@ -107,6 +107,7 @@ impl Request<'_> {
                 reached: connection.reached.clone(),
                 access: ctx.access(connection, header.api_key),
             },
+            refusal: connection.refusal.clone(),
             body: header.body_start,
             frame: Bytes::copy_from_slice(frame),
         }
@@ -118,6 +119,7 @@ pub(super) struct Call {
     ctx: Arc<Context>,
     place: Place,
     client: Client,
+    refusal: Option<Arc<Refusal>>,
     /// The whole frame: header and body.
     frame: Bytes,
     body: usize,
@@ -141,9 +143,50 @@ impl Call {
         });
         Asked { call: self, request }
     }
+
+    /// Answers with an error, and does nothing else. `fill` gets the request and its version, and an empty response.
+    pub(super) fn refuse<Req: protocol::Request<Response: Default>>(
+        self,
+        code: ErrorCode,
+        out: &mut Outbox,
+        fill: fn(Req, i16, &mut Req::Response, ErrorCode),
+    ) -> RequestOutcome {
+        let mut response = Req::Response::default();
+        match self.decode() {
+            Ok(request) => fill(request, self.place.version, &mut response, code),
+            Err(reason) => return RequestOutcome::Close(reason),
+        }
+        codes::note(code);
+        self.place.answer(&response, |_, _| {}, out)
+    }
+
+    pub(super) fn correlation_id(&self) -> i32 {
+        self.place.correlation_id
+    }
 }
 
 impl<Req, Res: Encodable> Asked<Req, Res> {
+    /// Takes out the partitions that a test refuses. `take` does that, and returns what adds their errors to the response.
+    pub(super) fn without(mut self, take: fn(&Refusal, &mut Req) -> Completion<Res>) -> Self
+    where
+        Res: 'static,
+    {
+        let Some(refusal) = &self.call.refusal else { return self };
+        self.request = self.request.map(|(mut request, checked)| {
+            let add_errors = take(refusal, &mut request);
+            let checked = match checked {
+                Checked::Allowed => Checked::Partly(add_errors),
+                Checked::Partly(complete) => Checked::partly(move |response| {
+                    complete(response);
+                    add_errors(response);
+                }),
+                refused @ Checked::Refused(_) => refused,
+            };
+            (request, checked)
+        });
+        self
+    }
+
     /// The handler returns the response at once.
     pub(super) fn now(
         self,

@@ -17,6 +17,7 @@ pub(crate) mod answer;
 mod idle;
 mod old_versions;
 pub(crate) mod read;
+mod refused;
 mod rights;
 
 use std::collections::hash_map::Entry;
@@ -38,8 +39,10 @@ use crate::api::Request;
 use crate::api::fetch::answer::{FetchAnswer, encode};
 use crate::api::fetch::old_versions::{BATCHES, Conversion};
 use crate::api::fetch::read::{FollowerId, Limits, ReadPass, ReadResult, read_all, read_loaded};
+use crate::api::fetch::refused::Refused;
 use crate::api::old_versions::malformed;
 use crate::client_quotas::{Consumer, Limited};
+use crate::connection_state::Refusal;
 use crate::context::Context;
 use crate::fetch_session::{
     FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionReader, SessionRequest,
@@ -72,6 +75,8 @@ struct Fetch {
     session: FetchContext,
     /// The partitions that the client may not read.
     forbidden: Vec<PartitionRequest>,
+    /// The partitions that a test refuses.
+    refused: Option<Box<Refused>>,
     limits: Limits,
     min_bytes: usize,
     /// The consumer, if there are client quotas.
@@ -132,10 +137,13 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     };
     let limits = Limits { max_bytes, bound, version, follower, rack: rack(ctx, request) };
     let min_bytes = bytes(request.min_bytes).min(max_bytes);
-    let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+    // The errors of a refusal do not wait.
+    let max_wait_ms = if connection.refusal.is_some() { 0 } else { request.max_wait_ms };
+    let max_wait = Duration::from_millis(u64::try_from(max_wait_ms).unwrap_or(0));
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
     let asked = session_request(request, &limits, access.as_ref());
-    let (session, forbidden) = match rights::session(ctx, access.as_ref(), limits.follower.is_some(), asked) {
+    let resolved = resolve(ctx, access.as_ref(), connection.refusal.as_deref(), &limits, asked);
+    let (session, forbidden, refused) = match resolved {
         Ok(resolved) => resolved,
         Err(error) => {
             codes::note(error);
@@ -151,6 +159,7 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
         correlation_id: header.correlation_id,
         session,
         forbidden,
+        refused,
         limits,
         min_bytes,
         limited,
@@ -168,6 +177,23 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     connection.kept.wait = Some(wait.clone());
     let max_wait = if may_wait { max_wait } else { Duration::ZERO };
     fetch.park(wait, Instant::now() + max_wait, access)
+}
+
+type Resolved = (FetchContext, Vec<PartitionRequest>, Option<Box<Refused>>);
+
+/// Finds the partitions to read, those that the client may not read, and those that a test refuses.
+fn resolve(
+    ctx: &Context,
+    access: Option<&Access>,
+    refusal: Option<&Refusal>,
+    limits: &Limits,
+    asked: SessionRequest,
+) -> Result<Resolved, ErrorCode> {
+    let (mut session, forbidden) = rights::session(ctx, access, limits.follower.is_some(), asked)?;
+    let refused = refusal.map(|refusal| Refused::take(refusal, &mut session, limits.version)).transpose();
+    // A client does not hear of its session in a response with an error.
+    let refused = refused.inspect_err(|_| ctx.sessions.close(session.session_id))?;
+    Ok((session, forbidden, refused))
 }
 
 /// Whether the response can be sent now: there are enough bytes, or the client must know something at once.
@@ -300,6 +326,9 @@ impl Fetch {
     }
 
     fn answer(&self, mut results: Vec<ReadResult>, out: &mut Outbox) {
+        if let Some(refused) = &self.refused {
+            refused.add_to(&mut results);
+        }
         if self.version < old_versions::STORAGE_ERROR {
             old_versions::hide_storage_errors(&mut results);
         }
@@ -397,7 +426,7 @@ pub(super) fn count(ctx: &Context, result: &ReadResult) {
         ctx.throttles.leader.record(result.len(), net::steady_ms());
     }
     if !ctx.metrics.is_watched() {
-        return;
+        return codes::note_first(result.error);
     }
     codes::note(result.error);
     if result.len() > 0

@@ -76,14 +76,15 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let Request { ctx, connection, header, frame } = request;
     let Some(request) = ProduceRequest::read(header, frame) else { return undecodable(header) };
     let access = ctx.authorizer.is_some().then(|| ctx.access(connection, header.api_key));
-    let produced = &mut connection.produced;
+    let (produced, refusal) = (&mut connection.produced, connection.refusal.as_deref());
     let received = Received { header, frame, request };
+    let decide = || rights::decide(ctx, access.as_ref(), refusal, &received);
     if received.request.has_transactional_id() {
-        if let Some(wait) = transaction::check(ctx, &received, (produced, access)) {
+        if let Some(wait) = transaction::check(ctx, &received, produced, decide) {
             return wait;
         }
-    } else if let Some(access) = access {
-        produced.permits = rights::permits(ctx, &access, &received);
+    } else if access.is_some() || refusal.is_some() {
+        produced.permits = rights::permits(decide());
     }
     match outside::wait(ctx, &received, produced) {
         Some(wait) => {
@@ -118,7 +119,7 @@ fn handle(
     let ack = appending.ack;
     if acks == 0 {
         let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
-        return match failed {
+        return match failed.inspect(|failed| codes::note_first(failed.error)) {
             None => RequestOutcome::Unanswered,
             Some(failed) => RequestOutcome::Close(format!(
                 "a produce with acks=0 from client {:?} failed with {}",

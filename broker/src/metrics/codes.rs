@@ -3,7 +3,7 @@
 //! The table of APIs knows the fields with error codes. Produce, Fetch and ApiVersions write their
 //! responses by hand and call [`note`]. If the request is not watched, a call costs one read of a cell.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
 use protocol::{Decodable, ErrorCode, request};
@@ -35,6 +35,25 @@ impl Tally {
 thread_local! {
     /// `None` if the request is not watched.
     static TALLY: RefCell<Option<Tally>> = const { RefCell::new(None) };
+    /// The first error so far. `None` outside of [`with_first_error`].
+    static FIRST: Cell<Option<ErrorCode>> = const { Cell::new(None) };
+}
+
+/// Runs `write`, and also returns the first error in the response that it has written, or NONE.
+///
+/// `write` is a call of the broker, or one poll of a pending answer. Of these, the one that completes the response has
+/// the error.
+pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
+    let outer = FIRST.replace(Some(ErrorCode::NONE));
+    let written = write();
+    (written, FIRST.replace(outer).unwrap_or(ErrorCode::NONE))
+}
+
+/// Notes a code only for [`with_first_error`], and not for the metrics.
+pub(crate) fn note_first(code: ErrorCode) {
+    if code.is_error() && FIRST.get() == Some(ErrorCode::NONE) {
+        FIRST.set(Some(code));
+    }
 }
 
 /// From now on, this thread writes a response whose codes count.
@@ -49,6 +68,7 @@ pub(crate) fn end() -> Tally {
 
 /// Notes a code in the response that this thread is writing.
 pub(crate) fn note(code: ErrorCode) {
+    note_first(code);
     TALLY.with_borrow_mut(|tally| {
         if let Some(tally) = tally {
             tally.add(code.code());
@@ -57,7 +77,7 @@ pub(crate) fn note(code: ErrorCode) {
 }
 
 fn is_watched() -> bool {
-    TALLY.with_borrow(Option::is_some)
+    TALLY.with_borrow(Option::is_some) || FIRST.get().is_some()
 }
 
 /// Passes the error codes of a response to the function. A column of the table of APIs has these functions.

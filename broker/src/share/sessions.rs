@@ -124,6 +124,11 @@ impl ShareSessions {
         Ok(Fetching { partitions, guard: None })
     }
 
+    /// The partitions in the session of a member.
+    pub(crate) fn partitions(&self, member: &Member) -> Vec<TopicPartition> {
+        self.open.lock().get(member).map(|session| session.partitions.clone()).unwrap_or_default()
+    }
+
     /// Calls `then` if the group has no session. Meanwhile none can be opened.
     pub(super) fn if_unused(&self, group: &str, then: impl FnOnce()) {
         let open = self.open.lock();

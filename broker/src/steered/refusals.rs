@@ -1,22 +1,24 @@
 //! What the rules and the journal of steering need to know of each API: what a request is about, the error in a
 //! response, and the response that refuses a request.
 
-use net::{Outbox, RequestOutcome};
-use protocol::ErrorCode;
+mod subjects;
 
-use crate::connection_state::ConnectionState;
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+
+use net::{Outbox, RequestOutcome, Service};
+use protocol::versions::{self, ApiKey};
+use protocol::{ErrorCode, throttle};
+
+pub use self::subjects::Subject;
+pub use crate::connection_state::Release;
+use crate::connection_state::{ConnectionState, Refusal};
+pub use crate::metrics::codes::with_first_error;
 use crate::server::BrokerService;
+use crate::wire::TopicKey;
 
-/// Something that a request is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Subject<'a> {
-    /// A topic, where the request names no partitions.
-    Topic(&'a str),
-    /// A partition of a topic.
-    Partition(&'a str, i32),
-    /// A group.
-    Group(&'a str),
-}
+/// The APIs that can fail for single partitions.
+const IN_PART: [i16; 4] = [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::LIST_OFFSETS, ApiKey::OFFSET_COMMIT];
 
 /// Whether a partition of a topic is meant.
 pub type Partitions<'a> = &'a dyn Fn(&str, i32) -> bool;
@@ -25,9 +27,10 @@ impl BrokerService {
     /// Passes all that a request is about to `found`. `frame` is the request without its size field, before it is served.
     ///
     /// Topic ids become names, and unknown ids are left out. A fetch in a session is also about the partitions of the
-    /// session. A subject may come twice. A malformed request gives some or none. `found` must not call the broker.
+    /// session. A subject may come twice, and they have no order. A malformed request gives some or none. `found` must not call the broker.
     pub fn subjects(&self, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) {
-        let _ = (frame, found);
+        // The broker closes the connection of a malformed request.
+        let _ = subjects::find(&self.ctx, frame, found);
     }
 
     /// Takes the place of [`net::Service::call`]: answers a request with the error `code`, and does nothing for it.
@@ -43,17 +46,32 @@ impl BrokerService {
         code: ErrorCode,
         only: Option<Partitions<'_>>,
     ) -> RequestOutcome {
-        let _ = (connection, frame, out, only);
-        RequestOutcome::Close(code.name().to_owned())
+        let can_be_split = frame.first_chunk().is_some_and(|key| IN_PART.contains(&i16::from_be_bytes(*key)));
+        let only = only.filter(|_| can_be_split).map(|is_meant| self.meant(frame, is_meant));
+        if only.as_ref().is_none_or(|only| !only.is_empty()) {
+            connection.refusal = Some(Arc::new(Refusal { code, only }));
+        }
+        // Quotas, metrics and the translation of old versions treat it like any other request.
+        let outcome = self.call(connection, frame, out);
+        connection.refusal = None;
+        outcome
     }
-}
 
-/// Runs `write`, and also returns the first error in the response that it has written, or NONE.
-///
-/// `write` is a call of the broker, or one poll of a pending answer. Of these, the one that completes the response has
-/// the error.
-pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
-    (write(), ErrorCode::NONE)
+    /// The partitions of a request that are meant, by the name and by the id of their topic.
+    fn meant(&self, frame: &[u8], is_meant: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
+        let (image, mut meant) = (self.image(), HashMap::<_, HashSet<_>>::new());
+        self.subjects(frame, &mut |subject| {
+            if let Subject::Partition(name, index) = subject
+                && is_meant(name, index)
+            {
+                let id = image.topics.by_name(name).map(|topic| TopicKey::Id(topic.id));
+                for key in id.into_iter().chain([TopicKey::Name(name.into())]) {
+                    meant.entry(key).or_default().insert(index);
+                }
+            }
+        });
+        meant
+    }
 }
 
 /// Raises the throttle time in a response to `throttle_ms`. `response` is the part of [`Outbox::buffer`] from the size field
@@ -61,8 +79,13 @@ pub fn with_first_error<T>(write: impl FnOnce() -> T) -> (T, ErrorCode) {
 ///
 /// It does not mute the connection.
 pub fn set_throttle(api_key: i16, version: i16, response: &mut [u8], throttle_ms: i32) -> bool {
-    let _ = (api_key, version, response, throttle_ms);
-    false
+    // The size and the correlation id, and in flexible versions a byte for tagged fields.
+    let start = 8 + usize::from(versions::response_header_version(api_key, version) == 1);
+    let body = response.get_mut(start..).unwrap_or_default();
+    let at = throttle::position(api_key, version, body);
+    let Some(field) = at.and_then(|at| body.get_mut(at..)?.first_chunk_mut()) else { return false };
+    *field = i32::from_be_bytes(*field).max(throttle_ms).to_be_bytes();
+    true
 }
 
 /// The key and Kafka's name of each API that a broker serves in some mode.
@@ -72,7 +95,7 @@ pub fn apis() -> impl Iterator<Item = (i16, &'static str)> {
 
 /// Kafka's name of an API, such as `Produce`.
 pub fn api_name(key: i16) -> Option<&'static str> {
-    protocol::versions::api(key).map(|api| api.name)
+    versions::api(key).map(|api| api.name)
 }
 
 /// The key of the served API with this name.

@@ -15,10 +15,11 @@ use protocol::{ErrorCode, guard};
 
 use crate::api::Request;
 use crate::api::list_offsets::{DEBUGGING_REPLICA, EARLIEST, LATEST};
+use crate::connection_state::Refusal;
 use crate::metrics::codes;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
-use crate::wire::{FieldReader, FieldWriter, begin_response};
+use crate::wire::{FieldReader, FieldWriter, TopicKey, begin_response};
 use crate::{clock, outside};
 
 #[derive(Clone, Copy)]
@@ -40,8 +41,10 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
     connection.kept = Kept::bytes(memory);
     let (replicas, access) = (ctx.replicas.clone(), ctx.access(connection, header.api_key));
     let correlation_id = header.correlation_id;
+    let refusal = connection.refusal.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
-        let mut found = find_all(&replicas, &access, replica_id, &topics).await.into_iter();
+        let mut found =
+            find_all(&replicas, &access, refusal.as_deref(), replica_id, &topics).await.into_iter();
         let mut out = Outbox::new();
         let mark = begin_response(&mut out, correlation_id, false);
         let mut w = FieldWriter::new(out.buffer(), false);
@@ -90,13 +93,19 @@ fn read(body: &[u8]) -> Option<(i32, Topics, usize)> {
 async fn find_all(
     replicas: &ReplicaManager,
     access: &Access,
+    refusal: Option<&Refusal>,
     replica_id: i32,
     topics: &Topics,
 ) -> Vec<Found> {
     let (mut found, mut repeats) = (Vec::new(), Repeats::new());
     for (name, partitions) in topics {
         let may_see = access.may_each(Operation::Describe, Resource::topic(name), partitions.len());
+        let key = TopicKey::Name(name.as_str().into());
         for asked in partitions {
+            if let Some(refusal) = refusal.filter(|refusal| refusal.hits(&key, asked.index)) {
+                found.push(Err(refusal.code));
+                continue;
+            }
             found.push(match replicas.by_name(name, asked.index) {
                 _ if !may_see => Err(ErrorCode::TOPIC_AUTHORIZATION_FAILED),
                 _ if asked.timestamp < EARLIEST => Err(ErrorCode::UNSUPPORTED_VERSION),

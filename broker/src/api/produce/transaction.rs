@@ -6,13 +6,12 @@
 
 use std::sync::{Arc, OnceLock};
 
-use metadata::authorizer::Access;
 use net::RequestOutcome;
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
 use storage::{TopicPartition, VerificationGuard};
 
-use super::{PartitionResult, ProducedTopic, Received, find, rights};
+use super::{PartitionResult, ProducedTopic, Received, find};
 use crate::connection_state::Produced;
 use crate::context::Context;
 use crate::coordinator::Reply;
@@ -20,18 +19,19 @@ use crate::permits::{Asked, Permit, Permits};
 use crate::transaction_check::{OpenTransaction, Protocol};
 
 /// Finds out whether the batches may be appended, and notes it in `produced`. Returns a wait if the coordinator must be
-/// asked. The request then comes again. With an authorizer, `access` says what the client may write: nobody else may add
-/// a partition to the transaction.
+/// asked. The request then comes again. `decide` gives the error of each partition that must not be written: it is
+/// not added to the transaction.
 pub(super) fn check(
     ctx: &Arc<Context>,
     received: &Received<'_>,
-    (produced, access): (&mut Produced, Option<Access>),
+    produced: &mut Produced,
+    decide: impl FnOnce() -> Vec<ErrorCode>,
 ) -> Option<RequestOutcome> {
     let again = match &produced.permits {
         Some(permits) => Some(permits.unanswered()?),
         None => None,
     };
-    let codes = access.map(|access| rights::decide(ctx, &access, received)).unwrap_or_default();
+    let codes = decide();
     let Received { header, frame, request } = received;
     let transactional_id = request.transactional_id(frame)?.to_owned();
     let protocol = Protocol::of_produce(header.api_version);
