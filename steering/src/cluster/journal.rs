@@ -208,7 +208,7 @@ impl Cluster {
         let known = images.iter().filter_map(|image| image.topics.by_name(topic));
         match (known.map(|topic| topic.partitions.len()).max(), partition) {
             (None, _) => {
-                let why = unknown(topic, "no topic", first.topics.iter().map(|topic| &topic.name));
+                let why = unknown(topic, "no topic", first.topics.iter().map(|topic| topic.name.as_str()));
                 Err(Problem::not_found("topic", format!("{why}. With * at its end, it may be created later")))
             }
             (Some(count), Some(partition)) if partition as usize >= count => {

@@ -20,13 +20,19 @@ fn request(key: i16, version: i16) -> Vec<u8> {
     let mut body = vec![0; 400];
     let mut before = guard::check(key, version, &body).unwrap();
     for at in 0..300 {
-        // A byte is a length if it makes the request a little longer. Tagged fields would take much memory.
-        body[at] = if versions::is_flexible(key, version) { 2 } else { 1 };
-        let is_length = |now: &guard::Checked| {
-            (before.body_len + 1..before.body_len + 100).contains(&now.body_len)
-                && now.decoded_bytes < before.decoded_bytes + 500
-        };
-        match guard::check(key, version, &body).ok().filter(is_length) {
+        if at == before.body_len {
+            break;
+        }
+        // A byte is a length if it makes the request a little longer. Tagged fields would take much memory. A compact length
+        // of one element is 2.
+        let longer = [1, 2].into_iter().find_map(|byte| {
+            body[at] = byte;
+            guard::check(key, version, &body).ok().filter(|now| {
+                (before.body_len + 1..before.body_len + 100).contains(&now.body_len)
+                    && now.decoded_bytes < before.decoded_bytes + 500
+            })
+        });
+        match longer {
             Some(now) => before = now,
             None => body[at] = 0,
         }
@@ -47,7 +53,7 @@ fn shown(key: i16, version: i16, response: &[u8]) -> String {
     macro_rules! show {
         ($($key:ident => $request:ident,)+) => {
             match key {
-                $(ApiKey::$key => format!("{:?}", <$request as Request>::Response::decode(&mut body, version).unwrap()),)+
+                $(ApiKey::$key => format!("{:?}", <<$request as Request>::Response as Decodable>::decode(&mut body, version).unwrap()),)+
                 _ => panic!("API {key} is unknown"),
             }
         };
