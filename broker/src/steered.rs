@@ -2,6 +2,7 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+pub mod erased;
 pub mod journal;
 pub mod refusals;
 pub mod selector;

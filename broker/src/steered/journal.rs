@@ -318,7 +318,12 @@ impl Recorder {
             RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(before)),
             RequestOutcome::Close(_) => None,
             waits => {
-                return self.park(seq, error, waits, connection.kept.wait.as_ref().filter(|_| rule.is_none()));
+                return self.park(
+                    seq,
+                    error,
+                    waits,
+                    connection.kept.wait.as_ref().filter(|_| rule.is_none()),
+                );
             }
         };
         match seq {

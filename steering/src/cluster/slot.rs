@@ -166,7 +166,7 @@ impl Front for Slot {
         tasks: &Tasks,
     ) {
         let Some(cluster) = self.cluster.upgrade() else { return };
-        let service = Arc::new(SteeredService { cluster, node: self.id, broker });
-        tasks.spawn(listener.serve(name, service, bounds, tasks.clone()));
+        let service = SteeredService { cluster, node: self.id, broker: broker.clone() };
+        broker::erased::Erased::new(service, broker).serve(listener, name, bounds, tasks);
     }
 }
