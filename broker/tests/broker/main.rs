@@ -5,6 +5,7 @@ mod fetching;
 mod one_broker;
 mod parked_joins;
 mod readiness;
+mod refusals;
 mod replicas;
 mod support;
 mod transactions;

@@ -347,6 +347,11 @@ impl TestBroker {
         self.controller.registered().unwrap()
     }
 
+    /// What the listeners of the broker call.
+    pub(crate) fn service(&self) -> Arc<minikafka_broker::BrokerService> {
+        self.broker.service()
+    }
+
     /// The broker's probe.
     pub(crate) fn probe(&self) -> &Arc<Probe> {
         &self.probe

@@ -445,3 +445,11 @@ async fn produce_to(client: &mut Client, topic: &str) -> i64 {
     assert_eq!(partition.error_code, 0);
     partition.base_offset
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_version_of_each_api_can_be_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let (starting, broker) = Starting::told(dir.path()).await;
+    crate::refusals::refuse_everything(broker.service(), protocol::versions::Listener::ZooKeeperBroker).await;
+    assert!(starting.channel.here.lock().unwrap().is_empty(), "the controller hears of no refused request");
+}
