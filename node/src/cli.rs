@@ -178,6 +178,9 @@ pub(crate) struct DevOptions {
     /// Racks, which the brokers get in turn; consumers then read from a replica in their rack
     #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
     pub(crate) racks: Vec<String>,
+    /// Offer clients only the versions of the APIs that this release of Apache Kafka has: 2.8, 3.5 or 3.9
+    #[arg(long, value_name = "RELEASE")]
+    pub(crate) apis: Option<broker::refusals::Release>,
     /// Who may steer the cluster by HTTP; default: loopback, but nobody with TLS, SASL or an authorizer
     #[arg(long, value_enum, value_name = "WHO")]
     pub(crate) steer: Option<SteerOption>,

@@ -51,6 +51,7 @@ pub(crate) struct Plan {
     pub(crate) brokers: Option<u32>,
     pub(crate) controllers: u32,
     pub(crate) racks: Vec<String>,
+    pub(crate) apis: Option<broker::refusals::Release>,
     pub(crate) zookeeper: Option<String>,
     pub(crate) metrics: Option<String>,
     pub(crate) steer: Option<Steer>,
@@ -61,8 +62,8 @@ pub(crate) struct Plan {
 impl Default for Plan {
     fn default() -> Self {
         let (host, data, brokers, zookeeper, metrics, steer) = Default::default();
-        let (racks, given) = Default::default();
-        Self { host, port: 0, data, brokers, controllers: 1, racks, zookeeper, metrics, steer, given }
+        let (racks, apis, given) = Default::default();
+        Self { host, port: 0, data, brokers, controllers: 1, racks, apis, zookeeper, metrics, steer, given }
     }
 }
 
@@ -204,6 +205,7 @@ fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, bool), St
         nodes: (1..=first.brokers).map(|id| (id_of(id), place.of_node(id))).collect(),
         host: first.host.clone(),
         steer: plan.steer,
+        apis: plan.apis,
         is_protected: !is_plain || config.authorizer.is_some(),
         controllers: plan.controllers as usize,
         has_zookeeper: plan.zookeeper.is_some(),

@@ -83,6 +83,8 @@ pub struct Setup {
     pub host: String,
     /// `None` if the user has not said it.
     pub steer: Option<Steer>,
+    /// The older release whose versions of the APIs clients are offered.
+    pub apis: Option<broker::refusals::Release>,
     /// Whether the cluster has TLS, SASL or an authorizer.
     pub is_protected: bool,
     /// How many of the first nodes are voters in KRaft mode.

@@ -62,6 +62,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         brokers: options.brokers,
         controllers: options.controllers,
         racks: options.racks.clone(),
+        apis: options.apis,
         zookeeper: options.zookeeper.clone(),
         metrics: options.metrics.clone(),
         steer: options.steer.map(|steer| match steer {

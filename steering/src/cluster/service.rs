@@ -51,6 +51,8 @@ impl Service for SteeredService {
     type ConnectionState = SteeredConnection;
 
     fn call(&self, connection: &mut SteeredConnection, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
+        let release = self.cluster.setup.apis.filter(|_| connection.from().is_none());
+        connection.broker.offer_apis_of(release);
         let from = connection.from();
 
         let _ = (&self.cluster, self.node, from);
