@@ -89,6 +89,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     ctx.shares.resign(&lost.map(|lost| (lost.partition.topic_id, lost.partition.name.partition)).collect());
     ctx.metadata.publish(image);
     ctx.groups.metadata_changed(delta);
+    crate::news::tell();
     if delta.adds_or_removes_partitions() {
         ctx.lifecycle.tell_applied();
     }

@@ -196,6 +196,7 @@ impl Cleaner {
                 self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
                 replicas.write_checkpoint(Checkpoint::Cleaner);
                 self.state.lock().turns.succeeded(id_of(partition));
+                crate::news::tell();
             }
             Err(error) => self.failed(partition, &error),
         }

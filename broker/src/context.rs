@@ -87,8 +87,11 @@ impl Context {
         observed.map_or(image, Arc::new)
     }
 
-    /// What the client of a connection may do with a request of this API.
+    /// What the client of a connection may do with a request of this API. Only a request of this process has no listener.
     pub(crate) fn access(&self, connection: &ConnectionState, api_key: i16) -> Access {
+        if connection.listener.is_empty() {
+            return Access::unlimited(api_key);
+        }
         let authorizer = self.authorizer.as_ref().map(|authorizer| authorizer.at(&self.image_of_rights()));
         let requester = Requester { principal: connection.principal.clone(), host: connection.peer.ip() };
         Access::new(authorizer, requester, api_key)

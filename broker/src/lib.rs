@@ -43,6 +43,7 @@ mod marker_sender;
 mod metadata_cache;
 mod metadata_source;
 mod metrics;
+mod news;
 mod outside;
 mod patient_lock;
 mod pattern;

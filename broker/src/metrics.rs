@@ -47,7 +47,7 @@ pub(crate) struct Connections {
 }
 
 /// An open connection. It counts as closed when it is dropped.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct OpenConnection(Arc<Connections>);
 
 /// The number of connections of one listener.

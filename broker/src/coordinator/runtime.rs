@@ -24,7 +24,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::patient_lock;
+use crate::{news, patient_lock};
 
 use super::partition::partition_for;
 use super::{
@@ -221,6 +221,7 @@ impl<S: Shard> Coordinator<S> {
                 inner.alarm = None;
                 let answers = self.settle(&cell, &mut inner);
                 self.release(&cell, inner, answers);
+                news::tell();
             }
             // The tasks that this turn has woken wait on this thread.
             tokio::task::yield_now().await;
@@ -315,6 +316,7 @@ impl<S: Shard> Coordinator<S> {
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
         answers.append(&mut self.settle(&cell, &mut inner));
         self.release(&cell, inner, answers);
+        news::tell();
     }
 
     /// This broker no longer leads a partition. `leader_epoch` is the epoch of the new
@@ -401,6 +403,7 @@ impl<S: Shard> Coordinator<S> {
         let receiver = parked.map(|token| {
             let (sender, receiver) = oneshot::channel();
             inner.waiting.insert(token, sender);
+            news::tell();
             receiver
         });
         answers.append(&mut self.settle(cell, &mut inner));
@@ -487,6 +490,7 @@ impl<S: Shard> Coordinator<S> {
             }
             let answers = self.settle(cell, &mut inner);
             deliver(inner, answers);
+            news::tell();
         }
     }
 }

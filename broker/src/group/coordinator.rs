@@ -105,6 +105,14 @@ impl GroupCoordinator {
         Ok(self.with_id(group_id, |shard, cx| (shard.leave(group_id, members, cx), None))?.0)
     }
 
+    /// Ends the sessions of members. The response comes when the log has committed that.
+    pub(crate) fn end_sessions(&self, group_id: &str, member_ids: &[String]) -> Reply<Result<(), ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            parks(Ok(((), shard.end_sessions(group_id, member_ids, token, cx))), token)
+        }))
+    }
+
     /// ConsumerGroupHeartbeat. The caller has checked the form of the request. A pattern matches only topics that the client
     /// may see.
     pub(crate) fn consumer_heartbeat(

@@ -1,7 +1,159 @@
-//! To be written.
+//! Waits until the cluster is as a test expects, or says how it is.
+//!
+//! Invariants: all expectations hold in the same look. What is not known, such as the end of a log without a leader, meets no
+//! expectation. A wait looks again only after a change.
 
-use super::route::Route;
+mod expectation;
+
+use std::time::Duration;
+
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use utoipa::ToSchema;
+
+pub use self::expectation::{Amount, Expectation};
+use self::expectation::{Found, Subject};
+use super::Cluster;
+use super::groups::total;
+use super::records::walk::count_committed;
+use super::route::{NoParameters, Route};
+use super::topics::asking::{Changes, aside, check_partition, topic_in};
+use crate::duration::Span;
+use crate::problem::Problem;
+
+/// The most expectations of a request, and its longest wait.
+const EXPECTATIONS_MAX: usize = 100;
+const WITHIN_MAX: Duration = Duration::from_secs(600);
+
+/// What a test expects.
+#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Expect {
+    /// 1 to 100 expectations, which must hold together.
+    pub that: Vec<Expectation>,
+    /// How long they may take, at most 10 minutes. Without it, they must hold now.
+    pub within: Option<Span>,
+}
+
+/// The answer of `POST /v1/expect`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct Met {
+    /// For each expectation, the values of the fields that it has named.
+    #[schema(value_type = Vec<Object>)]
+    pub found: Vec<Value>,
+}
 
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![Route::with_body(
+        (Method::POST, "/v1/expect"),
+        "Assert a state, or wait for it",
+        |cluster, _: NoParameters, expect: Expect| async move { cluster.expect(&expect).await },
+    )]
+}
+
+impl Cluster {
+    /// Waits until all expectations hold. Otherwise the `context` of the problem has what was found.
+    pub async fn expect(&self, expect: &Expect) -> Result<Met, Problem> {
+        let subjects = self.subjects_of(expect)?;
+        let mut changes = Changes::within(self, expect.within.unwrap_or_default().0);
+        loop {
+            let (mut found, mut failed, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
+            for (at, (subject, wanted)) in subjects.iter().zip(&expect.that).enumerate() {
+                let seen = self.look_at(*subject, wanted).await;
+                let (values, misses) = match seen {
+                    Ok(seen) => wanted.compare(&seen),
+                    Err(problem) => (Value::Null, vec![problem.detail]),
+                };
+                if !misses.is_empty() {
+                    failed.push(at);
+                    reasons.push(format!("{subject}: {}", misses.join(", ")));
+                }
+                found.push(values);
+            }
+            if failed.is_empty() {
+                return Ok(Met { found });
+            }
+            if !changes.next().await {
+                let waited =
+                    expect.within.map(|span| format!("after {}: ", humantime::format_duration(span.0)));
+                let context = json!({"found": found, "failed": failed});
+                let detail = waited.unwrap_or_default() + &reasons.join("; ");
+                return Err(Problem { context: Some(context.into()), ..Problem::conflict(detail) });
+            }
+        }
+    }
+
+    /// Refuses what can never hold. A topic, a group or a transactional id may still come.
+    fn subjects_of<'a>(&self, expect: &'a Expect) -> Result<Vec<Subject<'a>>, Problem> {
+        if !(1..=EXPECTATIONS_MAX).contains(&expect.that.len()) {
+            return Err(Problem::invalid("that", format!("it has 1 to {EXPECTATIONS_MAX} expectations")));
+        }
+        if expect.within.is_some_and(|span| span.0 > WITHIN_MAX) {
+            return Err(Problem::invalid("within", "a wait takes at most 10 minutes"));
+        }
+        let checked = |wanted: &'a Expectation| {
+            let subject = wanted.subject()?;
+            match subject {
+                Subject::Node(node) => drop(self.slot(node)?),
+                Subject::Topic(_) | Subject::Group(_) | Subject::Transaction(_) => {}
+            }
+            Ok(subject)
+        };
+        let subjects = expect.that.iter().map(checked).enumerate().map(|(at, subject)| {
+            subject.map_err(|problem: Problem| {
+                let field = problem.field.as_ref().map(|field| format!(".{field}")).unwrap_or_default();
+                Problem { field: Some(format!("that[{at}]{field}")), ..problem }
+            })
+        });
+        subjects.collect()
+    }
+
+    async fn look_at(&self, subject: Subject<'_>, wanted: &Expectation) -> Result<Found, Problem> {
+        let in_state = |state: Option<&str>| Found { state: state.map(str::to_owned), ..Found::default() };
+        Ok(match subject {
+            Subject::Topic(topic) => self.look_at_topic(topic, wanted).await?,
+            Subject::Group(group) => self.look_at_group(group, wanted).await?,
+            Subject::Node(node) => in_state(json!(self.slot(node)?.state()).as_str()),
+            Subject::Transaction(id) => {
+                in_state(Some(self.seen_transaction("transaction", id).await?.1.state))
+            }
+        })
+    }
+
+    async fn look_at_topic(&self, name: &str, wanted: &Expectation) -> Result<Found, Problem> {
+        let topic = topic_in(&*self.newest_metadata()?, name)?;
+        wanted.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
+        let mut all = self.logs_of(std::slice::from_ref(&topic)).await;
+        let meant =
+            topic.partitions.iter().filter(|(index, _)| wanted.partition.is_none_or(|one| one == **index));
+        let (logs, roles): (Vec<_>, Vec<_>) = meant
+            .map(|(index, partition)| {
+                (all.remove(&(topic.id, *index)), (partition.leader, partition.isr.clone()))
+            })
+            .unzip();
+        let start = total(logs.iter().map(|log| Some(log.as_ref()?.start)));
+        let end = total(logs.iter().map(|log| Some(log.as_ref()?.end)));
+        let records = match wanted.records {
+            Some(_) => aside(move || total(logs.iter().map(|log| count_committed(log.as_ref()?)))).await?,
+            None => None,
+        };
+        let (leaders, isrs) = roles.into_iter().unzip();
+        Ok(Found { records, start, end, leaders, isrs, ..Found::default() })
+    }
+
+    async fn look_at_group(&self, id: &str, wanted: &Expectation) -> Result<Found, Problem> {
+        let mut group = self.group(id).await?;
+        group.offsets.retain(|offset| {
+            wanted.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
+                && wanted.partition.is_none_or(|partition| partition == offset.partition)
+        });
+        Ok(Found {
+            state: Some(group.state),
+            members: i64::try_from(group.members.len()).ok(),
+            lag: total(group.offsets.iter().map(|offset| offset.lag)),
+            committed: total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some)),
+            ..Found::default()
+        })
+    }
 }

@@ -1,11 +1,30 @@
 //! Shows groups, ends the sessions of their members, and fences producers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
+use broker::BrokerService;
+use broker::reads::{
+    GROUPS_TOPIC, SeenGroup, SeenMember, SeenTransaction, TRANSACTIONS_TOPIC, partition_of_id,
+};
+use futures_util::future::join_all;
+use hyper::Method;
+use protocol::messages::share_groups::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
+use protocol::messages::{DescribeShareGroupOffsetsRequest, InitProducerIdRequest, TransactionalId};
+use protocol::{ErrorCode, StrBytes};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
-use super::route::Route;
+use super::Cluster;
+use super::records::walk::has_records_from;
+use super::route::{NoParameters, Route};
+use super::topics::asking::{Changes, LOOK_PATIENCE, ORDER_PATIENCE, aside};
+use super::topics::check_code;
+use crate::problem::{Problem, unknown};
+
+/// How long a look waits for a coordinator that loads its log.
+const LOAD_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The answer of `GET /v1/groups`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -27,9 +46,9 @@ pub struct GroupView {
     pub coordinator: i32,
     /// Its members.
     pub members: Vec<MemberView>,
-    /// Each partition for which it has an offset, and each of the topics that its members subscribe to or are assigned.
+    /// Each partition for which it has an offset, and each of the topics that its members read, or read before they left.
     pub offsets: Vec<GroupOffset>,
-    /// The sum of the lags. Null if one is unknown.
+    /// The sum of the lags. Null if one is unknown, or if no partition is.
     pub lag: Option<i64>,
 }
 
@@ -96,6 +115,262 @@ pub struct FencedProducer {
     pub producer_epoch: i16,
 }
 
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+struct GroupInPath {
+    /// The id of the group.
+    group: String,
+}
+
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![
+        Route::new((Method::GET, "/v1/groups"), "All groups", |cluster, _: NoParameters| async move {
+            Ok(cluster.groups().await)
+        }),
+        Route::new((Method::GET, "/v1/groups/{group}"), "A group", |cluster, path: GroupInPath| async move {
+            cluster.group(&path.group).await
+        }),
+        Route::with_body(
+            (Method::POST, "/v1/groups/{group}/expire"),
+            "End the sessions of members",
+            |cluster, path: GroupInPath, choice: MemberChoice| async move {
+                cluster.expire(&path.group, choice.member.as_deref()).await
+            },
+        ),
+        Route::with_body(
+            (Method::POST, "/v1/producers/fence"),
+            "Fence the producer of a transactional id, and abort its transaction",
+            |cluster, _: NoParameters, choice: ProducerChoice| async move {
+                cluster.fence(&choice.transactional_id).await
+            },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// The groups whose coordinator runs.
+    pub async fn groups(&self) -> GroupList {
+        let mut groups = Vec::new();
+        for id in self.group_ids().await {
+            groups.extend(self.group(&id).await);
+        }
+        GroupList { groups }
+    }
+
+    /// A group.
+    pub async fn group(&self, id: &str) -> Result<GroupView, Problem> {
+        let (coordinator, mut seen) = self.seen_group(id).await?;
+        let is_share = seen.kind == "share";
+        let mut share_lags = Some(BTreeMap::new());
+        if is_share {
+            share_lags = self.share_offsets(coordinator, id, &mut seen).await;
+        }
+        let image = self.newest_metadata()?;
+        let assigned = seen.members.iter().flat_map(|member| &member.assignment).map(|(topic, _)| topic);
+        let mut read: BTreeSet<&String> = seen.subscribed.iter().chain(assigned).collect();
+        let with_offsets: BTreeSet<&String> = seen.committed.keys().map(|(topic, _)| topic).collect();
+        if seen.members.is_empty() && !seen.is_simple {
+            read.extend(&with_offsets);
+        }
+        let topics: Vec<_> =
+            read.union(&with_offsets).filter_map(|name| image.topics.by_name(name).cloned()).collect();
+        let (mut logs, mut rows) = (self.logs_of(&topics).await, Vec::new());
+        for (topic, partition) in
+            topics.iter().flat_map(|topic| topic.partitions.keys().map(move |p| (topic, *p)))
+        {
+            let key = (topic.name.to_string(), partition);
+            let (committed, log) = (seen.committed.get(&key).copied(), logs.remove(&(topic.id, partition)));
+            if committed.is_some() || read.contains(&key.0) {
+                let (end, lag) = (
+                    log.as_ref().map(|log| log.end),
+                    share_lags.as_ref().map(|lags| lags.get(&key).copied()),
+                );
+                let row = GroupOffset { topic: key.0, partition, committed, end, lag: lag.flatten() };
+                rows.push((row, log.filter(|_| lag.is_some())));
+            }
+        }
+        let with_lags = move || {
+            let rows = rows.into_iter().map(|(row, log)| {
+                let lag = log.and_then(|log| {
+                    let from = row.committed.unwrap_or(log.start).max(log.start);
+                    Some(if has_records_from(&log, from)? { row.lag.unwrap_or(log.end - from) } else { 0 })
+                });
+                GroupOffset { lag, ..row }
+            });
+            rows.collect::<Vec<_>>()
+        };
+        let offsets = aside(with_lags).await?;
+        Ok(GroupView {
+            group: id.to_owned(),
+            kind: seen.kind.to_owned(),
+            state: seen.state,
+            coordinator,
+            members: seen.members.into_iter().map(member_view).collect(),
+            lag: total(offsets.iter().map(|offset| offset.lag)),
+            offsets,
+        })
+    }
+
+    /// Removes members from a group, as if their sessions had ended. See [`MemberChoice`].
+    pub async fn expire(&self, group: &str, member: Option<&str>) -> Result<ExpiredMembers, Problem> {
+        let (coordinator, seen) = self.seen_group(group).await?;
+        let pattern = member.unwrap_or("*");
+        let is_meant =
+            |name: &str| pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start));
+        let meant = seen.members.iter().filter(|member| names(member).any(|name| is_meant(name)));
+        let expired: Vec<String> = meant.map(|member| member.id.clone()).collect();
+        if seen.members.is_empty() {
+            return Err(Problem::conflict("the group has no members; wait for one with /v1/expect"));
+        }
+        if expired.is_empty() {
+            return Err(Problem::not_found(
+                "member",
+                unknown(pattern, "no member", seen.members.iter().flat_map(names)),
+            ));
+        }
+        let (group, ids) = (group.to_owned(), expired.clone());
+        let asked = self.ask_node(coordinator, ORDER_PATIENCE, |broker| async move {
+            broker.expire_members(&group, &ids).await
+        });
+        let done = asked.await;
+        self.changed.notify_waiters();
+        done?.or_else(|error| check_code(error.code(), None))?;
+        Ok(ExpiredMembers { expired })
+    }
+
+    /// Does what a second producer with this transactional id does: an open transaction is aborted, and the epoch rises.
+    pub async fn fence(&self, transactional_id: &str) -> Result<FencedProducer, Problem> {
+        let (coordinator, seen) = self.seen_transaction("transactionalId", transactional_id).await?;
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(TransactionalId(StrBytes::from_string(transactional_id.to_owned()))))
+            .with_transaction_timeout_ms(seen.timeout_ms);
+        let mut changes = Changes::within(self, ORDER_PATIENCE);
+        loop {
+            let request = request.clone();
+            let asked = self.ask_node(coordinator, ORDER_PATIENCE, |broker| async move {
+                broker.request(4, request).await
+            });
+            let response = asked.await?.map_err(Problem::conflict)?;
+            if response.error_code != ErrorCode::CONCURRENT_TRANSACTIONS.code() {
+                check_code(response.error_code, None)?;
+                return Ok(FencedProducer {
+                    producer_id: response.producer_id.0,
+                    producer_epoch: response.producer_epoch,
+                });
+            }
+            if !changes.next().await {
+                return Err(Problem::conflict(
+                    "the transaction has not ended: each of its partitions needs a leader and enough in-sync replicas",
+                ));
+            }
+        }
+    }
+
+    async fn group_ids(&self) -> BTreeSet<String> {
+        let asked = (self.slots.iter())
+            .map(|slot| self.ask_node(slot.id(), LOOK_PATIENCE, |broker| async move { broker.group_ids() }));
+        join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+
+    /// The coordinator of a group, and what it knows.
+    async fn seen_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
+        let seen =
+            self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move { broker.seen_group(&id).await });
+        match seen.await? {
+            Some(seen) => Ok(seen),
+            None => Err(Problem::not_found("group", unknown(id, "no group", self.group_ids().await))),
+        }
+    }
+
+    /// The coordinator of a transactional id, and what it knows.
+    pub(super) async fn seen_transaction(
+        &self,
+        field: &str,
+        id: &str,
+    ) -> Result<(i32, SeenTransaction), Problem> {
+        let seen =
+            self.ask_coordinator(
+                TRANSACTIONS_TOPIC,
+                id,
+                |broker, id| async move { broker.seen_transaction(&id) },
+            );
+        let missing = || unknown(id, "no transactional id that a producer has begun to use", [""; 0]);
+        seen.await?.ok_or_else(|| Problem::not_found(field, missing()))
+    }
+
+    /// Asks the leader of the partition of `topic` that has `id`. `None` if it does not know the id.
+    async fn ask_coordinator<T, F>(
+        &self,
+        topic: &str,
+        id: &str,
+        look: fn(Arc<BrokerService>, String) -> F,
+    ) -> Result<Option<(i32, T)>, Problem>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<Option<T>, ErrorCode>> + Send + 'static,
+    {
+        let mut changes = Changes::within(self, LOAD_PATIENCE);
+        loop {
+            let Some(topic) = self.newest_metadata()?.topics.by_name(topic).cloned() else { return Ok(None) };
+            let index = partition_of_id(id, topic.partitions.len());
+            let missing = |why: &str| {
+                Problem::conflict(format!(
+                    "its coordinator, the leader of {}-{index}, is missing: {why}",
+                    &*topic.name
+                ))
+            };
+            let node = topic.partition(index).and_then(metadata::PartitionRegistration::leader);
+            let node = node.ok_or_else(|| missing("run a node of the ISR"))?;
+            let seen = self.ask_node(node, LOOK_PATIENCE, |broker| look(broker, id.to_owned())).await;
+            match seen.map_err(|problem| missing(&problem.detail))? {
+                Ok(seen) => return Ok(seen.map(|seen| (node, seen))),
+                Err(_) if changes.next().await => {}
+                Err(error) => return Err(missing(error.name())),
+            }
+        }
+    }
+
+    /// Adds the start offsets of a share group. Returns the lags that are known, or `None` if the share coordinators are silent.
+    async fn share_offsets(
+        &self,
+        node: i32,
+        id: &str,
+        seen: &mut SeenGroup,
+    ) -> Option<BTreeMap<(String, i32), i64>> {
+        let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: id.to_owned(), topics: None }];
+        let request = DescribeShareGroupOffsetsRequest { groups };
+        let asked =
+            self.ask_node(node, LOAD_PATIENCE, |broker| async move { broker.request(1, request).await });
+        let group = asked.await.ok()?.ok()?.groups.pop().filter(|group| group.error_code == 0)?;
+        let mut lags = BTreeMap::new();
+        for topic in group.topics {
+            for partition in topic.partitions.into_iter().filter(|partition| partition.start_offset >= 0) {
+                let key = (topic.topic_name.clone(), partition.partition_index);
+                lags.extend((partition.lag >= 0).then(|| (key.clone(), partition.lag)));
+                seen.committed.insert(key, partition.start_offset);
+            }
+        }
+        Some(lags)
+    }
+}
+
+/// The sum of some numbers, if there are any and all are known.
+pub(super) fn total(numbers: impl Iterator<Item = Option<i64>>) -> Option<i64> {
+    numbers.reduce(|sum, number| Some(sum?.saturating_add(number?))).flatten()
+}
+
+fn names(member: &SeenMember) -> impl Iterator<Item = &String> {
+    [&member.id, &member.client].into_iter().chain(&member.instance)
+}
+
+fn member_view(member: SeenMember) -> MemberView {
+    let mut assignment: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    for (topic, partitions) in member.assignment {
+        let all = assignment.entry(topic).or_default();
+        all.extend(partitions);
+        all.sort_unstable();
+        all.dedup();
+    }
+    let host = member.host.trim_start_matches('/').to_owned();
+    MemberView { member: member.id, client: member.client, instance: member.instance, host, assignment }
 }

@@ -1,11 +1,22 @@
 //! Shows, creates, changes and deletes topics.
 
+pub(super) mod asking;
+mod change;
+
 use std::collections::BTreeMap;
 
+use hyper::Method;
+use metadata::config::ConfigSource;
+use metadata::image::TopicImage;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
-use super::route::Route;
+use self::asking::{Logs, check_partition, topic_in};
+pub use self::change::TopicWish;
+pub(super) use self::change::check_code;
+use super::Cluster;
+use super::route::{NoParameters, Route};
+use crate::problem::Problem;
 
 /// The answer of `GET /v1/topics`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -53,18 +64,117 @@ pub struct PartitionView {
     pub end: Option<i64>,
 }
 
-/// How a topic should be. What is left out stays as it is, and a new topic takes it from the brokers' defaults.
-#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
-pub struct TopicWish {
-    /// The number of partitions. It can only grow.
-    pub partitions: Option<i32>,
-    /// The replication factor. It cannot change.
-    pub replicas: Option<i16>,
-    /// All configurations of the topic: those that are not named go back to their defaults.
-    pub configs: Option<BTreeMap<String, String>>,
+pub(super) struct TopicInPath {
+    /// The name of the topic.
+    pub(super) topic: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+struct PartitionInPath {
+    /// The name of the topic.
+    topic: String,
+    /// The number of the partition.
+    partition: i32,
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![
+        Route::new((Method::GET, "/v1/topics"), "All topics", |cluster, _: NoParameters| async move {
+            cluster.topics().await
+        }),
+        Route::new(
+            (Method::GET, "/v1/topics/{topic}"),
+            "A topic with its configurations",
+            |cluster, path: TopicInPath| async move { cluster.topic(&path.topic).await },
+        ),
+        Route::with_body(
+            (Method::PUT, "/v1/topics/{topic}"),
+            "Create or change a topic",
+            |cluster, path: TopicInPath, wish: TopicWish| async move {
+                cluster.set_topic(&path.topic, &wish).await
+            },
+        ),
+        Route::new(
+            (Method::DELETE, "/v1/topics/{topic}"),
+            "Delete a topic",
+            |cluster, path: TopicInPath| async move { cluster.delete_topic(&path.topic).await },
+        ),
+        Route::new(
+            (Method::GET, "/v1/topics/{topic}/partitions/{partition}"),
+            "A partition",
+            |cluster, path: PartitionInPath| async move { cluster.partition(&path.topic, path.partition).await },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// All topics.
+    pub async fn topics(&self) -> Result<TopicList, Problem> {
+        let all: Vec<_> = self.newest_metadata()?.topics.iter().cloned().collect();
+        let logs = self.logs_of(&all).await;
+        Ok(TopicList { topics: all.iter().map(|topic| view(topic, &logs)).collect() })
+    }
+
+    /// A topic with its configurations.
+    pub async fn topic(&self, name: &str) -> Result<TopicView, Problem> {
+        let topic = topic_in(&*self.newest_metadata()?, name)?;
+        let (mut configs, mut defaults) = (BTreeMap::new(), BTreeMap::new());
+        let described = self.newest_broker()?.topic_configs(name);
+        for config in described {
+            let is_own = config.config_source == ConfigSource::DynamicTopic as i8;
+            let value = config.value.filter(|_| !config.is_sensitive).map(|value| value.to_string());
+            (if is_own { &mut configs } else { &mut defaults }).insert(config.name.to_string(), value);
+        }
+        let logs = self.logs_of(std::slice::from_ref(&topic)).await;
+        Ok(TopicView { configs: Some(configs), defaults: Some(defaults), ..view(&topic, &logs) })
+    }
+
+    /// A partition.
+    pub async fn partition(&self, topic: &str, partition: i32) -> Result<PartitionView, Problem> {
+        let topic = topic_in(&*self.newest_metadata()?, topic)?;
+        check_partition(&topic, partition)?;
+        let logs = self.logs_of(std::slice::from_ref(&topic)).await;
+        let found = view(&topic, &logs).partitions.into_iter().find(|found| found.partition == partition);
+        Ok(found.expect("the partition was checked"))
+    }
+
+    /// Creates a topic, or changes it until it is as wished.
+    pub async fn set_topic(&self, name: &str, wish: &TopicWish) -> Result<TopicView, Problem> {
+        self.shape_topic(name, wish).await?;
+        self.topic(name).await
+    }
+
+    /// Deletes a topic. Returns how it was.
+    pub async fn delete_topic(&self, name: &str) -> Result<TopicView, Problem> {
+        let topic = topic_in(&*self.newest_metadata()?, name)?;
+        let before = view(&topic, &self.logs_of(std::slice::from_ref(&topic)).await);
+        self.remove_topic(&topic).await?;
+        Ok(before)
+    }
+}
+
+fn view(topic: &TopicImage, logs: &Logs) -> TopicView {
+    let partitions = topic.partitions.iter().map(|(index, partition)| {
+        let log = logs.get(&(topic.id, *index));
+        PartitionView {
+            partition: *index,
+            leader: partition.leader(),
+            leader_epoch: partition.leader_epoch,
+            replicas: partition.replicas.clone(),
+            isr: partition.isr.clone(),
+            start: log.map(|log| log.start),
+            end: log.map(|log| log.end),
+        }
+    });
+    TopicView {
+        topic: topic.name.to_string(),
+        id: protocol::base64_id(topic.id),
+        internal: broker::reads::is_internal(&topic.name),
+        partitions: partitions.collect(),
+        configs: None,
+        defaults: None,
+    }
 }

@@ -1,1 +1,184 @@
-//! To be written.
+//! Groups of all kinds, sessions that are ended, and producers that are fenced.
+
+use std::time::Instant;
+
+use client::Record;
+use minikafka_tests::node::PATIENCE;
+use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::{Wire, name};
+use protocol::ErrorCode;
+use protocol::messages::streams_group_heartbeat::Topology;
+use protocol::messages::{
+    ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId, ShareGroupHeartbeatRequest,
+    StreamsGroupHeartbeatRequest,
+};
+use protocol::offsets::Subtopology;
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::expect::wait_for;
+use crate::topics::{assert_refused, client, column, transaction};
+
+minikafka_tests::steered_in_both_modes!(
+    a_member_that_is_expired_joins_again,
+    a_fenced_producer_cannot_commit
+);
+
+/// A connection to the only broker, which coordinates groups.
+pub(crate) fn coordinator(kafka: &Steered) -> Wire {
+    let (mut wire, began) = (Wire::connect(kafka.address(1)).unwrap(), Instant::now());
+    while wire.call(1, &FindCoordinatorRequest::default().with_key("any".into())).unwrap().error_code != 0 {
+        assert!(began.elapsed() < PATIENCE);
+    }
+    wire
+}
+
+fn a_member_that_is_expired_joins_again(mode: &[&str]) {
+    let kafka = Steered::three(mode);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    kafka.post("topics/orders/records", json!([{}, {}, {}]));
+    let settings = [
+        ("group.id", "billing"),
+        ("client.id", "app-1-a"),
+        ("group.protocol", "classic"),
+        ("auto.offset.reset", "earliest"),
+        ("enable.auto.commit", "false"),
+        ("heartbeat.interval.ms", "50"),
+    ];
+    Runtime::new().unwrap().block_on(async {
+        let mut consumer = client(&kafka, &settings).consumer().unwrap();
+        consumer.subscribe(["orders"]).unwrap();
+        for _ in 0..3 {
+            consumer.recv().await.unwrap();
+        }
+        let group = kafka.get("groups/billing");
+        assert_eq!(
+            [&group["kind"], &group["state"], &group["lag"]],
+            [&json!("classic"), &json!("Stable"), &json!(3)]
+        );
+        assert_eq!(group["members"][0]["assignment"], json!({"orders": [0, 1]}));
+        assert_eq!(kafka.get("groups"), json!({"groups": [group]}));
+        consumer.commit_offsets([(("orders", 0), 2)]).await.unwrap();
+        assert_eq!(column(&kafka.get("groups/billing")["offsets"], "lag"), [0, 1]);
+        assert_refused(
+            &kafka,
+            &[
+                ("POST", "groups/billing/expire", json!({"member": "app-1"}), 404, "nearest: app-1-a"),
+                ("POST", "groups/biling/expire", json!({}), 404, "nearest: billing"),
+            ],
+        );
+        let expired = kafka.post("groups/billing/expire", json!({"member": "app-1*"}));
+        assert_eq!(expired["expired"], json!([group["members"][0]["member"]]));
+        assert_eq!(consumer.recv().await.unwrap().partition, 1, "what was not committed comes again");
+        consumer.commit().await.unwrap();
+        let after = kafka.get("groups/billing");
+        assert_ne!(after["members"][0]["member"], group["members"][0]["member"]);
+        assert_eq!(after["lag"], 0);
+        kafka.put(&format!("nodes/{}", after["coordinator"]), json!({"state": "frozen"}));
+        assert_refused(&kafka, &[("GET", "groups/billing", Value::Null, 409, "does not run")]);
+    });
+}
+
+fn a_fenced_producer_cannot_commit(mode: &[&str]) {
+    let kafka = Steered::three(mode);
+    kafka.put("topics/orders", json!({"partitions": 1, "replicas": 3}));
+    let fence = json!({"transactionalId": "tx-1"});
+    assert_refused(&kafka, &[("POST", "producers/fence", fence.clone(), 404, "no transactional id")]);
+    Runtime::new().unwrap().block_on(async {
+        let producer = transaction(&kafka, "tx-1", &["7"]).await;
+        kafka.post("expect", json!({"that": [{"transaction": "tx-1", "state": "Ongoing"}]}));
+        assert!(kafka.post("producers/fence", fence)["producerEpoch"].as_i64().unwrap() > 0);
+        assert_eq!(kafka.get("topics/orders/records")["records"][0]["transaction"], "aborted");
+        let error = producer.commit().await.unwrap_err().to_string().to_lowercase();
+        assert!(error.contains("fenced"), "{error}");
+        assert!(producer.send(Record::to("orders").value("8")).await.is_err());
+        transaction(&kafka, "tx-1", &["9"]).await.commit().await.unwrap();
+    });
+    wait_for(
+        &kafka,
+        json!([{"transaction": "tx-1", "state": "CompleteCommit"}, {"topic": "orders", "records": 1}]),
+    );
+}
+
+/// Sends a heartbeat of the member `one` to the group that has the name of its kind. Returns the error and the epoch.
+fn beat(wire: &mut Wire, kind: &'static str, epoch: i32) -> (i16, i32) {
+    let topics = (epoch == 0).then(|| vec![name("orders")]);
+    if kind == "consumer" {
+        let request = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(kind.into()))
+            .with_member_id("one".into())
+            .with_member_epoch(epoch)
+            .with_rebalance_timeout_ms(30_000)
+            .with_topic_partitions((epoch == 0).then(Vec::new))
+            .with_subscribed_topic_names(topics);
+        return wire.call(1, &request).map(|answer| (answer.error_code, answer.member_epoch)).unwrap();
+    }
+    if kind == "share" {
+        let request = ShareGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(kind.into()))
+            .with_member_id("one".into())
+            .with_member_epoch(epoch)
+            .with_subscribed_topic_names(topics);
+        return wire.call(1, &request).map(|answer| (answer.error_code, answer.member_epoch)).unwrap();
+    }
+    let part = Subtopology {
+        subtopology_id: "0".into(),
+        source_topics: vec!["orders".into()],
+        ..Subtopology::default()
+    };
+    let none = (epoch == 0).then(Vec::new);
+    let request = StreamsGroupHeartbeatRequest {
+        group_id: kind.into(),
+        member_id: "one".into(),
+        member_epoch: epoch,
+        rebalance_timeout_ms: 30_000,
+        topology: (epoch == 0).then(|| Topology { epoch: 0, subtopologies: vec![part] }),
+        process_id: Some("process".into()),
+        active_tasks: none.clone(),
+        standby_tasks: none.clone(),
+        warmup_tasks: none,
+        ..StreamsGroupHeartbeatRequest::default()
+    };
+    wire.call(0, &request).map(|answer| (answer.error_code, answer.member_epoch)).unwrap()
+}
+
+#[test]
+fn groups_of_the_newer_kinds_are_shown_and_expired() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    kafka.post("topics/orders/records", json!([{}, {}, {}]));
+    let mut wire = coordinator(&kafka);
+    for kind in ["consumer", "share", "streams"] {
+        let (path, began, mut epoch) = (format!("groups/{kind}"), Instant::now(), 0);
+        let group = loop {
+            let answer = beat(&mut wire, kind, epoch);
+            assert!(answer.0 == 0 && began.elapsed() < PATIENCE, "{kind}: {answer:?}");
+            epoch = answer.1;
+            let group = kafka.get(&path);
+            if group["members"][0]["assignment"] == json!({"orders": [0, 1]}) {
+                break group;
+            }
+        };
+        assert_eq!((&group["kind"], &group["lag"]), (&json!(kind), &json!(3)));
+        assert_eq!(kafka.post(&format!("{path}/expire"), json!({})), json!({"expired": ["one"]}));
+        assert_eq!(kafka.get(&path)["state"], "Empty");
+        assert_eq!(beat(&mut wire, kind, epoch).0, ErrorCode::UNKNOWN_MEMBER_ID.code());
+    }
+    assert_eq!(column(&kafka.get("groups")["groups"], "group"), ["consumer", "share", "streams"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lag_of_a_share_group_ends_with_its_acknowledgements() {
+    let beats = ["group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50"];
+    let kafka = Steered::start(&["--override", beats[0], "--override", beats[1]]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    let mut consumer = client(&kafka, &[("group.id", "workers")]).share_consumer(["orders"]).unwrap();
+    let received = tokio::spawn(async move { (consumer.recv().await.unwrap(), consumer) });
+    wait_for(&kafka, json!([{"group": "workers", "committed": 0}]));
+    kafka.post("topics/orders/records", json!([{"value": "7"}]));
+    let (record, mut consumer) = received.await.unwrap();
+    assert_eq!(kafka.get("groups/workers")["lag"], 1);
+    consumer.acknowledge(&record, client::Acknowledge::Accept);
+    consumer.close().await.unwrap();
+    wait_for(&kafka, json!([{"group": "workers", "lag": 0, "committed": 1}]));
+}

@@ -10,8 +10,9 @@ use crate::coordinator::write_error;
 use super::super::classic::{
     ClassicGroup, JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest, Token,
 };
+use super::super::consumer::MemberTimer;
 use super::super::records;
-use super::{Cx, Shard, ShardResponse};
+use super::{Cx, Shard, ShardResponse, Wait};
 
 impl Shard {
     /// JoinGroup. The response to `token` comes through `cx`, now or later.
@@ -111,6 +112,26 @@ impl Shard {
             group.heartbeat(member_id, instance_id, generation, now, out)
         });
         error.unwrap_or(ErrorCode::UNKNOWN_MEMBER_ID)
+    }
+
+    /// Removes members of any kind of group, as if their sessions had ended.
+    pub(in crate::group) fn end_sessions(
+        &mut self,
+        group_id: &str,
+        member_ids: &[String],
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Wait {
+        for member_id in member_ids.iter().map(|id| Arc::from(id.as_str())) {
+            // The removal of a member can turn a consumer group into a classic one.
+            if self.is_newer(group_id) {
+                self.member_expired(&group_id.into(), &member_id, MemberTimer::Session, cx);
+            } else {
+                // The timer itself would spare a member that waits for a rebalance.
+                self.leave(group_id, vec![LeaveRequest { member_id, instance_id: None }], cx);
+            }
+        }
+        self.wait_committed(token, cx)
     }
 
     /// Removes members, with one result each.

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::super::classic::State;
+use super::super::classic::{CONSUMER_PROTOCOL_TYPE, State};
+use super::super::subscription;
 use super::{CLASSIC, CONSUMER, SHARE, STREAMS, Shard, ShareGroup, StreamsGroup};
 
 /// The number of groups, by their kind and the name of their state. No number is 0.
@@ -56,7 +57,7 @@ pub struct DescribedMember {
 
 impl Shard {
     /// All groups, in any order.
-    pub(in crate::group) fn list(&self) -> Vec<ListedGroup> {
+    pub(crate) fn list(&self) -> Vec<ListedGroup> {
         let classic = self.groups.iter().map(|(id, group)| ListedGroup {
             group_id: id.clone(),
             protocol_type: group.protocol_type.clone().unwrap_or_default(),
@@ -109,6 +110,31 @@ impl Shard {
             protocol: group.protocol.clone().filter(|_| stable).unwrap_or_default(),
             members: group.members.iter().map(member).collect(),
         })
+    }
+
+    /// The kind of a group. `None` if no group has this id.
+    pub(crate) fn kind_of(&self, group_id: &str) -> Option<&'static str> {
+        let kinds = [
+            (CLASSIC, self.groups.contains_key(group_id)),
+            (CONSUMER, self.consumers.contains_key(group_id)),
+            (SHARE, self.shares.contains_key(group_id)),
+            (STREAMS, self.streams.contains_key(group_id)),
+        ];
+        kinds.into_iter().find_map(|(kind, is_it)| is_it.then_some(kind))
+    }
+
+    /// The topics that the members of a classic group or a consumer group subscribe to, also during a rebalance.
+    pub(crate) fn subscribed_topics(&self, group_id: &str) -> Vec<String> {
+        if let Some(served) = self.consumers.get(group_id) {
+            let metadata = self.cluster.topics.metadata();
+            let names = metadata.topics.iter().map(|topic| topic.name.as_str());
+            return names.filter(|name| served.group.is_subscribed_to(name)).map(str::to_owned).collect();
+        }
+        let group = self.groups.get(group_id);
+        let group = group.filter(|group| group.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE));
+        let members = group.into_iter().flat_map(|group| group.members.values());
+        let topics = members.filter_map(|member| subscription::topics(&member.protocols.first()?.1));
+        topics.flatten().map(|topic| topic.to_string()).collect()
     }
 
     /// Whether any group has this id.

@@ -37,11 +37,11 @@ struct Committed<'a> {
 
 impl Drop for Committed<'_> {
     fn drop(&mut self) {
-        if let Some(high_watermark) = self.high_watermark
-            && let Some(on_commit) = self.on_commit.get()
-        {
+        let Some(high_watermark) = self.high_watermark else { return };
+        if let Some(on_commit) = self.on_commit.get() {
             on_commit(high_watermark);
         }
+        crate::news::tell();
     }
 }
 

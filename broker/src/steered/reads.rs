@@ -1,0 +1,118 @@
+//! Lets steering see topics, logs, groups and transactions, and send requests that no listener has received.
+//!
+//! The async methods need the runtime of the broker.
+
+mod groups;
+mod logs;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use metadata::image::resource_type;
+use net::{ConnectionInfo, Outbox, RequestOutcome, Service};
+use protocol::messages::DescribeConfigsRequest;
+use protocol::messages::describe_configs_request::DescribeConfigsResource;
+use protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use protocol::request::{RequestHeader, parse_response_header};
+use protocol::{Encodable, ErrorCode, Principal, Request, StrBytes, guard};
+
+pub use self::groups::{SeenGroup, SeenMember};
+pub use self::logs::{LedLog, LogPiece};
+use crate::api;
+use crate::connection_state::ConnectionState;
+use crate::coordinator::partition::partition_for;
+use crate::metadata_cache::{self, GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use crate::metrics::OpenConnection;
+pub use crate::news::News;
+use crate::server::BrokerService;
+
+/// A transactional id, as its coordinator knows it.
+#[derive(Clone, Copy, Debug)]
+pub struct SeenTransaction {
+    /// Kafka's name of its state.
+    pub state: &'static str,
+    /// `transaction.timeout.ms` of its producer.
+    pub timeout_ms: i32,
+}
+
+/// Whether a topic is one of Kafka's own.
+pub fn is_internal(topic: &str) -> bool {
+    metadata_cache::is_internal(topic)
+}
+
+/// The topic whose leaders coordinate groups.
+pub const GROUPS_TOPIC: &str = GROUP_METADATA_TOPIC;
+/// The topic whose leaders coordinate transactions.
+pub const TRANSACTIONS_TOPIC: &str = TRANSACTION_STATE_TOPIC;
+
+/// The partition of a coordinator's topic that has a group or a transactional id.
+pub fn partition_of_id(id: &str, partitions: usize) -> i32 {
+    partition_for(id, i32::try_from(partitions).unwrap_or(i32::MAX))
+}
+
+impl BrokerService {
+    /// Handles a request with all rights and without a quota. Its response must have no records.
+    ///
+    /// # Errors
+    ///
+    /// A client would have lost its connection. The text says why.
+    pub async fn request<Q: Request + Encodable>(
+        &self,
+        version: i16,
+        request: Q,
+    ) -> Result<Q::Response, String> {
+        let mut frame = BytesMut::new();
+        RequestHeader::put(Q::KEY, version, 0, Some("steering"), &mut frame);
+        request.encode(&mut frame, version).map_err(|error| error.to_string())?;
+        let response = self.respond(frame).await?;
+        let (_, body) =
+            parse_response_header(Q::KEY, version, &response).map_err(|error| error.to_string())?;
+        guard::decode_response::<Q>(version, response.slice(body..)).map_err(|error| error.to_string())
+    }
+
+    async fn respond(&self, mut frame: BytesMut) -> Result<Bytes, String> {
+        let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let principal = Arc::new(Principal::anonymous());
+        let info = ConnectionInfo { listener: "".into(), peer: here, local: here, principal };
+        let mut connection = ConnectionState::new(&info, None, OpenConnection::default());
+        let mut out = loop {
+            let mut out = Outbox::new();
+            let outcome = api::dispatch(&self.ctx, &mut connection, &mut frame, &mut out);
+            self.turn_ended(&mut connection);
+            match outcome {
+                RequestOutcome::Answered => break out,
+                RequestOutcome::Early(wait) => wait.await,
+                RequestOutcome::Pending(later)
+                | RequestOutcome::Exclusive(later)
+                | RequestOutcome::Last(later) => {
+                    break later.await.ok_or("the controller does not respond")?;
+                }
+                RequestOutcome::Unanswered => return Err("the request has no response".to_owned()),
+                RequestOutcome::Close(reason) => return Err(reason),
+            }
+        };
+        Ok(Bytes::from(std::mem::take(out.buffer())).split_off(size_of::<i32>()))
+    }
+
+    /// All configurations of a topic, as DescribeConfigs has them. It does not ask ZooKeeper, which may be away.
+    pub fn topic_configs(&self, topic: &str) -> Vec<DescribeConfigsResourceResult> {
+        let resource = DescribeConfigsResource::default()
+            .with_resource_type(resource_type::TOPIC)
+            .with_resource_name(StrBytes::from_string(topic.to_owned()))
+            .with_configuration_keys(None);
+        let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+        let described = self.ctx.settings_source.describe(&self.ctx.metadata.image(), &request);
+        described.results.into_iter().flat_map(|result| result.configs).collect()
+    }
+
+    /// A transactional id. `None` if nobody has used it.
+    ///
+    /// # Errors
+    ///
+    /// This broker does not coordinate it now.
+    pub fn seen_transaction(&self, id: &str) -> Result<Option<SeenTransaction>, ErrorCode> {
+        let known = self.ctx.transactions.describe(id)?;
+        Ok(known.map(|known| SeenTransaction { state: known.state.name(), timeout_ms: known.timeout_ms }))
+    }
+}

@@ -1,0 +1,171 @@
+//! The four kinds of groups in one form.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use protocol::ErrorCode;
+use protocol::guard::{self, Embedded};
+use protocol::messages::ConsumerProtocolAssignment;
+
+use crate::group::GroupCoordinator;
+use crate::group::classic::CONSUMER_PROTOCOL_TYPE;
+use crate::server::BrokerService;
+
+/// A group, as its coordinator knows it.
+#[derive(Clone, Debug, Default)]
+pub struct SeenGroup {
+    /// `classic`, `consumer`, `share` or `streams`.
+    pub kind: &'static str,
+    /// Kafka's name of its state.
+    pub state: String,
+    /// Whether it has never had members. Its clients choose their partitions themselves.
+    pub is_simple: bool,
+    /// Its members.
+    pub members: Vec<SeenMember>,
+    /// The topics that its members want to read.
+    pub subscribed: BTreeSet<String>,
+    /// The committed offsets. Those of a share group are not at this coordinator.
+    pub committed: BTreeMap<(String, i32), i64>,
+}
+
+/// A member of a group.
+#[derive(Clone, Debug)]
+pub struct SeenMember {
+    /// The member id.
+    pub id: String,
+    /// `client.id`.
+    pub client: String,
+    /// `group.instance.id`.
+    pub instance: Option<String>,
+    /// Its host, as Kafka writes it.
+    pub host: String,
+    /// Its partitions. A topic may come more than once.
+    pub assignment: Vec<(String, Vec<i32>)>,
+}
+
+type Described = Result<SeenGroup, (ErrorCode, Option<String>)>;
+
+impl BrokerService {
+    /// The ids of the groups that this broker coordinates and has loaded.
+    pub fn group_ids(&self) -> Vec<String> {
+        let groups = &self.ctx.groups;
+        let cells = groups.cells();
+        let listed = cells.iter().filter_map(|cell| groups.with(cell, |shard, _| (shard.list(), None)).ok());
+        listed.flat_map(|(listed, _)| listed).map(|group| group.group_id.to_string()).collect()
+    }
+
+    /// A group. `None` if there is none with this id.
+    ///
+    /// # Errors
+    ///
+    /// This broker does not coordinate it now, or the group has just changed its kind.
+    pub async fn seen_group(&self, id: &str) -> Result<Option<SeenGroup>, ErrorCode> {
+        let groups = &*self.ctx.groups;
+        let (kind, subscribed) =
+            groups.with_id(id, |shard, _| ((shard.kind_of(id), shard.subscribed_topics(id)), None))?.0;
+        let Some(kind) = kind else { return Ok(None) };
+        let described = match kind {
+            "classic" => classic(groups, id),
+            "consumer" => consumer(groups, id),
+            "share" => share(groups, id),
+            _ => streams(groups, id),
+        };
+        let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
+        group.subscribed.extend(subscribed);
+        for (topic, offsets) in groups.fetch(id, None, false).await? {
+            let offsets = offsets.into_iter().filter(|fetched| fetched.offset >= 0);
+            group
+                .committed
+                .extend(offsets.map(|fetched| ((topic.to_string(), fetched.partition), fetched.offset)));
+        }
+        Ok(Some(group))
+    }
+
+    /// Removes members from a group, as if their sessions had ended.
+    ///
+    /// # Errors
+    ///
+    /// This broker does not coordinate the group now, or cannot commit the change.
+    pub async fn expire_members(&self, group: &str, member_ids: &[String]) -> Result<(), ErrorCode> {
+        self.ctx.groups.end_sessions(group, member_ids).await
+    }
+}
+
+fn classic(groups: &GroupCoordinator, id: &str) -> Described {
+    let group = groups.describe(id)?;
+    let has_consumers = &*group.protocol_type == CONSUMER_PROTOCOL_TYPE;
+    let members = group.members.into_iter().map(|member| {
+        let assignment = has_consumers.then_some(member.assignment).and_then(|bytes| {
+            guard::decode_embedded::<ConsumerProtocolAssignment>(Embedded::ConsumerAssignment, bytes).ok()
+        });
+        let topics = assignment.into_iter().flat_map(|assignment| assignment.assigned_partitions);
+        SeenMember {
+            id: member.member_id.to_string(),
+            client: member.client_id.to_string(),
+            instance: member.instance_id.map(|id| id.to_string()),
+            host: member.client_host.to_string(),
+            assignment: topics.map(|topic| (topic.topic.to_string(), topic.partitions)).collect(),
+        }
+    });
+    let (state, is_simple) = (group.state.to_owned(), group.protocol_type.is_empty());
+    Ok(SeenGroup { state, is_simple, members: members.collect(), ..SeenGroup::default() })
+}
+
+fn consumer(groups: &GroupCoordinator, id: &str) -> Described {
+    let group = groups.describe_consumer(id)?;
+    let members = group.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        SeenMember {
+            id: member.member_id.to_string(),
+            client: member.client_id.to_string(),
+            instance: member.instance_id.map(|id| id.to_string()),
+            host: member.client_host.to_string(),
+            assignment: topics.map(|topic| (topic.topic_name.to_string(), topic.partitions)).collect(),
+        }
+    });
+    Ok(SeenGroup { state: group.group_state.to_string(), members: members.collect(), ..SeenGroup::default() })
+}
+
+fn share(groups: &GroupCoordinator, id: &str) -> Described {
+    let group = groups.describe_share(id)?;
+    let subscribed = group.members.iter().flat_map(|member| &member.subscribed_topic_names);
+    let subscribed = subscribed.map(|name| name.to_string()).collect();
+    let members = group.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        SeenMember {
+            id: member.member_id.to_string(),
+            client: member.client_id.to_string(),
+            instance: None,
+            host: member.client_host.to_string(),
+            assignment: topics.map(|topic| (topic.topic_name.to_string(), topic.partitions)).collect(),
+        }
+    });
+    let state = group.group_state.to_string();
+    Ok(SeenGroup { state, members: members.collect(), subscribed, ..SeenGroup::default() })
+}
+
+/// The assignment of a member has the partitions that its active tasks read.
+fn streams(groups: &GroupCoordinator, id: &str) -> Described {
+    let group = groups.describe_streams(id)?;
+    let parts = group.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
+    let sources: BTreeMap<String, Vec<String>> = (parts.into_iter())
+        .map(|mut part| {
+            part.source_topics.extend(part.repartition_source_topics.into_iter().map(|topic| topic.name));
+            (part.subtopology_id, part.source_topics)
+        })
+        .collect();
+    let members = group.members.into_iter().map(|member| {
+        let assignment = member.assignment.active_tasks.iter().flat_map(|tasks| {
+            let topics = sources.get(&tasks.subtopology_id).into_iter().flatten();
+            topics.map(|topic| (topic.clone(), tasks.partitions.clone()))
+        });
+        SeenMember {
+            assignment: assignment.collect(),
+            id: member.member_id,
+            client: member.client_id,
+            instance: member.instance_id,
+            host: member.client_host,
+        }
+    });
+    let (members, subscribed) = (members.collect(), sources.values().flatten().cloned().collect());
+    Ok(SeenGroup { state: group.group_state, members, subscribed, ..SeenGroup::default() })
+}

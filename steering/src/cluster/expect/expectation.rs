@@ -1,0 +1,211 @@
+//! One expectation: its subject, and whether what was found meets it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use utoipa::ToSchema;
+
+use crate::problem::{Problem, unknown};
+
+const NODE_STATES: &[&str] = &["running", "frozen", "killed", "stopped", "starting", "failed"];
+const GROUP_STATES: &[&str] =
+    &["Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady"];
+const TRANSACTION_STATES: &[&str] =
+    &["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
+
+/// A number, or its bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(untagged, deny_unknown_fields, expecting = "a number from 0 on, or an object with atLeast or atMost")]
+pub enum Amount {
+    /// This number.
+    Exactly(u64),
+    /// Any number within these bounds.
+    Between {
+        /// The lowest.
+        #[serde(rename = "atLeast", skip_serializing_if = "Option::is_none")]
+        at_least: Option<u64>,
+        /// The highest.
+        #[serde(rename = "atMost", skip_serializing_if = "Option::is_none")]
+        at_most: Option<u64>,
+    },
+}
+
+impl Amount {
+    fn has(self, number: i64) -> bool {
+        u64::try_from(number).is_ok_and(|number| match self {
+            Self::Exactly(wanted) => number == wanted,
+            Self::Between { at_least, at_most } => {
+                (at_least.unwrap_or(0)..=at_most.unwrap_or(u64::MAX)).contains(&number)
+            }
+        })
+    }
+}
+
+/// One subject, and at least one field that says how it should be.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Expectation {
+    /// The subject for `records`, `start`, `end`, `leader` and `isr`. Beside `group`, it narrows `lag` and `committed`.
+    pub topic: Option<String>,
+    /// Only this partition of `topic`. Without it, numbers are sums, and `leader` and `isr` must hold in every partition.
+    pub partition: Option<i32>,
+    /// The number of records, without markers and without those of aborted and open transactions.
+    pub records: Option<Amount>,
+    /// The log start offset.
+    pub start: Option<Amount>,
+    /// The high watermark.
+    pub end: Option<Amount>,
+    /// The leader. -1 is none.
+    pub leader: Option<i32>,
+    /// The in-sync replicas, in any order.
+    pub isr: Option<BTreeSet<i32>>,
+    /// The subject for `state`, `members`, `lag` and `committed`.
+    pub group: Option<String>,
+    /// The number of members.
+    pub members: Option<Amount>,
+    /// The lag. A partition without a committed offset counts from its start.
+    pub lag: Option<Amount>,
+    /// The committed offset.
+    pub committed: Option<Amount>,
+    /// A subject for `state`.
+    pub node: Option<i32>,
+    /// A transactional id, as a subject for `state`.
+    pub transaction: Option<String>,
+    /// The state of the group, node or transaction, such as `Stable`, `killed` or `CompleteAbort`.
+    pub state: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Subject<'a> {
+    Topic(&'a str),
+    Group(&'a str),
+    Node(i32),
+    Transaction(&'a str),
+}
+
+impl fmt::Display for Subject<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Topic(name) => write!(f, "topic {name:.256}"),
+            Self::Group(id) => write!(f, "group {id:.256}"),
+            Self::Node(id) => write!(f, "node {id}"),
+            Self::Transaction(id) => write!(f, "transaction {id:.256}"),
+        }
+    }
+}
+
+/// How a subject is. `None` is unknown.
+#[derive(Default)]
+pub(super) struct Found {
+    pub(super) records: Option<i64>,
+    pub(super) start: Option<i64>,
+    pub(super) end: Option<i64>,
+    /// These two have an entry for each partition.
+    pub(super) leaders: Vec<i32>,
+    pub(super) isrs: Vec<Vec<i32>>,
+    pub(super) members: Option<i64>,
+    pub(super) lag: Option<i64>,
+    pub(super) committed: Option<i64>,
+    pub(super) state: Option<String>,
+}
+
+impl Expectation {
+    /// Refuses fields that do not go together.
+    pub(super) fn subject(&self) -> Result<Subject<'_>, Problem> {
+        // The fields that name the subject, those that say how it should be, and its states.
+        let (subject, naming, checks, states): (_, &[&str], &[&str], &[&str]) = match self {
+            Self { group: Some(id), .. } => (
+                Subject::Group(id),
+                &["group", "topic", "partition"],
+                &["state", "members", "lag", "committed"],
+                GROUP_STATES,
+            ),
+            Self { topic: Some(name), .. } => (
+                Subject::Topic(name),
+                &["topic", "partition"],
+                &["records", "start", "end", "leader", "isr"],
+                &[],
+            ),
+            Self { node: Some(id), .. } => (Subject::Node(*id), &["node"], &["state"], NODE_STATES),
+            Self { transaction: Some(id), .. } => {
+                (Subject::Transaction(id), &["transaction"], &["state"], TRANSACTION_STATES)
+            }
+            _ => return Err(Problem::new(400, "it needs a subject: topic, group, node or transaction")),
+        };
+        let fields = json!(self);
+        let given = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
+        let given: Vec<&str> =
+            given.map(|(name, _)| name.as_str()).filter(|name| !naming.contains(name)).collect();
+        let takes = format!("{} takes {}", naming[0], checks.join(", "));
+        if let Some(stray) = given.iter().find(|name| !checks.contains(name)) {
+            return Err(Problem::invalid(stray, takes));
+        }
+        if given.is_empty() {
+            return Err(Problem::new(400, format!("it expects nothing; {takes}")));
+        }
+        if let Some(vague) = given.iter().find(|name| fields[name] == json!({})) {
+            return Err(Problem::invalid(vague, "it needs atLeast or atMost"));
+        }
+        if self.partition.is_some() && self.topic.is_none() {
+            return Err(Problem::invalid("partition", "it needs a topic"));
+        }
+        if self.group.is_some() && self.topic.is_some() && self.lag.or(self.committed).is_none() {
+            return Err(Problem::invalid("topic", "beside a group, it is for lag and committed"));
+        }
+        match self.state.as_deref().filter(|state| !states.contains(state)) {
+            Some(state) => Err(Problem::invalid("state", unknown(state, "no such state", states))),
+            None => Ok(subject),
+        }
+    }
+
+    /// The values of the named fields, and a text for each that is not as expected.
+    pub(super) fn compare(&self, found: &Found) -> (Value, Vec<String>) {
+        let (mut values, mut misses) = (Map::new(), Vec::new());
+        let mut note = |name: &str, wanted: Value, value: Value, holds: bool| {
+            if !holds {
+                let shown = if value.is_null() { "unknown".to_owned() } else { value.to_string() };
+                misses.push(format!("{name} is {shown:.256}, expected {:.256}", wanted.to_string()));
+            }
+            values.insert(name.to_owned(), value);
+        };
+        for (name, wanted, number) in [
+            ("records", self.records, found.records),
+            ("start", self.start, found.start),
+            ("end", self.end, found.end),
+            ("members", self.members, found.members),
+            ("lag", self.lag, found.lag),
+            ("committed", self.committed, found.committed),
+        ] {
+            if let Some(wanted) = wanted {
+                note(name, json!(wanted), json!(number), number.is_some_and(|number| wanted.has(number)));
+            }
+        }
+        if let Some(wanted) = self.leader {
+            note(
+                "leader",
+                json!(wanted),
+                one_or_all(&found.leaders),
+                found.leaders.iter().all(|id| *id == wanted),
+            );
+        }
+        if let Some(wanted) = &self.isr {
+            let isrs: Vec<BTreeSet<i32>> =
+                found.isrs.iter().map(|isr| isr.iter().copied().collect()).collect();
+            note("isr", json!(wanted), one_or_all(&isrs), isrs.iter().all(|isr| isr == wanted));
+        }
+        if let Some(wanted) = &self.state {
+            note("state", json!(wanted), json!(found.state), found.state == self.state);
+        }
+        (values.into(), misses)
+    }
+}
+
+/// The value of all partitions if they agree, or else that of each.
+fn one_or_all<T: PartialEq + Serialize>(values: &[T]) -> Value {
+    match values.first().filter(|first| values.iter().all(|value| value == *first)) {
+        Some(first) => json!(first),
+        None => json!(values),
+    }
+}

@@ -1,0 +1,344 @@
+//! Finds a page of records in all partitions of a topic.
+//!
+//! A cursor has one offset for each partition, so a walk by cursors shows each record once. First the partitions are merged
+//! by the timestamps of their records. Only the records of the page are then read for their content.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::ControlFlow;
+
+use broker::reads::LedLog;
+use protocol::batch::RecordRef;
+use serde::{Deserialize, Serialize};
+use utoipa::{IntoParams, ToSchema};
+
+use super::view::RecordView;
+use super::walk::{Batch, walk};
+use crate::cluster::Cluster;
+use crate::cluster::topics::asking::{aside, check_partition, topic_in};
+use crate::problem::Problem;
+
+/// The usual and the largest value of `limit`, and of `maxBytes`.
+const LIMITS: [usize; 2] = [100, 1_000];
+const SHOWN_BYTES: [usize; 2] = [16 * 1024, 1024 * 1024];
+/// The longest text of a search.
+const SEARCH_BYTES: usize = 256;
+/// A page ends when its records show so many bytes, or when so many were read for it.
+const PAGE_BYTES: usize = 8 * 1024 * 1024;
+const WORK_BYTES: usize = 64 * 1024 * 1024;
+/// What one step in a partition should read. A step back is given up at eight times as much.
+const STEP_BYTES: usize = 256 * 1024;
+
+/// Which records to show. Without `before`, `after`, `offset` and `time`, the newest. At most one of these four is given.
+#[derive(Clone, Debug, Default, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct RecordQuery {
+    /// The name of the topic.
+    pub topic: String,
+    /// Only this partition.
+    pub partition: Option<i32>,
+    /// The most records: 1 to 1,000, and 100 if it is left out.
+    pub limit: Option<usize>,
+    /// The newest records before this cursor, which is `older` of an answer.
+    pub before: Option<String>,
+    /// The oldest records after this cursor, which is `newer` of an answer.
+    pub after: Option<String>,
+    /// The oldest records from this offset on, in each partition.
+    pub offset: Option<i64>,
+    /// The oldest records from this time on, in milliseconds since 1970.
+    pub time: Option<i64>,
+    /// Only records with this text in their key, value or headers. Case matters.
+    pub search: Option<String>,
+    /// Keys, values and headers are cut after so many bytes: at most 1,048,576, and 16,384 if it is left out.
+    pub max_bytes: Option<usize>,
+}
+
+/// The answer of `GET /v1/topics/{topic}/records`.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordPage {
+    /// Oldest first: each partition by offset, and the partitions merged by timestamp.
+    pub records: Vec<RecordView>,
+    /// The cursor for `before`. Null if nothing is older.
+    pub older: Option<String>,
+    /// The cursor for `after`. It also serves to ask later for what has come since.
+    pub newer: String,
+    /// Whether the log goes on after `newer`.
+    pub has_newer: bool,
+    /// Whether a limit of work or size ended the page before it had `limit` records. The cursor goes on from there.
+    pub stopped_early: bool,
+    /// The partitions that are missing here, because their leader does not run or their log cannot be read.
+    pub unavailable: Vec<i32>,
+}
+
+/// A record that may come into the page.
+#[derive(Clone, Copy)]
+struct Hit {
+    timestamp: i64,
+    offset: i64,
+    /// How much of it would be shown.
+    bytes: usize,
+}
+
+/// One partition on the way back or forward.
+struct Reader {
+    partition: i32,
+    log: LedLog,
+    began: i64,
+    /// All records between `began` and here are in `chosen` or `hits`, unless the search leaves them out.
+    reached: i64,
+    /// The next one is in front.
+    hits: VecDeque<Hit>,
+    chosen: Vec<i64>,
+    /// The number of offsets of the next step back. A log can only be read forward.
+    stride: i64,
+    has_failed: bool,
+}
+
+/// What all partitions have in common.
+struct Search {
+    is_forward: bool,
+    limit: usize,
+    max_bytes: usize,
+    text: Option<String>,
+}
+
+impl Search {
+    fn hit(&self, batch: &Batch<'_>, offset: i64, record: &RecordRef<'_>) -> Option<Hit> {
+        let is_wanted = self.text.as_deref().is_none_or(|text| {
+            let headers = record.headers.flat_map(|header| [Some(header.key), header.value]);
+            let mut parts = [record.key, record.value].into_iter().chain(headers).flatten();
+            parts.any(|part| part.utf8_chunks().any(|chunk| chunk.valid().contains(text)))
+        });
+        let (timestamp, bytes) = (batch.header.timestamp_of(record), record.size.min(3 * self.max_bytes));
+        is_wanted.then_some(Hit { timestamp, offset, bytes })
+    }
+
+    /// Chooses the records of the page. Returns them in the order of the page, and whether a limit has ended it early.
+    fn merge(&self, readers: &mut [Reader]) -> (Vec<(i32, i64)>, bool) {
+        let (mut order, mut shown, mut work, mut has_moved) = (Vec::new(), 0, 0, false);
+        while order.len() < self.limit && shown < PAGE_BYTES {
+            // Each partition needs its next record. They take turns, so that a search goes equally far in all.
+            let mut is_hungry = false;
+            for reader in readers.iter_mut().filter(|reader| reader.hits.is_empty()) {
+                if !reader.is_done(self) && (work < WORK_BYTES || !has_moved) {
+                    let before = reader.reached;
+                    let read =
+                        if self.is_forward { reader.step_forward(self) } else { reader.step_back(self) };
+                    reader.has_failed = read.is_none();
+                    work += read.unwrap_or(0);
+                    has_moved |= reader.reached != before;
+                    is_hungry |= reader.hits.is_empty();
+                }
+            }
+            if is_hungry {
+                continue;
+            }
+            let heads = readers.iter_mut().filter_map(|reader| Some((*reader.hits.front()?, reader)));
+            let age = |(hit, reader): &(Hit, &mut Reader)| (hit.timestamp, hit.offset, reader.partition);
+            let next = if self.is_forward { heads.min_by_key(age) } else { heads.max_by_key(age) };
+            let Some((hit, reader)) = next else { break };
+            reader.hits.pop_front();
+            reader.chosen.push(hit.offset);
+            order.push((reader.partition, hit.offset));
+            shown += hit.bytes;
+        }
+        if !self.is_forward {
+            order.reverse();
+        }
+        let has_more = readers.iter().any(|reader| !reader.hits.is_empty() || !reader.is_done(self));
+        let has_stopped_early = has_more && order.len() < self.limit;
+        (order, has_stopped_early)
+    }
+}
+
+impl Reader {
+    fn is_done(&self, search: &Search) -> bool {
+        self.has_failed || self.reached == if search.is_forward { self.log.end } else { self.log.start }
+    }
+
+    /// Both steps return how many bytes they have read.
+    fn step_forward(&mut self, search: &Search) -> Option<usize> {
+        let (from, mut to, mut work, mut hits) = (self.reached, self.log.end, 0, VecDeque::new());
+        walk(&self.log, from..to, |batch| {
+            work += batch.each_record(|offset, record| {
+                if offset >= from && hits.len() < search.limit {
+                    hits.extend(search.hit(batch, offset, record));
+                }
+            })?;
+            to = match hits.back() {
+                Some(last) if hits.len() == search.limit => last.offset + 1,
+                _ if work >= STEP_BYTES => batch.header.next_offset().min(to),
+                _ => return Some(ControlFlow::Continue(())),
+            };
+            Some(ControlFlow::Break(()))
+        })?;
+        (self.reached, self.hits) = (to, hits);
+        Some(work)
+    }
+
+    fn step_back(&mut self, search: &Search) -> Option<usize> {
+        let (to, mut work, mut hits) = (self.reached, 0, VecDeque::new());
+        let mut from = (to - self.stride).max(self.log.start);
+        let mut given_up_at = None;
+        walk(&self.log, from..to, |batch| {
+            if work >= 8 * STEP_BYTES {
+                given_up_at = Some(batch.header.base_offset);
+                return Some(ControlFlow::Break(()));
+            }
+            // The whole first batch counts, so that no later step must unpack it again.
+            work += batch.each_record(|offset, record| {
+                if (self.log.start..to).contains(&offset) {
+                    from = from.min(offset);
+                    search.hit(batch, offset, record).into_iter().for_each(|hit| hits.push_front(hit));
+                    hits.truncate(search.limit);
+                }
+            })?;
+            Some(ControlFlow::Continue(()))
+        })?;
+        if let Some(offset) = given_up_at {
+            self.stride = ((to - offset) / 4).max(1);
+            return Some(work);
+        }
+        self.stride =
+            if work < STEP_BYTES { self.stride.saturating_mul(2) } else { (self.stride / 2).max(1) };
+        self.reached =
+            hits.back().filter(|_| hits.len() == search.limit).map_or(from, |oldest| oldest.offset);
+        self.hits = hits;
+        Some(work)
+    }
+
+    /// The offsets before and after this partition's part of the page.
+    fn cursors(&self, search: &Search) -> [i64; 2] {
+        let next = self.hits.front().map(|hit| hit.offset);
+        match search.is_forward {
+            true => [self.began, next.unwrap_or(self.reached)],
+            false => [next.map_or(self.reached, |offset| offset + 1), self.began],
+        }
+    }
+
+    /// Reads the chosen records. Those that were deleted meanwhile are missing.
+    fn show(&mut self, max_bytes: usize, views: &mut BTreeMap<(i32, i64), RecordView>) -> Option<()> {
+        self.chosen.sort_unstable();
+        let (partition, mut next) = (self.partition, 0);
+        for &wanted in &self.chosen {
+            if wanted < next {
+                continue;
+            }
+            walk(&self.log, wanted..wanted + 1, |batch| {
+                next = batch.header.next_offset();
+                batch.each_record(|offset, record| {
+                    if self.chosen.binary_search(&offset).is_ok() {
+                        let (timestamp, transaction) = (batch.header.timestamp_of(record), batch.fate);
+                        let content = RecordView::of(record, max_bytes);
+                        let view = RecordView { partition, offset, timestamp, transaction, ..content };
+                        views.insert((partition, offset), view);
+                    }
+                })?;
+                Some(ControlFlow::Break(()))
+            })?;
+        }
+        Some(())
+    }
+}
+
+impl RecordQuery {
+    fn search(&self) -> Result<Search, Problem> {
+        let forward = [self.after.is_some(), self.offset.is_some(), self.time.is_some()];
+        let places = forward.into_iter().filter(|is_given| *is_given).count();
+        if places + usize::from(self.before.is_some()) > 1 {
+            return Err(Problem::new(400, "only one of before, after, offset and time can be given"));
+        }
+        if self.search.as_ref().is_some_and(|text| text.len() > SEARCH_BYTES) {
+            return Err(Problem::invalid("search", format!("it has at most {SEARCH_BYTES} bytes")));
+        }
+        let bounded = |field, given: Option<usize>, [usual, most]: [usize; 2]| match given.unwrap_or(usual) {
+            value if (1..=most).contains(&value) => Ok(value),
+            _ => Err(Problem::invalid(field, format!("it is 1 to {most}"))),
+        };
+        Ok(Search {
+            is_forward: places > 0,
+            limit: bounded("limit", self.limit, LIMITS)?,
+            max_bytes: bounded("maxBytes", self.max_bytes, SHOWN_BYTES)?,
+            text: self.search.clone().filter(|text| !text.is_empty()),
+        })
+    }
+
+    /// A cursor is the offsets of the partitions, with dots between them. An offset that is not known is left out.
+    fn cursor(&self) -> Result<Vec<Option<i64>>, Problem> {
+        let (field, text) = match (&self.before, &self.after) {
+            (Some(text), _) => ("before", text),
+            (_, Some(text)) => ("after", text),
+            _ => return Ok(Vec::new()),
+        };
+        let offsets = text.split('.').map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
+        offsets
+            .collect::<Result<_, _>>()
+            .map_err(|_| Problem::invalid(field, "this is no cursor of an answer"))
+    }
+
+    /// `logs` and `cursor` have an entry for each partition.
+    fn page(&self, search: &Search, logs: Vec<Option<LedLog>>, cursor: Vec<Option<i64>>) -> RecordPage {
+        let (mut readers, mut unavailable) = (Vec::new(), Vec::new());
+        for ((partition, log), known) in (0..).zip(logs).zip(&cursor) {
+            if self.partition.is_some_and(|wanted| wanted != partition) {
+                continue;
+            }
+            let reader = log.and_then(|log| {
+                let usual = if search.is_forward { log.start } else { log.end };
+                let began =
+                    self.time.map_or(known.or(self.offset).or(Some(usual)), |time| log.offset_at(time))?;
+                let began = began.min(log.end).max(log.start);
+                let (hits, chosen) = Default::default();
+                Some(Reader {
+                    partition,
+                    log,
+                    began,
+                    reached: began,
+                    hits,
+                    chosen,
+                    stride: 16,
+                    has_failed: false,
+                })
+            });
+            match reader {
+                Some(reader) => readers.push(reader),
+                None => unavailable.push(partition),
+            }
+        }
+        let (order, stopped_early) = search.merge(&mut readers);
+        let (mut older, mut newer, mut views) = (cursor.clone(), cursor, BTreeMap::new());
+        let (mut has_older, mut has_newer) = (false, false);
+        for reader in &mut readers {
+            if reader.show(search.max_bytes, &mut views).is_none() || reader.has_failed {
+                unavailable.push(reader.partition);
+            }
+            let [before, after] = reader.cursors(search);
+            (older[reader.partition as usize], newer[reader.partition as usize]) =
+                (Some(before), Some(after));
+            has_older |= before > reader.log.start && !reader.has_failed;
+            has_newer |= after < reader.log.end && !reader.has_failed;
+        }
+        let text = |cursor: Vec<Option<i64>>| {
+            let offsets =
+                cursor.into_iter().map(|offset| offset.map(|at| at.to_string()).unwrap_or_default());
+            offsets.collect::<Vec<_>>().join(".")
+        };
+        let records = order.iter().filter_map(|place| views.remove(place)).collect();
+        let (older, newer) = (has_older.then(|| text(older)), text(newer));
+        RecordPage { records, older, newer, has_newer, stopped_early, unavailable }
+    }
+}
+
+impl Cluster {
+    /// Records of a topic, up to the high watermarks.
+    pub async fn records(&self, query: RecordQuery) -> Result<RecordPage, Problem> {
+        let (search, mut cursor) = (query.search()?, query.cursor()?);
+        let topic = topic_in(&*self.newest_metadata()?, &query.topic)?;
+        query.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
+        let mut logs = self.logs_of(std::slice::from_ref(&topic)).await;
+        let logs: Vec<_> =
+            (0..).take(topic.partitions.len()).map(|index| logs.remove(&(topic.id, index))).collect();
+        cursor.resize(logs.len(), None);
+        aside(move || query.page(&search, logs, cursor)).await
+    }
+}

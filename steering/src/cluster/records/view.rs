@@ -1,0 +1,85 @@
+//! A record as JSON.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use protocol::batch::RecordRef;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::walk::RecordFate;
+
+/// The most headers of a record that are shown.
+const HEADERS_MAX: usize = 100;
+
+/// A header of a record.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct RecordHeader {
+    /// Its name.
+    pub key: String,
+    /// Its value, if that is text.
+    pub value: Option<String>,
+    /// Its value, if that is no text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+}
+
+/// A record. Bytes that are UTF-8 come as text, and others as base64. If both fields are null or missing, it is Kafka's null.
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RecordView {
+    /// Its partition.
+    pub partition: i32,
+    /// Its offset.
+    pub offset: i64,
+    /// Milliseconds since 1970, or -1.
+    pub timestamp: i64,
+    /// The key, if it is text.
+    pub key: Option<String>,
+    /// The key, if it is no text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_base64: Option<String>,
+    /// The value, if it is text.
+    pub value: Option<String>,
+    /// The value, if it is no text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub value_base64: Option<String>,
+    /// The size of the whole value.
+    pub value_bytes: usize,
+    /// Its headers.
+    pub headers: Vec<RecordHeader>,
+    /// Whether a part of its key, value or headers is left out.
+    pub cut: bool,
+    /// What has become of its transaction. Missing if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction: Option<RecordFate>,
+}
+
+impl RecordView {
+    /// The content of a record. Its key, its value, and all its headers together have at most `max_bytes` each.
+    pub(super) fn of(record: &RecordRef<'_>, max_bytes: usize) -> Self {
+        let mut cut = record.headers.len() > HEADERS_MAX;
+        let (key, key_base64) = shown(record.key, &mut { max_bytes }, &mut cut);
+        let (value, value_base64) = shown(record.value, &mut { max_bytes }, &mut cut);
+        let mut room = max_bytes;
+        let headers = record.headers.take(HEADERS_MAX).map(|header| {
+            let (key, _) = shown(Some(String::from_utf8_lossy(header.key).as_bytes()), &mut room, &mut cut);
+            let (value, value_base64) = shown(header.value, &mut room, &mut cut);
+            RecordHeader { key: key.unwrap_or_default(), value, value_base64 }
+        });
+        let (headers, value_bytes) = (headers.collect(), record.value.map_or(0, <[u8]>::len));
+        Self { key, key_base64, value, value_base64, value_bytes, headers, cut, ..Self::default() }
+    }
+}
+
+/// The bytes that fit into `room`, as text or else as base64.
+fn shown(bytes: Option<&[u8]>, room: &mut usize, is_cut: &mut bool) -> (Option<String>, Option<String>) {
+    let Some(bytes) = bytes else { return (None, None) };
+    let length = bytes.len().min(*room);
+    *is_cut |= length < bytes.len();
+    *room -= length;
+    match std::str::from_utf8(bytes) {
+        Ok(text) => (Some(text[..text.floor_char_boundary(length)].to_owned()), None),
+        Err(_) => (None, Some(STANDARD.encode(&bytes[..length]))),
+    }
+}

@@ -1,0 +1,131 @@
+//! Walks over the records of a log. It reads files, so it does not belong on the runtime of steering.
+//!
+//! Invariants: markers are no records. One piece of the log and one decompressed batch are in memory at a time.
+
+use std::ops::{ControlFlow, Range};
+
+use broker::reads::{LedLog, LogPiece};
+use protocol::batch::{BatchHeader, MAGIC, RawBatch, RecordRef, batches};
+use protocol::compress::{LOG_RATIO, max_decompressed};
+use serde::Serialize;
+use utoipa::ToSchema;
+
+/// The first read of a walk is small, because most walks end soon. Each further one is twice as large.
+const PIECE_BYTES: Range<usize> = 8 * 1024..1024 * 1024;
+
+/// What has become of the transaction of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum RecordFate {
+    /// It is committed.
+    Committed,
+    /// It is aborted.
+    Aborted,
+    /// It has not ended.
+    Open,
+}
+
+/// A batch on the way.
+pub(super) struct Batch<'a> {
+    pub(super) header: BatchHeader,
+    pub(super) fate: Option<RecordFate>,
+    raw: RawBatch<'a>,
+    log_start: i64,
+}
+
+impl Batch<'_> {
+    /// Visits the records that are not deleted, with their offsets. Returns how many bytes they have.
+    pub(super) fn each_record(&self, mut visit: impl FnMut(i64, &RecordRef<'_>)) -> Option<usize> {
+        if self.header.is_control() {
+            return Some(self.raw.bytes.len());
+        }
+        let (mut unpacked, mut bytes) = (Vec::new(), 0);
+        let limit = max_decompressed(self.raw.bytes.len(), LOG_RATIO);
+        for record in self.raw.open_records(limit, &mut unpacked).ok()? {
+            let record = record.ok()?;
+            let offset = self.header.base_offset.saturating_add(record.offset_delta.into());
+            bytes += record.size;
+            if offset >= self.log_start {
+                visit(offset, &record);
+            }
+        }
+        Some(bytes.max(self.raw.bytes.len()))
+    }
+
+    /// The number of records from `offset` on. Mostly the header tells it.
+    fn count_from(&self, offset: i64) -> Option<i64> {
+        let (header, offset) = (&self.header, offset.max(self.log_start));
+        let has_gaps = i64::from(header.records_count) != header.next_offset() - header.base_offset;
+        match header.magic {
+            _ if header.is_control() => Some(0),
+            MAGIC if offset <= header.base_offset => Some(header.records_count.into()),
+            MAGIC if !has_gaps => Some(header.next_offset() - offset),
+            _ => {
+                let mut count = 0;
+                self.each_record(|at, _| count += i64::from(at >= offset)).map(|_| count)
+            }
+        }
+    }
+}
+
+/// Visits the batches that have some of these offsets. `None` if the log cannot be read, or `visit` says that a batch cannot.
+pub(super) fn walk(
+    log: &LedLog,
+    offsets: Range<i64>,
+    mut visit: impl FnMut(&Batch<'_>) -> Option<ControlFlow<()>>,
+) -> Option<()> {
+    let (mut next, mut piece_bytes) = (offsets.start, PIECE_BYTES.start);
+    while next < offsets.end {
+        let (piece, before) = (log.read(next, piece_bytes)?, next);
+        if piece.slice.len == 0 {
+            break;
+        }
+        let bytes = piece.slice.read().ok()?;
+        for raw in batches(&bytes) {
+            let raw = raw.ok()?;
+            let header = raw.header().ok()?;
+            // The header of a wrapper has only its last offset.
+            let is_behind = header.base_offset >= offsets.end && !header.is_wrapper();
+            let batch = Batch { header, fate: fate(&piece, &header), raw, log_start: piece.log_start };
+            if is_behind || visit(&batch)?.is_break() || header.next_offset() >= offsets.end {
+                return Some(());
+            }
+            next = header.next_offset();
+        }
+        if next <= before {
+            return None;
+        }
+        piece_bytes = PIECE_BYTES.end.min(2 * piece_bytes);
+    }
+    Some(())
+}
+
+fn fate(piece: &LogPiece, batch: &BatchHeader) -> Option<RecordFate> {
+    batch.is_transactional().then(|| match () {
+        () if piece.is_open(batch) => RecordFate::Open,
+        () if piece.is_aborted(batch) => RecordFate::Aborted,
+        () => RecordFate::Committed,
+    })
+}
+
+/// The number of records, without those of aborted and open transactions.
+pub(in crate::cluster) fn count_committed(log: &LedLog) -> Option<i64> {
+    let mut count = 0;
+    walk(log, log.start..log.end, |batch| {
+        if matches!(batch.fate, None | Some(RecordFate::Committed)) {
+            count += batch.count_from(log.start)?;
+        }
+        Some(ControlFlow::Continue(()))
+    })?;
+    Some(count)
+}
+
+/// Whether a consumer at `offset` has a record before it that is not aborted.
+pub(in crate::cluster) fn has_records_from(log: &LedLog, offset: i64) -> Option<bool> {
+    let mut is_found = false;
+    walk(log, offset..log.end, |batch| {
+        is_found = batch.fate != Some(RecordFate::Aborted) && batch.count_from(offset)? > 0;
+        Some(if is_found { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    })?;
+    Some(is_found)
+}

@@ -1,0 +1,155 @@
+//! Asks the running brokers, and waits for their changes.
+//!
+//! Invariant: a node that is frozen or killed meanwhile ends the wait for its response at once.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::BrokerService;
+use broker::reads::{LedLog, News};
+use futures_util::future::join_all;
+use metadata::MetadataImage;
+use metadata::image::TopicImage;
+use tokio::sync::futures::Notified;
+use tokio::time::{Instant, sleep, sleep_until};
+use uuid::Uuid;
+
+use crate::cluster::{Cluster, NodeState};
+use crate::problem::{Problem, unknown};
+
+/// How long a broker may take to tell what it knows.
+pub(in crate::cluster) const LOOK_PATIENCE: Duration = Duration::from_secs(2);
+/// How long a broker may take to change something.
+pub(in crate::cluster) const ORDER_PATIENCE: Duration = Duration::from_secs(10);
+
+/// Logs by the id of their topic and their partition. One is missing unless its leader runs.
+pub(in crate::cluster) type Logs = BTreeMap<(Uuid, i32), LedLog>;
+
+impl Cluster {
+    /// The newest metadata that a broker has.
+    pub(in crate::cluster) fn newest_metadata(&self) -> Result<Arc<MetadataImage>, Problem> {
+        Ok(self.newest_broker()?.image())
+    }
+
+    /// The broker with the newest metadata. Frozen brokers count only if none runs.
+    pub(in crate::cluster) fn newest_broker(&self) -> Result<Arc<BrokerService>, Problem> {
+        let controller = self.controller().map(|slot| slot.id());
+        let known = self.slots.iter().filter_map(|slot| {
+            let broker = slot.life.lock().running.as_ref()?.broker.clone();
+            // In ZooKeeper mode each broker has offsets of its own.
+            let offset = if self.setup.has_zookeeper { 0 } else { broker.image().provenance.last_offset };
+            Some(((slot.state() == NodeState::Running, offset, controller == Some(slot.id())), broker))
+        });
+        let newest = known.max_by_key(|(rank, _)| *rank).map(|(_, broker)| broker);
+        newest.ok_or_else(|| Problem::conflict("all nodes are down; run one"))
+    }
+
+    /// Runs `work` on the runtime of a node.
+    pub(in crate::cluster) async fn ask_node<T, F>(
+        &self,
+        node: i32,
+        patience: Duration,
+        work: impl FnOnce(Arc<BrokerService>) -> F,
+    ) -> Result<T, Problem>
+    where
+        T: Send + 'static,
+        F: Future<Output = T> + Send + 'static,
+    {
+        let gone = || Problem::conflict(format!("node {node} does not run"));
+        let slot = self.slot(node).map_err(|_| gone())?;
+        let mut task = slot.running().map(|node| node.runtime.spawn(work(node.broker))).ok_or_else(gone)?;
+        let mut state = slot.state.subscribe();
+        let answer = tokio::select! {
+            biased;
+            done = &mut task => done.map_err(|_| gone()),
+            _ = state.wait_for(|state| *state != NodeState::Running) => Err(gone()),
+            () = sleep(patience) => Err(Problem::conflict(format!(
+                "node {node} has not responded within {patience:?}; it may wait for a node that is frozen or cut off"
+            ))),
+        };
+        task.abort();
+        answer
+    }
+
+    /// The logs of all partitions of these topics, from their leaders.
+    pub(in crate::cluster) async fn logs_of(&self, topics: &[Arc<TopicImage>]) -> Logs {
+        let mut by_leader: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
+        for topic in topics {
+            for (index, partition) in topic.partitions.iter() {
+                by_leader.entry(partition.leader).or_default().push((topic.id, *index));
+            }
+        }
+        let asked = by_leader.into_iter().map(|(leader, partitions)| {
+            self.ask_node(leader, LOOK_PATIENCE, |broker| async move {
+                let logs = broker.led_logs(&partitions).await;
+                partitions
+                    .into_iter()
+                    .zip(logs)
+                    .filter_map(|(key, log)| Some((key, log?)))
+                    .collect::<Vec<_>>()
+            })
+        });
+        join_all(asked).await.into_iter().flatten().flatten().collect()
+    }
+}
+
+/// A topic that a request names.
+pub(in crate::cluster) fn topic_in(image: &MetadataImage, name: &str) -> Result<Arc<TopicImage>, Problem> {
+    image.topics.by_name(name).cloned().ok_or_else(|| {
+        let known = image.topics.iter().map(|topic| topic.name.as_str());
+        Problem::not_found("topic", unknown(name, "no topic", known))
+    })
+}
+
+/// Refuses a partition that the topic lacks.
+pub(in crate::cluster) fn check_partition(topic: &TopicImage, partition: i32) -> Result<(), Problem> {
+    let (name, last) = (topic.name.as_str(), topic.partitions.len().saturating_sub(1));
+    let missing = || format!("{name} has no partition {partition}; its partitions are 0 to {last}");
+    topic.partition(partition).map(drop).ok_or_else(|| Problem::not_found("partition", missing()))
+}
+
+/// Runs work that reads files, so that steering goes on meanwhile.
+pub(in crate::cluster) async fn aside<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, Problem> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Problem::new(500, error.to_string()))
+}
+
+/// A wait for some state: look, and then call [`Changes::next`]. No change after the creation is missed.
+pub(in crate::cluster) struct Changes<'a> {
+    cluster: &'a Cluster,
+    news: News,
+    coming: [Pin<Box<Notified<'a>>>; 2],
+    look_began: Instant,
+    deadline: Instant,
+}
+
+impl<'a> Changes<'a> {
+    pub(in crate::cluster) fn within(cluster: &'a Cluster, limit: Duration) -> Self {
+        let (news, now) = (News::subscribe(), Instant::now());
+        let coming = [news.coming(), cluster.changed.notified()].map(Box::pin);
+        Self { cluster, news, coming, look_began: now, deadline: now + limit }
+    }
+
+    /// Waits until another look is worthwhile. The last one is at the deadline, and after it this returns false.
+    pub(in crate::cluster) async fn next(&mut self) -> bool {
+        let now = Instant::now();
+        if now >= self.deadline {
+            return false;
+        }
+        // Under load there are always news. Looks then take at most a quarter of the time.
+        let rested = now + (3 * (now - self.look_began)).clamp(Duration::from_millis(1), LOOK_PATIENCE);
+        let [of_brokers, of_steering] = &mut self.coming;
+        tokio::select! {
+            () = of_brokers => {}
+            () = of_steering => {}
+            () = sleep_until(self.deadline) => {}
+        }
+        sleep_until(rested.min(self.deadline)).await;
+        self.coming = [self.news.coming(), self.cluster.changed.notified()].map(Box::pin);
+        self.look_began = Instant::now();
+        true
+    }
+}

@@ -1,0 +1,212 @@
+//! Creates, changes and deletes topics with Kafka's own requests, at the node of the active controller.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use metadata::MetadataImage;
+use metadata::config::{topic_key, topic_keys};
+use metadata::image::{ConfigResource, TopicImage, resource_type};
+use protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use protocol::messages::{
+    AlterConfigsRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, TopicName,
+};
+use protocol::{Encodable, ErrorCode, Request, StrBytes};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::asking::{Changes, ORDER_PATIENCE};
+use crate::cluster::Cluster;
+use crate::problem::{Problem, unknown};
+
+/// The most partitions that a topic gets here.
+const PARTITIONS_MAX: i32 = 1_000;
+/// The longest value of a configuration. Its record has no room for more.
+const VALUE_BYTES: usize = i16::MAX as usize;
+/// How long a change waits for an election, and then for brokers that have not heard of it.
+const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT_MS: i32 = ORDER_PATIENCE.as_millis() as i32;
+
+/// How a topic should be. What is left out stays as it is, and a new topic takes it from the brokers' defaults.
+#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TopicWish {
+    /// The number of partitions, at most 1,000. It can only grow.
+    pub partitions: Option<i32>,
+    /// The replication factor. It cannot change.
+    pub replicas: Option<i16>,
+    /// All configurations of the topic: those that are not named go back to their defaults.
+    pub configs: Option<BTreeMap<String, String>>,
+}
+
+impl TopicWish {
+    fn check(&self) -> Result<(), Problem> {
+        if self.partitions.is_some_and(|count| !(1..=PARTITIONS_MAX).contains(&count)) {
+            return Err(Problem::invalid(
+                "partitions",
+                format!("a topic gets 1 to {PARTITIONS_MAX} partitions"),
+            ));
+        }
+        if self.replicas.is_some_and(|count| count < 1) {
+            return Err(Problem::invalid("replicas", "a partition needs a replica"));
+        }
+        for (key, value) in self.configs.iter().flatten() {
+            if topic_key(key).is_none() {
+                let known = topic_keys().map(|key| key.name);
+                return Err(Problem::invalid("configs", unknown(key, "no configuration of a topic", known)));
+            }
+            if value.len() > VALUE_BYTES {
+                return Err(Problem::invalid("configs", format!("{key} has more than {VALUE_BYTES} bytes")));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_change(&self, topic: &TopicImage) -> Result<(), Problem> {
+        let partitions = topic.partitions.len();
+        let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
+        let (field, why) = if self.partitions.is_some_and(|wanted| (wanted as usize) < partitions) {
+            ("partitions", format!("the topic has {partitions} partitions, and cannot lose any"))
+        } else if self.replicas.is_some_and(|wanted| wanted as usize != replicas) {
+            ("replicas", format!("the topic has {replicas} replicas"))
+        } else {
+            return Ok(());
+        };
+        Err(Problem { status: 409, ..Problem::invalid(field, format!("{why}; delete it first")) })
+    }
+
+    fn has_configs(&self, image: &MetadataImage, topic: &str) -> bool {
+        let set = image.configs.of(&ConfigResource::topic(topic));
+        self.configs.as_ref().is_none_or(|wanted| wanted.iter().eq(set.iter()))
+    }
+
+    fn has_partitions(&self, image: &MetadataImage, topic: &str) -> bool {
+        let wanted = self.partitions.unwrap_or(1) as usize;
+        image.topics.by_name(topic).is_some_and(|topic| topic.partitions.len() >= wanted)
+    }
+}
+
+fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+/// The problem for an error code of Kafka, if there is one.
+pub(in crate::cluster) fn check_code(code: i16, message: Option<&StrBytes>) -> Result<(), Problem> {
+    let error = ErrorCode(code);
+    let said: String = message.map_or(error.message(), StrBytes::as_str).chars().take(500).collect();
+    let detail = format!("{}: {said}", error.name());
+    Err(match error {
+        ErrorCode::NONE => return Ok(()),
+        ErrorCode::INVALID_TOPIC_EXCEPTION => Problem::invalid("topic", detail),
+        ErrorCode::INVALID_CONFIG => Problem::invalid("configs", detail),
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => Problem::not_found("topic", detail),
+        ErrorCode::MESSAGE_TOO_LARGE
+        | ErrorCode::RECORD_LIST_TOO_LARGE
+        | ErrorCode::INVALID_RECORD
+        | ErrorCode::INVALID_TIMESTAMP => Problem::new(400, detail),
+        _ => Problem::conflict(detail),
+    })
+}
+
+impl Cluster {
+    pub(super) async fn shape_topic(&self, name: &str, wish: &TopicWish) -> Result<(), Problem> {
+        wish.check()?;
+        let is_there = self.newest_metadata()?.topics.by_name(name).is_some();
+        if is_there || !self.create_topic(name, wish).await? {
+            self.all_hear(|image| image.topics.by_name(name).is_some()).await;
+            self.change_topic(name, wish).await?;
+        }
+        self.all_hear(|image| wish.has_partitions(image, name) && wish.has_configs(image, name)).await;
+        Ok(())
+    }
+
+    /// False if somebody else has just created it.
+    async fn create_topic(&self, name: &str, wish: &TopicWish) -> Result<bool, Problem> {
+        let configs = wish.configs.iter().flatten();
+        let configs = configs.map(|(key, value)| {
+            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        });
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(text(name)))
+            .with_num_partitions(wish.partitions.unwrap_or(-1))
+            .with_replication_factor(wish.replicas.unwrap_or(-1))
+            .with_configs(configs.collect());
+        let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+        let results = self.change_metadata(7, request).await?.topics;
+        if results.iter().any(|result| result.error_code == ErrorCode::TOPIC_ALREADY_EXISTS.code()) {
+            return Ok(false);
+        }
+        results.iter().try_for_each(|result| check_code(result.error_code, result.error_message.as_ref()))?;
+        Ok(true)
+    }
+
+    async fn change_topic(&self, name: &str, wish: &TopicWish) -> Result<(), Problem> {
+        let image = self.newest_metadata()?;
+        let topic =
+            image.topics.by_name(name).ok_or_else(|| Problem::conflict("the topic is being deleted"))?;
+        wish.check_change(topic)?;
+        if !wish.has_configs(&image, name) {
+            let configs = wish.configs.iter().flatten();
+            let configs = configs.map(|(key, value)| {
+                AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)))
+            });
+            let resource = AlterConfigsResource::default()
+                .with_resource_type(resource_type::TOPIC)
+                .with_resource_name(text(name))
+                .with_configs(configs.collect());
+            let request = AlterConfigsRequest::default().with_resources(vec![resource]);
+            for result in self.change_metadata(2, request).await?.responses {
+                check_code(result.error_code, result.error_message.as_ref())?;
+            }
+        }
+        if let Some(count) = wish.partitions.filter(|_| !wish.has_partitions(&image, name)) {
+            let topic = CreatePartitionsTopic::default()
+                .with_name(TopicName(text(name)))
+                .with_count(count)
+                .with_assignments(None);
+            let request =
+                CreatePartitionsRequest::default().with_topics(vec![topic]).with_timeout_ms(TIMEOUT_MS);
+            for result in self.change_metadata(3, request).await?.results {
+                check_code(result.error_code, result.error_message.as_ref())?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove_topic(&self, topic: &TopicImage) -> Result<(), Problem> {
+        let names = vec![TopicName(topic.name.clone())];
+        let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(TIMEOUT_MS);
+        for result in self.change_metadata(5, request).await?.responses {
+            check_code(result.error_code, result.error_message.as_ref())?;
+        }
+        self.all_hear(|image| image.topics.by_id(topic.id).is_none()).await;
+        Ok(())
+    }
+
+    /// No link between nodes is on the way of the request, and so no login and no ACL.
+    async fn change_metadata<Q>(&self, version: i16, request: Q) -> Result<Q::Response, Problem>
+    where
+        Q: Request + Encodable + Send + 'static,
+        Q::Response: Send,
+    {
+        let mut changes = Changes::within(self, PATIENCE);
+        let node = loop {
+            match self.controller() {
+                Some(slot) => break slot.id(),
+                None if changes.next().await => {}
+                None => return Err(Problem::conflict("no controller is active; run its node, or ZooKeeper")),
+            }
+        };
+        let asked = self
+            .ask_node(node, ORDER_PATIENCE, |broker| async move { broker.request(version, request).await });
+        asked.await?.map_err(Problem::conflict)
+    }
+
+    /// Waits until the running brokers have metadata that `is_wanted`. One that is cut off never has.
+    async fn all_hear(&self, is_wanted: impl Fn(&MetadataImage) -> bool + Copy) {
+        let heard = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_wanted)));
+        let _ = tokio::time::timeout(PATIENCE, heard).await;
+    }
+}
