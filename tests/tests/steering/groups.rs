@@ -90,7 +90,7 @@ fn a_fenced_producer_cannot_commit(mode: &[&str]) {
         assert!(kafka.post("producers/fence", fence)["producerEpoch"].as_i64().unwrap() > 0);
         assert_eq!(kafka.get("topics/orders/records")["records"][0]["transaction"], "aborted");
         let error = producer.commit().await.unwrap_err().to_string().to_lowercase();
-        assert!(error.contains("fenced"), "{error}");
+        assert!(error.contains("a newer producer"), "{error}");
         assert!(producer.send(Record::to("orders").value("8")).await.is_err());
         transaction(&kafka, "tx-1", &["9"]).await.commit().await.unwrap();
     });
