@@ -2,7 +2,11 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+pub mod erased;
+pub mod journal;
 pub mod reads;
+pub mod refusals;
+pub mod selector;
 
 use std::sync::Arc;
 
