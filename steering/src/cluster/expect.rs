@@ -4,6 +4,7 @@
 //! expectation. A wait looks again only after a change.
 
 mod expectation;
+mod explain;
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ pub use self::expectation::{Amount, Expectation};
 use self::expectation::{Found, Subject};
 use super::Cluster;
 use super::groups::total;
+use super::journal::RequestFilter;
 use super::records::walk::count_committed;
 use super::route::{NoParameters, Route};
 use super::topics::asking::{Changes, aside, check_partition, topic_in};
@@ -77,7 +79,8 @@ impl Cluster {
             if !changes.next().await {
                 let waited =
                     expect.within.map(|span| format!("after {}: ", humantime::format_duration(span.0)));
-                let context = json!({"found": found, "failed": failed});
+                let mut context = self.explain(subjects[failed[0]]);
+                (context["found"], context["failed"]) = (json!(found), json!(failed));
                 let detail = waited.unwrap_or_default() + &reasons.join("; ");
                 return Err(Problem { context: Some(context.into()), ..Problem::conflict(detail) });
             }
@@ -96,6 +99,13 @@ impl Cluster {
             let subject = wanted.subject()?;
             match subject {
                 Subject::Node(node) => drop(self.slot(node)?),
+                Subject::Rule(id) => {
+                    drop(self.rule_hits(id).map_err(|wrong| Problem::not_found("rule", wrong.detail))?)
+                }
+                Subject::Requests(filter) => {
+                    let checked = self.check_filter(&RequestFilter { topic: None, ..filter.clone() });
+                    checked.map_err(|wrong| Problem { field: Some("requests".to_owned()), ..wrong })?;
+                }
                 Subject::Topic(_) | Subject::Group(_) | Subject::Transaction(_) => {}
             }
             Ok(subject)
@@ -114,6 +124,11 @@ impl Cluster {
         Ok(match subject {
             Subject::Topic(topic) => self.look_at_topic(topic, wanted).await?,
             Subject::Group(group) => self.look_at_group(group, wanted).await?,
+            Subject::Rule(id) => Found { hits: self.rule_hits(id)?.try_into().ok(), ..Found::default() },
+            Subject::Requests(filter) => {
+                self.check_filter(filter)?;
+                Found { count: self.count_requests(filter).try_into().ok(), ..Found::default() }
+            }
             Subject::Node(node) => in_state(json!(self.slot(node)?.state()).as_str()),
             Subject::Transaction(id) => {
                 in_state(Some(self.seen_transaction("transaction", id).await?.1.state))

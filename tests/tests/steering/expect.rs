@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use client::TopicPartition;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::{Wire, batch};
 use protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use protocol::messages::{GroupId, JoinGroupRequest};
 use serde_json::{Value, json};
@@ -80,6 +81,44 @@ fn a_failure_says_what_was_found() {
             case(json!({"node": 2, "state": "running"}), 404, "that[0].node"),
             ("POST", "expect", json!({"that": []}), 400, "1 to 100"),
             ("POST", "expect", json!({"that": that, "within": "1h"}), 400, "10 minutes"),
+        ],
+    );
+}
+
+#[test]
+fn requests_and_hits_are_counted_and_explain_a_failure() {
+    let kafka = Steered::start(&[]);
+    for topic in ["orders", "others"] {
+        kafka.put(&format!("topics/{topic}"), json!({"partitions": 1}));
+    }
+    let filter = json!({"api": "Produce", "topic": "orders"});
+    let rule =
+        kafka.post("rules", json!({"when": filter, "then": {"error": "NOT_ENOUGH_REPLICAS"}, "times": 3}));
+    // Steering is no client.
+    kafka.post("topics/orders/records", json!([{}]));
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
+    wire.produce("others", 0, batch(&["7"])).unwrap();
+    wire.all_topics().unwrap();
+    let (status, problem) = kafka.call("POST", "expect", &json!({"that": [{"rule": rule["id"], "hits": 3}]}));
+    assert_eq!((status, &problem["context"]["requests"]), (409, &json!([])));
+    assert_eq!(column(&problem["context"]["nearest"], "api"), ["Metadata", "Produce"]);
+    assert!(problem["context"]["events"].to_string().contains("others"));
+    let that = json!([
+        {"topic": "orders", "records": 2},
+        {"requests": filter, "count": 4},
+        {"rule": rule["id"], "hits": 3},
+    ]);
+    wait_across(&kafka, that, || (0..4).for_each(|_| _ = wire.produce("orders", 0, batch(&["7"])).unwrap()));
+    wait_across(&kafka, json!([{"requests": {"api": "Metadata"}, "count": 2}]), || {
+        _ = wire.all_topics().unwrap()
+    });
+    let case = |one: Value, status, text| ("POST", "expect", json!({"that": [one]}), status, text);
+    assert_refused(
+        &kafka,
+        &[
+            case(json!({"rule": "r9", "hits": 0}), 404, "that[0].rule"),
+            case(json!({"requests": {"api": "Prodce"}, "count": 0}), 400, "nearest: Produce"),
+            case(json!({"requests": {"topic": "order"}, "count": 0}), 409, "nearest: orders"),
         ],
     );
 }

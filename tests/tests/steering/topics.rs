@@ -120,6 +120,7 @@ fn a_topic_is_created_changed_and_deleted(mode: &[&str]) {
             ("PUT", "topics/other", json!({"replicas": 4}), 409, "INVALID_REPLICATION_FACTOR"),
             ("PUT", "topics/other", json!({"partitions": 0}), 400, "1 to 1000"),
             ("PUT", "topics/a%20b", json!({}), 400, "INVALID_TOPIC"),
+            ("PUT", "topics/__consumer_offsets", json!({}), 400, "internal topic"),
             ("GET", "topics/order", Value::Null, 404, "nearest: orders"),
             ("GET", "topics/orders/partitions/3", Value::Null, 404, "0 to 2"),
         ],

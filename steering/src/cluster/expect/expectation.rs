@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
+use crate::cluster::journal::RequestFilter;
 use crate::problem::{Problem, unknown};
 
 const NODE_STATES: &[&str] = &["running", "frozen", "killed", "stopped", "starting", "failed"];
@@ -75,6 +76,14 @@ pub struct Expectation {
     pub transaction: Option<String>,
     /// The state of the group, node or transaction, such as `Stable`, `killed` or `CompleteAbort`.
     pub state: Option<String>,
+    /// The subject for `count`: the requests in the journal that match.
+    pub requests: Option<RequestFilter>,
+    /// Their number.
+    pub count: Option<Amount>,
+    /// The id of a rule, as the subject for `hits`.
+    pub rule: Option<String>,
+    /// How often it has fired.
+    pub hits: Option<Amount>,
 }
 
 #[derive(Clone, Copy)]
@@ -83,6 +92,8 @@ pub(super) enum Subject<'a> {
     Group(&'a str),
     Node(i32),
     Transaction(&'a str),
+    Requests(&'a RequestFilter),
+    Rule(&'a str),
 }
 
 impl fmt::Display for Subject<'_> {
@@ -90,6 +101,8 @@ impl fmt::Display for Subject<'_> {
         match self {
             Self::Topic(name) => write!(f, "topic {name:.256}"),
             Self::Group(id) => write!(f, "group {id:.256}"),
+            Self::Requests(filter) => write!(f, "requests {:.256}", json!(filter).to_string()),
+            Self::Rule(id) => write!(f, "rule {id:.256}"),
             Self::Node(id) => write!(f, "node {id}"),
             Self::Transaction(id) => write!(f, "transaction {id:.256}"),
         }
@@ -108,6 +121,8 @@ pub(super) struct Found {
     pub(super) members: Option<i64>,
     pub(super) lag: Option<i64>,
     pub(super) committed: Option<i64>,
+    pub(super) count: Option<i64>,
+    pub(super) hits: Option<i64>,
     pub(super) state: Option<String>,
 }
 
@@ -132,7 +147,16 @@ impl Expectation {
             Self { transaction: Some(id), .. } => {
                 (Subject::Transaction(id), &["transaction"], &["state"], TRANSACTION_STATES)
             }
-            _ => return Err(Problem::new(400, "it needs a subject: topic, group, node or transaction")),
+            Self { requests: Some(filter), .. } => {
+                (Subject::Requests(filter), &["requests"], &["count"], &[])
+            }
+            Self { rule: Some(id), .. } => (Subject::Rule(id), &["rule"], &["hits"], &[]),
+            _ => {
+                return Err(Problem::new(
+                    400,
+                    "it needs a subject: topic, group, node, transaction, requests or rule",
+                ));
+            }
         };
         let fields = json!(self);
         let given = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
@@ -177,6 +201,8 @@ impl Expectation {
             ("members", self.members, found.members),
             ("lag", self.lag, found.lag),
             ("committed", self.committed, found.committed),
+            ("count", self.count, found.count),
+            ("hits", self.hits, found.hits),
         ] {
             if let Some(wanted) = wanted {
                 note(name, json!(wanted), json!(number), number.is_some_and(|number| wanted.has(number)));

@@ -79,7 +79,10 @@ impl TopicWish {
 
     fn has_configs(&self, image: &MetadataImage, topic: &str) -> bool {
         let set = image.configs.of(&ConfigResource::topic(topic));
-        self.configs.as_ref().is_none_or(|wanted| wanted.iter().eq(set.iter()))
+        // A creation trims the values.
+        let plain =
+            |(key, value): (&String, &String)| (key.clone(), value.trim_matches(|c| c <= ' ').to_owned());
+        self.configs.as_ref().is_none_or(|wanted| wanted.iter().map(plain).eq(set.iter().map(plain)))
     }
 
     fn has_partitions(&self, image: &MetadataImage, topic: &str) -> bool {
@@ -90,6 +93,17 @@ impl TopicWish {
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
+}
+
+/// Groups and transactions would lose their state with another number of partitions.
+fn refuse_internal(topic: &str) -> Result<(), Problem> {
+    if broker::reads::is_internal(topic) {
+        return Err(Problem::invalid(
+            "topic",
+            "the brokers create an internal topic; only its configs can change",
+        ));
+    }
+    Ok(())
 }
 
 /// The problem for an error code of Kafka, if there is one.
@@ -114,6 +128,9 @@ impl Cluster {
     pub(super) async fn shape_topic(&self, name: &str, wish: &TopicWish) -> Result<(), Problem> {
         wish.check()?;
         let is_there = self.newest_metadata()?.topics.by_name(name).is_some();
+        if !is_there || wish.partitions.is_some() {
+            refuse_internal(name)?;
+        }
         if is_there || !self.create_topic(name, wish).await? {
             self.all_hear(|image| image.topics.by_name(name).is_some()).await;
             self.change_topic(name, wish).await?;
@@ -176,6 +193,7 @@ impl Cluster {
     }
 
     pub(super) async fn remove_topic(&self, topic: &TopicImage) -> Result<(), Problem> {
+        refuse_internal(&topic.name)?;
         let names = vec![TopicName(topic.name.clone())];
         let request = DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(TIMEOUT_MS);
         for result in self.change_metadata(5, request).await?.responses {
