@@ -100,7 +100,7 @@ impl Cluster {
             match subject {
                 Subject::Node(node) => drop(self.slot(node)?),
                 Subject::Rule(id) => {
-                    drop(self.rule_hits(id).map_err(|wrong| Problem::not_found("rule", wrong.detail))?)
+                    self.rule_hits(id).map_err(|wrong| Problem::not_found("rule", wrong.detail))?;
                 }
                 Subject::Requests(filter) => {
                     let checked = self.check_filter(&RequestFilter { topic: None, ..filter.clone() });
