@@ -4,6 +4,7 @@
 
 pub mod erased;
 pub mod journal;
+pub mod reads;
 pub mod refusals;
 pub mod selector;
 
