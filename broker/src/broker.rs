@@ -248,7 +248,14 @@ impl Broker {
         mut node: Surroundings,
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
+        let faults = bound.front.as_ref().map(|front| front.faults());
+        if faults.as_ref().is_some_and(|faults| faults.before_read().is_err()) {
+            return Err(StartError::NoLogDir);
+        }
         let opened = open(&config, dirs, &mut node).await?;
+        if let Some(faults) = faults {
+            opened.replicas.pulses().faults.get_or_init(|| faults);
+        }
         let (metadata, replicas) = (opened.metadata.clone(), opened.replicas.clone());
         let (begun, cancel) = (Begun::default(), node.cancel.clone());
         let started = tokio::select! {
@@ -338,11 +345,15 @@ impl Broker {
         }
     }
 
-    /// Completes when all log directories have failed.
+    /// Completes when all log directories have failed, and the node must end.
     pub async fn failed(&self) {
         let mut failures = self.ctx.replicas.dir_failures();
         // The sender lives as long as `self`.
         let _ = failures.wait_for(|_| self.ctx.replicas.dirs().iter().all(DirState::is_offline)).await;
+        if self.ctx.replicas.pulses().faults.get().is_some_and(|faults| faults.spares_node()) {
+            self.hand_over().await;
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Moves the leaderships to other brokers, while this one still serves clients. False if there are no others: a single broker

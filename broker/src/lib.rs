@@ -26,6 +26,7 @@ mod converting;
 mod coordinator;
 mod dir_assignments;
 mod disk_wait;
+mod faults;
 mod fetch_session;
 mod follower;
 #[cfg(feature = "fuzzing")]
@@ -78,6 +79,7 @@ pub use controller_channel::{
     ControllerAnswer, ControllerCall, ControllerChannel, ControllerUnavailable, Origin,
 };
 pub use disk_wait::DiskWait;
+pub use faults::Faults;
 pub use lifecycle::RegistrationError;
 pub use metadata_source::{Absence, LogRules, MetadataSource, SourceRules};
 pub use metrics::{

@@ -2,17 +2,23 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+mod replicas;
+
 use std::sync::Arc;
 
 use metadata::MetadataImage;
 use net::tasks::Tasks;
 use net::{Bounds, Listener};
 
+use crate::faults::Faults;
 use crate::metadata_cache::MetadataCache;
 use crate::server::BrokerService;
 
 /// Stands between the listeners of a broker and its handlers.
 pub trait Front: Send + Sync {
+    /// The faults of the broker that starts on this thread.
+    fn faults(&self) -> Arc<dyn Faults>;
+
     /// Serves a listener with tasks of `tasks`, and passes its requests to `broker`.
     fn serve(
         &self,

@@ -401,7 +401,12 @@ impl<S: MetadataStore> Controller<S> {
         let mut next = Some(command);
         for left in (0..GROUP_MAX).rev() {
             let Some(Command { version, request, reply }) = next.take() else { break };
-            if self.active.is_some() {
+            if let Some(active) = &mut self.active {
+                if matches!(request, Request::SteerPartition(_)) {
+                    // The election of preferred leaders must not undo it in the middle of the test.
+                    let now_ms = self.setup.clock.now_ms();
+                    active.rebalance_at = self.setup.periods.rebalance_ms.map(|period| now_ms + period);
+                }
                 self.note_successor(&request)?;
                 if matches!(request, Request::CreateTopics(_)) {
                     self.setup.rules.names_in_deletion = self.store.names_in_deletion();

@@ -27,6 +27,7 @@ mod producer_ids;
 mod reassignment;
 mod rules;
 mod scram;
+mod steered;
 mod steps;
 mod tokens;
 mod topic_names;
@@ -125,5 +126,6 @@ fn decide_request(view: View<'_>, entropy: &mut Entropy, version: i16, request: 
         Request::CreateDelegationToken(asked) => tokens::create(view, entropy, version, asked),
         Request::RenewDelegationToken(asked) => tokens::renew(view, asked),
         Request::ExpireDelegationToken(asked) => tokens::expire(view, asked),
+        Request::SteerPartition(request) => steered::steer(view, request),
     }
 }

@@ -1,5 +1,6 @@
 //! The events that make the controller act, and the decisions that follow from them.
 
+use metadata::partition::PartitionRegistration;
 use protocol::Principal;
 use protocol::messages::{
     AllocateProducerIdsRequest, AllocateProducerIdsResponse, AlterClientQuotasRequest,
@@ -19,6 +20,7 @@ use protocol::messages::{
 use protocol::records::Record;
 use uuid::Uuid;
 
+use crate::api_error::ApiError;
 use crate::liveness::LivenessUpdate;
 
 /// A reason for the controller to act.
@@ -103,6 +105,23 @@ impl<Q> Asked<Q> {
         Self { request, by: Principal::anonymous(), at_ms: 0 }
     }
 }
+
+/// The leader and the ISR that a test wants for a partition. No API carries it: it comes from this process.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SteerPartitionRequest {
+    /// The id of the topic.
+    pub topic_id: Uuid,
+    /// The number of the partition.
+    pub partition: i32,
+    /// A member of the ISR. `None`: the leader stays, if it stays in the ISR.
+    pub leader: Option<i32>,
+    /// The members of the ISR that stay in it. `None`: all.
+    pub isr: Option<Vec<i32>>,
+}
+
+/// The partition after a [`SteerPartitionRequest`].
+#[derive(Clone, Debug, PartialEq)]
+pub struct SteerPartitionResponse(pub Result<PartitionRegistration, ApiError>);
 
 /// The result of a decision: records to write and an answer to send.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -234,6 +253,7 @@ apis! {
     CreateDelegationToken(Asked<CreateDelegationTokenRequest>, CreateDelegationTokenResponse),
     RenewDelegationToken(Asked<RenewDelegationTokenRequest>, RenewDelegationTokenResponse),
     ExpireDelegationToken(Asked<ExpireDelegationTokenRequest>, ExpireDelegationTokenResponse),
+    SteerPartition(SteerPartitionRequest, SteerPartitionResponse),
 }
 
 /// An answer of the controller's loop, with the records that it depends on.

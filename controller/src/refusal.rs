@@ -27,7 +27,7 @@ use protocol::messages::{
 };
 
 use crate::api_error::ApiError;
-use crate::event::{Request, Response};
+use crate::event::{Request, Response, SteerPartitionResponse};
 
 /// Answers `request` with `error`, in every field of the answer that can hold an error.
 pub(crate) fn refuse(version: i16, request: &Request, error: &ApiError) -> Response {
@@ -207,6 +207,7 @@ fn refuse_at_top_level(version: i16, request: &Request, error: &ApiError) -> Res
         Request::AssignReplicasToDirs(_) => {
             AssignReplicasToDirsResponse::default().with_error_code(code).into()
         }
+        Request::SteerPartition(_) => SteerPartitionResponse(Err(error.clone())).into(),
         Request::CreateTopics(_)
         | Request::DeleteTopics(_)
         | Request::CreatePartitions(_)

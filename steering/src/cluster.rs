@@ -4,6 +4,7 @@ mod clock;
 mod disks;
 mod events;
 mod expect;
+mod faults;
 mod groups;
 mod journal;
 mod leaders;

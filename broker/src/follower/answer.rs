@@ -50,6 +50,8 @@ pub(super) fn take(
             );
             truncate(ctx, partition, &mut state, Truncation::To(to))
         }
+        // The replica goes on asking, because a leader that recovers must learn where its log ends.
+        FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
         // Only now: the leader has shown that it lives, and it does not take this replica for one in sync.
         FollowerVerdict::Append if state.may_lack_markers && asked.offset < data.high_watermark => {
             state.may_lack_markers = false;

@@ -51,6 +51,7 @@ use crate::metadata_cache::MetadataCache;
 use crate::metrics::Traffic;
 pub(crate) use crate::replica::dir_state::DirState;
 use crate::replica::dir_state::NameClash;
+use crate::replica::follow::FollowOrder;
 use crate::replica::partition::{FoundLog, Home, Partition, ReplicaSet};
 use crate::replica::pulse::Pulses;
 
@@ -185,6 +186,16 @@ impl ReplicaManager {
     /// Begins a turn to apply metadata. The previous turn ends.
     pub(crate) fn begin_turn(&self) -> Turn<'_> {
         Turn { current: &self.turn, mine: self.turn.fetch_add(1, Ordering::AcqRel) + 1 }
+    }
+
+    /// Ends the pause of a follower's fetcher.
+    pub(crate) fn follow_at_once(&self, partition: &Arc<Partition>) {
+        // The order leaves under the lock, so that it cannot follow the order for a later leader.
+        if let Some(state) = partition.try_enter().filter(|state| state.role.is_follower()) {
+            let leader = Some((state.leader, state.leader_epoch));
+            // The receiver is gone only while the node stops.
+            let _ = self.outlets.follow_orders.send(FollowOrder { partition: partition.clone(), leader });
+        }
     }
 
     /// The number of replicas that should be on this node but could not be opened.

@@ -9,6 +9,7 @@
 //! - The high watermark of a leader moves only while the in-sync set has `min.insync.replicas` members (KIP-966).
 
 mod activity;
+mod faulty;
 mod following;
 mod in_sync;
 mod lock;
@@ -456,6 +457,7 @@ impl<L: ReplicaLog> Partition<L> {
     ) -> Result<AppendInfo, AppendError> {
         let ProducerArgs { origin, guard } = by.into();
         let args = AppendArgs { leader_epoch: state.leader_epoch, now_ms, origin, guard };
+        self.before_write()?;
         let write = || state.log.append_as_leader(records, args);
         let info = self.home.pulses.write_inside(self.log_dir(), write)?;
         // This also covers earlier batches whose sync failed.
@@ -530,7 +532,7 @@ impl<L: ReplicaLog> Partition<L> {
             return false;
         }
         let (leader_end, lag_max_ms) = (state.log.log_end_offset(), state.settings.replica_lag_max_ms);
-        let may_join = |id, epoch| self.home.metadata.may_join_isr(id, epoch);
+        let may_join = |id, epoch| self.may_join_isr(id, epoch);
         let committed = match state.replicas.len() {
             // Only followers make the time matter, and the clock is not free.
             1 => leader_end,
@@ -615,7 +617,11 @@ impl Partition {
         min_one_batch: bool,
     ) -> Result<LogSlice, ReadError> {
         let offsets = self.offsets(state);
-        state.log.read(offset, max_bytes, offsets.bound(bound), min_one_batch)
+        let slice = state.log.read(offset, max_bytes, offsets.bound(bound), min_one_batch)?;
+        if slice.len > 0 {
+            self.before_read()?;
+        }
+        Ok(slice)
     }
 }
 

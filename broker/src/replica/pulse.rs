@@ -13,12 +13,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use crate::blocking::serving_threads;
+use crate::faults::Faults;
 
 /// The time between two checks. A thread that is inside for longer than two of them makes the directory stalled.
 pub(crate) const LOOK: Duration = Duration::from_millis(20);
@@ -58,6 +60,8 @@ pub(crate) struct Pulses {
     works: Mutex<Works>,
     /// See [`serving_threads`].
     serving: usize,
+    /// Set only in a node that is steered.
+    pub(crate) faults: OnceLock<Arc<dyn Faults>>,
 }
 
 /// Long operations in progress: the directory of each, and its start time in [`Pulses::awake_us`].
@@ -130,6 +134,7 @@ impl Pulses {
             awake_us: AtomicU64::new(0),
             works: Mutex::default(),
             serving: serving_threads(),
+            faults: OnceLock::new(),
         }
     }
 

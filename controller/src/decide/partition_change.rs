@@ -191,7 +191,11 @@ impl<'a> PartitionChange<'a> {
 
     /// The chosen leader, and whether it was chosen from outside ISR and ELR.
     fn choose_leader(&self) -> (i32, bool) {
-        let preferred = self.replicas.first().copied().filter(|_| self.election == Election::Preferred);
+        let preferred = match self.election {
+            Election::Preferred => self.replicas.first().copied(),
+            Election::Chosen(replica) => Some(replica),
+            Election::Online | Election::Unclean => None,
+        };
         let candidates =
             preferred.into_iter().chain([self.partition.leader]).chain(self.replicas.iter().copied());
         if let Some(leader) = candidates.into_iter().find(|id| self.is_valid_leader(*id)) {

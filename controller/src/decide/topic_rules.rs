@@ -15,6 +15,8 @@ pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 pub(super) enum Election {
     /// The first replica if it is in the ISR, else as `Online`.
     Preferred,
+    /// This replica if it is in the ISR, else as `Online`.
+    Chosen(i32),
     /// A member of the ISR, the current leader first.
     Online,
     /// As `Online`, else any replica that is alive.

@@ -1,7 +1,97 @@
-//! To be written.
+//! Disks that are full, slow or failing.
+//!
+//! The fault is in all log directories of a node, and never in its metadata log. The broker meets it at its next write or
+//! read, and then does what it does with a real one. A directory that has failed comes back only with a restart.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Cluster;
+use super::faults::DiskFaults;
+use super::node_state::NodeState;
+use super::nodes::NodePath;
 use super::route::Route;
+use crate::duration::Span;
+use crate::problem::Problem;
+
+/// The faults of a node's disk. A fault that is not named is lifted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Disk {
+    /// Each write fails. Records can be read until then.
+    pub full: bool,
+    /// Each write and each read fails, and the node cannot start.
+    pub failing: bool,
+    /// Each write takes this long.
+    pub latency: Span,
+}
 
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![
+        Route::new(
+            (Method::GET, "/v1/nodes/{node}/disk"),
+            "The faults of a node's disk",
+            |cluster, path: NodePath| async move { cluster.disk(path.node) },
+        ),
+        Route::with_body(
+            (Method::PUT, "/v1/nodes/{node}/disk"),
+            "Make a node's disk full, slow, failing or healthy",
+            |cluster, path: NodePath, disk: Disk| async move { cluster.set_disk(path.node, disk).await },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// The faults of a node's disk.
+    pub fn disk(&self, node: i32) -> Result<Disk, Problem> {
+        let faults = *self.slot(node)?.faults.disk.lock();
+        Ok(Disk { full: faults.is_full, failing: faults.is_failing, latency: Span(faults.latency) })
+    }
+
+    /// Gives a node's disk these faults and no others. If it is neither full nor failing now, and the node has lost a log
+    /// directory to an earlier fault, the node is restarted.
+    pub async fn set_disk(self: &Arc<Self>, node: i32, disk: Disk) -> Result<Disk, Problem> {
+        let slot = self.slot(node)?;
+        if disk != Disk::default() {
+            self.has_faults.store(true, Ordering::Relaxed);
+        }
+        let before = {
+            let mut faults = slot.faults.disk.lock();
+            let before = *faults;
+            (faults.is_full, faults.is_failing, faults.latency) = (disk.full, disk.failing, disk.latency.0);
+            // Without a controller, the others could not go on as they do when any other disk fails.
+            faults.spares_node |= disk != Disk::default() && self.is_only_controller_of_others(node);
+            before
+        };
+        self.changed.notify_waiters();
+        if disk.full || disk.failing {
+            return Ok(disk);
+        }
+        // A disk that was too slow has been given up without an error from here.
+        let is_damaged = before.has_struck
+            || match slot.running() {
+                Some(running) => running.broker.has_offline_dir(),
+                None => !before.latency.is_zero(),
+            };
+        if is_damaged && matches!(slot.state(), NodeState::Running | NodeState::Failed) {
+            // This is refused if the node has failed already. Any other reason keeps it from starting too.
+            let _ = self.set_state(node, NodeState::Stopped).await;
+            self.set_state(node, NodeState::Running).await?;
+        }
+        Ok(disk)
+    }
+
+    /// Lifts the faults of all disks. It starts no node.
+    pub fn reset_disks(&self) {
+        self.slots.iter().for_each(|slot| *slot.faults.disk.lock() = DiskFaults::default());
+    }
+
+    fn is_only_controller_of_others(&self, node: i32) -> bool {
+        let is_first = matches!(self.setup.nodes.as_slice(), [(first, _), _, ..] if *first == node);
+        is_first && !self.setup.has_zookeeper && self.setup.controllers == 1
+    }
 }

@@ -1,7 +1,392 @@
-//! To be written.
+//! Moves leaders and coordinators, and keeps replicas out of the ISR.
+//!
+//! The active controller writes an ordinary change of the partition. The order of the replicas stays.
+//!
+//! Invariant: a replica is marked as kept out before it leaves the ISR. So its leader never takes it back in between.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::BrokerService;
+use controller::event::{SteerPartitionRequest, SteerPartitionResponse};
+use hyper::Method;
+use metadata::MetadataImage;
+use metadata::partition::PartitionRegistration;
+use protocol::ErrorCode;
+use serde::{Deserialize, Deserializer, Serialize};
+use tokio::time::Instant;
+use utoipa::{IntoParams, ToSchema};
+use uuid::Uuid;
+
+use super::Cluster;
 use super::route::Route;
+use super::slot::Slot;
+use crate::problem::{Problem, unknown};
+
+/// The longest wait for each step of an order.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// The shortest pause between two looks of a wait.
+const LOOK: Duration = Duration::from_millis(1);
+
+/// The id of a topic, and the number of a partition.
+type Key = (Uuid, i32);
+
+/// How a partition should be. What is not named stays as it is.
+#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PartitionWish {
+    /// The node that should lead. It must be in the ISR.
+    pub leader: Option<i32>,
+    /// The nodes that should be the ISR; the other replicas are kept out. `null` lets them return.
+    #[serde(default, deserialize_with = "given")]
+    #[schema(value_type = Option<Vec<i32>>, min_items = 1)]
+    pub isr: Option<Option<Vec<i32>>>,
+}
+
+/// Tells `null` from a field that is absent.
+fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Vec<i32>>>, D::Error> {
+    Option::deserialize(deserializer).map(Some)
+}
+
+/// The roles of a partition's replicas.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PartitionRoles {
+    /// The node that leads.
+    pub leader: i32,
+    /// The leader epoch.
+    pub leader_epoch: i32,
+    /// The nodes with a replica. The preferred leader comes first.
+    pub replicas: Vec<i32>,
+    /// The nodes that are in sync, by their ids.
+    pub isr: Vec<i32>,
+    /// The nodes that may not join the ISR.
+    pub kept_out: Vec<i32>,
+}
+
+/// The coordinator of a group after a move.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CoordinatorMove {
+    /// The node of the coordinator.
+    pub coordinator: i32,
+    /// The partition of `__consumer_offsets` that has the group.
+    pub partition: i32,
+    /// The other groups in that partition. Empty if the node was the coordinator already.
+    pub moved_along: Vec<String>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct GroupWish {
+    /// The node that should be the coordinator.
+    coordinator: i32,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+struct PartitionPath {
+    /// The name of the topic.
+    topic: String,
+    /// The number of the partition.
+    partition: i32,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+struct GroupPath {
+    /// The id of the group. It need not exist yet.
+    group: String,
+}
 
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![
+        Route::with_body(
+            (Method::PUT, "/v1/topics/{topic}/partitions/{partition}"),
+            "Move the leader, or shrink the ISR",
+            |cluster, path: PartitionPath, wish: PartitionWish| async move {
+                cluster.set_partition(&path.topic, path.partition, wish).await
+            },
+        ),
+        Route::with_body(
+            (Method::PUT, "/v1/groups/{group}"),
+            "Move the coordinator of a group",
+            |cluster, path: GroupPath, wish: GroupWish| async move {
+                cluster.set_coordinator(&path.group, wish.coordinator).await
+            },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// Moves the leader of a partition, shrinks its ISR, or lets the others return. If the leader is not in the new ISR, its
+    /// first replica leads. Every broker in the cluster shows the result before the answer, and the leader serves.
+    pub async fn set_partition(
+        &self,
+        topic: &str,
+        partition: i32,
+        wish: PartitionWish,
+    ) -> Result<PartitionRoles, Problem> {
+        let (key, state) = self.find_partition(topic, partition).await?;
+        self.check_wish(key, &state, &wish)?;
+        let request = SteerPartitionRequest {
+            topic_id: key.0,
+            partition,
+            leader: wish.leader,
+            isr: wish.isr.clone().flatten(),
+        };
+        let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
+        match &wish.isr {
+            None => {}
+            Some(None) => {
+                self.keep_out(key, &[]);
+                members.extend(state.replicas.iter().filter(|id| self.why_absent(**id).is_none()));
+            }
+            Some(Some(isr)) => {
+                let others: Vec<i32> =
+                    state.replicas.iter().copied().filter(|id| !isr.contains(id)).collect();
+                self.keep_out(key, &others);
+            }
+        }
+        members.extend(wish.leader);
+        let shrinks = request.isr.is_some();
+        let decided = self.ask_controller(request, &members).await;
+        if decided.is_err() && shrinks {
+            self.keep_out(key, &before);
+        }
+        let mut state = decided?;
+        self.wait_until_shown(key, &state).await?;
+        self.changed.notify_waiters();
+        state.isr.sort_unstable();
+        let PartitionRegistration { leader, leader_epoch, replicas, isr, .. } = state;
+        Ok(PartitionRoles { leader, leader_epoch, replicas, isr, kept_out: self.kept_out(key) })
+    }
+
+    /// Makes a node the coordinator of a group, which need not exist yet. The answer comes when it has loaded the group.
+    pub async fn set_coordinator(&self, group: &str, node: i32) -> Result<CoordinatorMove, Problem> {
+        let slot = self.slot(node).map_err(|problem| Problem::not_found("coordinator", problem.detail))?;
+        self.check_present(node)?;
+        self.controllers_image().await?;
+        let found = until(|| {
+            let group = group.to_owned();
+            let found = on_node(slot, |broker| async move { broker.partition_of_group(&group).await });
+            async { found.await.flatten() }
+        });
+        let (topic, partition) = found.await.ok_or_else(|| {
+            late(
+                "__consumer_offsets is not created",
+                "It needs offsets.topic.replication.factor running nodes",
+            )
+        })?;
+        let (_, before) = self.find_partition(topic, partition).await?;
+        self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
+        let loaded = until(|| {
+            let group = group.to_owned();
+            let beside = on_node(slot, |broker| async move { broker.groups_beside(&group) });
+            async { beside.await.flatten() }
+        });
+        let beside = loaded
+            .await
+            .ok_or_else(|| late(&format!("node {node} has not loaded the group"), "Look at its log"))?;
+        let moved_along = if before.leader == node { Vec::new() } else { beside };
+        Ok(CoordinatorMove { coordinator: node, partition, moved_along })
+    }
+
+    /// Lets all replicas return to their ISR.
+    pub fn reset_leaders(&self) {
+        self.slots.iter().for_each(|slot| slot.faults.kept_out.lock().clear());
+    }
+
+    /// The committed metadata of the active controller, if there is one now.
+    fn image_now(&self) -> Option<Arc<MetadataImage>> {
+        Some(self.controller()?.running()?.controller.image())
+    }
+
+    /// Like [`Cluster::image_now`], but waits for an election.
+    async fn controllers_image(&self) -> Result<Arc<MetadataImage>, Problem> {
+        if !self.may_have_controller() || self.brokers().next().is_none() {
+            return Err(Problem::conflict(
+                "only a controller can do that, and too few run. Run their nodes first",
+            ));
+        }
+        until(|| async { self.image_now() }).await.ok_or_else(no_controller)
+    }
+
+    async fn find_partition(
+        &self,
+        topic: &str,
+        partition: i32,
+    ) -> Result<(Key, PartitionRegistration), Problem> {
+        let image = self.controllers_image().await?;
+        let Some(known) = image.topics.by_name(topic) else {
+            let names = image.topics.iter().map(|topic| topic.name.as_str());
+            return Err(Problem::not_found("topic", unknown(topic, "no topic", names)));
+        };
+        let state = known.partition(partition).ok_or_else(|| {
+            let last = known.partitions.len().saturating_sub(1);
+            Problem::not_found("partition", format!("{topic} has the partitions 0 to {last}"))
+        })?;
+        Ok(((known.id, partition), state.clone()))
+    }
+
+    /// Refuses what no wait would bring about.
+    fn check_wish(
+        &self,
+        key: Key,
+        state: &PartitionRegistration,
+        wish: &PartitionWish,
+    ) -> Result<(), Problem> {
+        let isr = wish.isr.as_ref().and_then(Option::as_deref);
+        if isr.is_some_and(<[i32]>::is_empty) {
+            return Err(Problem::invalid(
+                "isr",
+                "an ISR has at least one node; null lets all replicas return",
+            ));
+        }
+        if wish.leader.zip(isr).is_some_and(|(leader, isr)| !isr.contains(&leader)) {
+            return Err(Problem::invalid("leader", "the leader must be one of isr"));
+        }
+        let members = isr.unwrap_or_default();
+        // Among more ids than there are nodes, one of the first is unknown or repeated. So this ends early.
+        for (at, id) in members.iter().enumerate() {
+            if members[..at].contains(id) {
+                return Err(Problem::invalid("isr", format!("node {id} is named twice")));
+            }
+            self.check_replica("isr", state, *id)?;
+        }
+        let Some(leader) = wish.leader else { return Ok(()) };
+        self.check_replica("leader", state, leader)?;
+        if wish.isr.is_none() && !state.isr.contains(&leader) && self.kept_out(key).contains(&leader) {
+            let why = format!("node {leader} is kept out of the ISR, which is {:?}", state.isr);
+            return Err(Problem::conflict(format!("{why}. Let it return with {{\"isr\":null}}")));
+        }
+        Ok(())
+    }
+
+    fn check_replica(&self, field: &str, state: &PartitionRegistration, id: i32) -> Result<(), Problem> {
+        self.slot(id).map_err(|problem| Problem::not_found(field, problem.detail))?;
+        if state.replicas.contains(&id) {
+            return self.check_present(id);
+        }
+        let why = format!("node {id} has no replica of this partition, and so is not in the ISR");
+        Err(Problem::conflict(format!("{why}. Choose from {:?}, or reassign the partition", state.replicas)))
+    }
+
+    fn check_present(&self, id: i32) -> Result<(), Problem> {
+        self.why_absent(id)
+            .map_or(Ok(()), |why| Err(Problem::conflict(format!("node {id} cannot be in the ISR: {why}"))))
+    }
+
+    /// Why a node takes no part in the cluster, and what would help.
+    fn why_absent(&self, id: i32) -> Option<&'static str> {
+        if self.slot(id).ok().and_then(|slot| slot.running()).is_none() {
+            return Some("it is not running. Run it first");
+        }
+        let is_fenced = self.image_now().is_some_and(|image| !broker::is_in_metadata(&image, id));
+        is_fenced.then_some("the controller has fenced it. Lift the faults of its link and its disk first")
+    }
+
+    fn kept_out(&self, key: Key) -> Vec<i32> {
+        self.slots.first().and_then(|slot| slot.faults.kept_out.lock().get(&key).cloned()).unwrap_or_default()
+    }
+
+    /// Keeps these nodes out of the ISR, and no others.
+    fn keep_out(&self, key: Key, nodes: &[i32]) {
+        let image = self.image_now();
+        for slot in &self.slots {
+            let mut all = slot.faults.kept_out.lock();
+            let was_out = all.insert(key, nodes.to_vec()).is_some_and(|before| before.contains(&slot.id()));
+            let exists = |topic: Uuid| image.as_ref().is_none_or(|image| image.topics.by_id(topic).is_some());
+            all.retain(|(topic, _), nodes| !nodes.is_empty() && exists(*topic));
+            drop(all);
+            if was_out && !nodes.contains(&slot.id()) {
+                // Otherwise it would wait for up to `replica.fetch.backoff.ms`.
+                drop(on_node(slot, move |broker| async move { broker.follow_at_once(key.0, key.1) }));
+            }
+        }
+    }
+
+    /// Waits until `members` are in the ISR, and has the controller decide. Returns the partition after that.
+    async fn ask_controller(
+        &self,
+        request: SteerPartitionRequest,
+        members: &[i32],
+    ) -> Result<PartitionRegistration, Problem> {
+        let key = (request.topic_id, request.partition);
+        let missing = || {
+            let image = self.image_now()?;
+            // The controller refuses a partition that is deleted.
+            let isr = image.topics.partition(key.0, key.1).map_or(members, |state| &state.isr);
+            Some(members.iter().copied().filter(|id| !isr.contains(id)).collect::<Vec<_>>())
+        };
+        if until(|| async { missing().filter(Vec::is_empty) }).await.is_none() {
+            let what = format!("the nodes {:?} are not in the ISR", missing().ok_or_else(no_controller)?);
+            return Err(late(&what, "They need a running leader, a link to it, and a disk that keeps up"));
+        }
+        let decided = until(|| async {
+            let controller = self.controller()?.running()?.controller;
+            let (response, _) = controller.submit(0, request.clone().into()).await;
+            let decided = SteerPartitionResponse::try_from(response).ok()?.0;
+            (!decided.as_ref().is_err_and(|error| error.code == ErrorCode::NOT_CONTROLLER)).then_some(decided)
+        });
+        let decided = decided.await.ok_or_else(no_controller)?;
+        decided.map_err(|error| Problem::conflict(error.message.unwrap_or_default()))
+    }
+
+    /// Waits until the brokers in the cluster have this state or a later one. A broker that is cut off never hears of it.
+    async fn wait_until_shown(&self, key: Key, wanted: &PartitionRegistration) -> Result<(), Problem> {
+        let is_old = |state: &PartitionRegistration| state.partition_epoch < wanted.partition_epoch;
+        let behind = || {
+            let mut brokers = self.brokers().filter(|(slot, _)| self.why_absent(slot.id()).is_none());
+            let found =
+                brokers.find(|(_, broker)| broker.image().topics.partition(key.0, key.1).is_some_and(is_old));
+            found.map(|(slot, _)| slot.id())
+        };
+        let shown = until(|| async {
+            if behind().is_some() {
+                return None;
+            }
+            let Ok(leader) = self.slot(wanted.leader) else { return Some(()) };
+            let takes_over =
+                on_node(leader, move |broker| async move { broker.is_taking_over(key.0, key.1) });
+            (takes_over.await != Some(true)).then_some(())
+        });
+        shown.await.ok_or_else(|| {
+            let node = behind().unwrap_or(wanted.leader);
+            let what = format!("the controller has made the change, but node {node} has not carried it out");
+            late(&what, "Lift the faults of links and disks")
+        })
+    }
+}
+
+/// Starts `work` in the runtime of a node. The result is `None` if the node is not running, or ends meanwhile.
+fn on_node<F, W>(slot: &Slot, work: W) -> impl Future<Output = Option<F::Output>> + use<F, W>
+where
+    W: FnOnce(Arc<BrokerService>) -> F,
+    F: Future<Output: Send + 'static> + Send + 'static,
+{
+    let task = slot.running().map(|running| running.runtime.spawn(work(running.broker)));
+    async { task?.await.ok() }
+}
+
+/// Looks again and again, until there is a result or [`PATIENCE`] is over. Each look asks anew which nodes run.
+async fn until<T, F: Future<Output = Option<T>>>(look: impl Fn() -> F) -> Option<T> {
+    let began = Instant::now();
+    let looks = async move {
+        loop {
+            if let Some(found) = look().await {
+                return found;
+            }
+            tokio::time::sleep(LOOK.max(began.elapsed() / 20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, looks).await.ok()
+}
+
+fn late(what: &str, remedy: &str) -> Problem {
+    Problem::conflict(format!("{what} after {PATIENCE:?}. {remedy}"))
+}
+
+fn no_controller() -> Problem {
+    late("no controller has answered", "It needs a majority of the controllers, or ZooKeeper")
 }

@@ -314,7 +314,7 @@ impl Cluster {
         }
     }
 
-    fn may_have_controller(&self) -> bool {
+    pub(super) fn may_have_controller(&self) -> bool {
         let voters = self.slots.iter().take(self.setup.controllers);
         self.setup.has_zookeeper
             || 2 * voters.filter(|slot| slot.running().is_some()).count() > self.setup.controllers

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
+use super::faults::NodeFaults;
 use super::node_state::NodeState;
 use super::port::{Door, Port};
 use super::service::SteeredService;
@@ -57,12 +58,14 @@ pub struct Slot {
     pub(super) state: watch::Sender<NodeState>,
     pub(super) life: Mutex<Life>,
     pub(super) ports: Mutex<Vec<Arc<Port>>>,
+    pub(super) faults: Arc<NodeFaults>,
 }
 
 impl Slot {
     pub(super) fn new(id: i32, dir: PathBuf, cluster: Weak<Cluster>) -> Arc<Self> {
         let state = watch::Sender::new(NodeState::Starting);
-        Arc::new(Self { id, dir, cluster, state, life: Mutex::default(), ports: Mutex::default() })
+        let (life, ports, faults) = Default::default();
+        Arc::new(Self { id, dir, cluster, state, life, ports, faults })
     }
 
     /// `node.id`.
@@ -157,6 +160,10 @@ impl Slot {
 }
 
 impl Front for Slot {
+    fn faults(&self) -> Arc<dyn broker::Faults> {
+        self.faults.of_run(self.life.lock().stop.clone())
+    }
+
     fn serve(
         &self,
         listener: Listener,

@@ -14,7 +14,7 @@ use metadata::directory::is_reserved;
 use metadata::local::LocalPartition;
 use parking_lot::Mutex;
 use storage::dirs::{LogDir, remove_dir, write_partition_metadata};
-use storage::{Log, LogConfig, OpenArgs, OpenError, TopicPartition};
+use storage::{Log, LogConfig, OpenArgs, OpenError, StorageError, TopicPartition};
 
 use crate::clock;
 use crate::config::TopicSettings;
@@ -197,6 +197,9 @@ impl ReplicaManager {
         writes_topic_id: bool,
     ) -> Result<FoundLog, ReplicaError> {
         let _work = self.pulses().work(log_dir);
+        if let Some(faults) = self.pulses().faults.get() {
+            faults.before_write().map_err(StorageError::of("create", name.to_string()))?;
+        }
         let naming = self.dirs[log_dir].naming.as_ref().map(Mutex::lock);
         if let Some(clash) = self.dirs[log_dir].name_clash(name)? {
             return Err(ReplicaError::NameClash(clash));

@@ -71,6 +71,7 @@ impl<L: ReplicaLog> Partition<L> {
             doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
         }
         if !records.is_empty() {
+            self.before_write()?;
             let write = || append_copied(&mut state.log, records, now_ms);
             appended = Some(self.home.pulses.write_inside(self.log_dir(), write)?);
             self.flush_if_many(state)?;

@@ -58,7 +58,7 @@ impl<L: ReplicaLog> Partition<L> {
         if log_start_moved {
             self.waiters.log_start_moved();
         }
-        let may_join = |id, epoch| self.home.metadata.may_join_isr(id, epoch);
+        let may_join = |id, epoch| self.may_join_isr(id, epoch);
         let proposed = leadership.expand(isr, fetch.id, &(log_start..self.high_watermark()), may_join);
         if self.advance_high_watermark(state) {
             self.waiters.readable(i64::MAX);

@@ -1,0 +1,28 @@
+//! What a broker asks about the faults that a test has given its node. Under `minikafka start` there is nobody to ask.
+
+use std::io;
+
+use uuid::Uuid;
+
+/// The faults of one run of a node.
+pub trait Faults: Send + Sync {
+    /// Called before records are written or a log is created. It blocks for as long as the disk is slow.
+    ///
+    /// # Errors
+    ///
+    /// The error of the disk.
+    fn before_write(&self) -> io::Result<()>;
+
+    /// Called before the logs are opened, and before records are read.
+    ///
+    /// # Errors
+    ///
+    /// The error of the disk.
+    fn before_read(&self) -> io::Result<()>;
+
+    /// Whether the node goes on when all its log directories have failed. Its broker then only leaves the cluster.
+    fn spares_node(&self) -> bool;
+
+    /// Whether the replica of a partition on `node` must not join the ISR.
+    fn is_kept_out(&self, topic_id: Uuid, partition: i32, node: i32) -> bool;
+}

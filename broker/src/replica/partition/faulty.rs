@@ -1,0 +1,46 @@
+//! Where a replica meets the faults that a test has given its node. Without steering, each question costs one load.
+
+use std::io;
+
+use storage::StorageError;
+
+use super::Partition;
+use crate::replica::log::ReplicaLog;
+
+impl<L: ReplicaLog> Partition<L> {
+    /// The caller holds the lock. So a slow disk stalls the directory, as a real one does.
+    pub(super) fn before_write(&self) -> Result<(), StorageError> {
+        let Some(faults) = self.home.pulses.faults.get() else { return Ok(()) };
+        faults.before_write().map_err(|error| self.disk_error("append to", error))
+    }
+
+    pub(super) fn before_read(&self) -> Result<(), StorageError> {
+        let Some(faults) = self.home.pulses.faults.get() else { return Ok(()) };
+        faults.before_read().map_err(|error| self.disk_error("read", error))
+    }
+
+    fn disk_error(&self, operation: &'static str, error: io::Error) -> StorageError {
+        StorageError::of(operation, self.name.to_string())(error)
+    }
+
+    /// Whether the replica on broker `id` may join the ISR. If not, no commit waits for it either.
+    pub(super) fn may_join_isr(&self, id: i32, epoch: i64) -> bool {
+        self.home.metadata.may_join_isr(id, epoch) && !self.is_kept_out(id)
+    }
+
+    /// Whether this follower must take no records. It takes them while it is in the ISR, because commits wait for it.
+    pub(crate) fn is_paused(&self) -> bool {
+        let me = self.home.node_id;
+        self.is_kept_out(me) && {
+            // In ZooKeeper mode, the ISR of the replica itself may be older.
+            let image = self.home.metadata.image();
+            let state = image.topics.partition(self.topic_id, self.name.partition);
+            state.is_none_or(|state| !state.isr.contains(&me))
+        }
+    }
+
+    fn is_kept_out(&self, id: i32) -> bool {
+        let faults = self.home.pulses.faults.get();
+        faults.is_some_and(|faults| faults.is_kept_out(self.topic_id, self.name.partition, id))
+    }
+}

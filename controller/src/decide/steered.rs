@@ -1,0 +1,64 @@
+//! The leader and the ISR that a test wants: an ordinary change of one partition.
+//!
+//! Invariant: no replica joins the ISR here, and the leader comes from it. So no committed record is lost.
+
+use metadata::partition::{NO_LEADER, PartitionRegistration};
+use protocol::ErrorCode;
+use protocol::records::{PartitionChangeRecord, Record};
+
+use super::View;
+use super::partition_change::PartitionChange;
+use super::topic_rules::{Election, TopicRules};
+use crate::api_error::ApiError;
+use crate::event::{Decision, SteerPartitionRequest, SteerPartitionResponse};
+
+pub(super) fn steer(view: View<'_>, request: &SteerPartitionRequest) -> Decision {
+    match change(view, request) {
+        Ok((record, after)) => Decision::write(Vec::from_iter(record), SteerPartitionResponse(Ok(after))),
+        Err(error) => Decision::reply(SteerPartitionResponse(Err(error))),
+    }
+}
+
+/// The record, and the partition after it.
+fn change(
+    view: View<'_>,
+    request: &SteerPartitionRequest,
+) -> Result<(Option<Record>, PartitionRegistration), ApiError> {
+    let deleted = || ApiError::new(ErrorCode::UNKNOWN_TOPIC_ID, "the topic has been deleted");
+    let refused = |why| ApiError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
+    let topic = view.image.topics.by_id(request.topic_id).ok_or_else(deleted)?;
+    let state = topic.partition(request.partition).ok_or_else(deleted)?;
+    let mut named = request.leader.iter().chain(request.isr.iter().flatten());
+    if let Some(id) = named.find(|id| !state.isr.contains(id)) {
+        return Err(refused(format!("node {id} has just left the ISR, which is {:?}", state.isr)));
+    }
+    let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), request.partition, state);
+    change.election = request.leader.map_or(Election::Online, Election::Chosen);
+    change.isr.retain(|id| request.isr.as_ref().is_none_or(|isr| isr.contains(id)));
+    let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
+    let record = change.build().or_else(|| keeps_out.then(|| renewal(view, request, state)));
+    let after = match &record {
+        Some(Record::PartitionChange(change)) => state.merge(change).map_err(|e| refused(e.to_string()))?,
+        _ => state.clone(),
+    };
+    if after.leader == NO_LEADER || request.leader.is_some_and(|leader| leader != after.leader) {
+        return Err(refused(
+            "that replica may not lead: its broker is leaving, or its disk has failed".into(),
+        ));
+    }
+    Ok((record, after))
+}
+
+/// The same ISR in a new partition epoch. The leader may have proposed a larger one, which must not be accepted later.
+fn renewal(view: View<'_>, request: &SteerPartitionRequest, state: &PartitionRegistration) -> Record {
+    let mut record = PartitionChangeRecord {
+        topic_id: request.topic_id,
+        partition_id: request.partition,
+        isr: Some(state.isr.clone()),
+        ..PartitionChangeRecord::default()
+    };
+    if !view.rules.leaders_see_every_change {
+        record.leader = state.leader;
+    }
+    Record::PartitionChange(record)
+}

@@ -1,0 +1,91 @@
+//! The faults of a node's disk and replicas, as its broker meets them. They belong to the slot, and so outlive the node.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use net::process::Process;
+use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// A write to a slow disk looks this often whether the fault is lifted, or its node ends.
+const LOOK: Duration = Duration::from_millis(5);
+/// The errors of a disk, which have the same numbers on Linux and macOS.
+const EIO: i32 = 5;
+const ENOSPC: i32 = 28;
+
+/// The faults of one slot.
+#[derive(Default)]
+pub(super) struct NodeFaults {
+    pub(super) disk: Mutex<DiskFaults>,
+    /// The nodes that are kept out of the ISR, by topic id and partition. All slots have the same.
+    pub(super) kept_out: Mutex<HashMap<(Uuid, i32), Vec<i32>>>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct DiskFaults {
+    pub(super) is_full: bool,
+    pub(super) is_failing: bool,
+    pub(super) latency: Duration,
+    /// The last run of the node has got an error from here. So it has failed, or is about to.
+    pub(super) has_struck: bool,
+    /// See [`broker::Faults::spares_node`].
+    pub(super) spares_node: bool,
+}
+
+/// The faults of a slot for one run of its node.
+struct Run {
+    faults: Arc<NodeFaults>,
+    process: Option<Arc<Process>>,
+    stop: CancellationToken,
+}
+
+impl NodeFaults {
+    /// The faults for the node that starts on this thread. `stop` tells it to stop in order.
+    pub(super) fn of_run(self: &Arc<Self>, stop: CancellationToken) -> Arc<dyn broker::Faults> {
+        self.disk.lock().has_struck = false;
+        Arc::new(Run { faults: self.clone(), process: Process::current(), stop })
+    }
+}
+
+impl Run {
+    fn wait_for_disk(&self) {
+        let began = Instant::now();
+        while !self.stop.is_cancelled() && !self.process.as_ref().is_some_and(|process| process.is_killed()) {
+            let Some(left) = self.faults.disk.lock().latency.checked_sub(began.elapsed()) else { return };
+            std::thread::sleep(left.min(LOOK));
+        }
+    }
+
+    fn error(&self, writes: bool) -> io::Result<()> {
+        let mut disk = self.faults.disk.lock();
+        if !(disk.is_failing || writes && disk.is_full) {
+            return Ok(());
+        }
+        disk.has_struck = true;
+        Err(io::Error::from_raw_os_error(if disk.is_failing { EIO } else { ENOSPC }))
+    }
+}
+
+impl broker::Faults for Run {
+    fn before_write(&self) -> io::Result<()> {
+        if !self.faults.disk.lock().latency.is_zero() {
+            tokio::task::block_in_place(|| self.wait_for_disk());
+        }
+        self.error(true)
+    }
+
+    fn before_read(&self) -> io::Result<()> {
+        self.error(false)
+    }
+
+    fn spares_node(&self) -> bool {
+        self.faults.disk.lock().spares_node
+    }
+
+    fn is_kept_out(&self, topic_id: Uuid, partition: i32, node: i32) -> bool {
+        self.faults.kept_out.lock().get(&(topic_id, partition)).is_some_and(|nodes| nodes.contains(&node))
+    }
+}
