@@ -18,9 +18,8 @@ use super::route::Route;
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The faults of a node's disk. A fault that is not named is lifted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(default, deny_unknown_fields)]
+/// The faults of a node's disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Disk {
     /// Each write fails. Records can be read until then.
     pub full: bool,
@@ -28,6 +27,18 @@ pub struct Disk {
     pub failing: bool,
     /// Each write takes this long.
     pub latency: Span,
+}
+
+/// How a node's disk should be. A field that is left out stays as it is.
+#[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct DiskChange {
+    /// Whether each write fails.
+    pub full: Option<bool>,
+    /// Whether each write and each read fails.
+    pub failing: Option<bool>,
+    /// How long each write takes. `0s` lifts the fault.
+    pub latency: Option<Span>,
 }
 
 pub(super) fn routes() -> Vec<Route> {
@@ -40,7 +51,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/nodes/{node}/disk"),
             "Make a node's disk full, slow, failing or healthy",
-            |cluster, path: NodePath, disk: Disk| async move { cluster.set_disk(path.node, disk).await },
+            |cluster, path: NodePath, change: DiskChange| async move { cluster.set_disk(path.node, change).await },
         ),
     ]
 }
@@ -52,21 +63,25 @@ impl Cluster {
         Ok(Disk { full: faults.is_full, failing: faults.is_failing, latency: Span(faults.latency) })
     }
 
-    /// Gives a node's disk these faults and no others. If it is neither full nor failing now, and the node has lost a log
-    /// directory to an earlier fault, the node is restarted.
-    pub async fn set_disk(self: &Arc<Self>, node: i32, disk: Disk) -> Result<Disk, Problem> {
+    /// Gives a node's disk faults, or lifts them. If it is neither full nor failing now, and the node has lost a log directory
+    /// to an earlier fault, the node is restarted.
+    pub async fn set_disk(self: &Arc<Self>, node: i32, change: DiskChange) -> Result<Disk, Problem> {
         let slot = self.slot(node)?;
-        if disk != Disk::default() {
-            self.has_faults.store(true, Ordering::Relaxed);
-        }
         let before = {
             let mut faults = slot.faults.disk.lock();
             let before = *faults;
-            (faults.is_full, faults.is_failing, faults.latency) = (disk.full, disk.failing, disk.latency.0);
-            // Without a controller, the others could not go on as they do when any other disk fails.
-            faults.spares_node |= disk != Disk::default() && self.is_only_controller_of_others(node);
+            faults.is_full = change.full.unwrap_or(before.is_full);
+            faults.is_failing = change.failing.unwrap_or(before.is_failing);
+            faults.latency = change.latency.map_or(before.latency, |latency| latency.0);
+            if !faults.is_healthy() {
+                // No write meets the fault before this, because the lock is held.
+                self.has_faults.store(true, Ordering::Relaxed);
+                // Without a controller, the others could not go on as they do when any other disk fails.
+                faults.spares_node = self.is_only_controller_of_others(node);
+            }
             before
         };
+        let disk = self.disk(node)?;
         self.changed.notify_waiters();
         if disk.full || disk.failing {
             return Ok(disk);

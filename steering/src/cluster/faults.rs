@@ -42,7 +42,18 @@ struct Run {
     stop: CancellationToken,
 }
 
+impl DiskFaults {
+    pub(super) fn is_healthy(&self) -> bool {
+        !self.is_full && !self.is_failing && self.latency.is_zero()
+    }
+}
+
 impl NodeFaults {
+    /// Whether the node may lose its log directories, and end by itself.
+    pub(super) fn may_end_node(&self) -> bool {
+        !self.disk.lock().is_healthy()
+    }
+
     /// The faults for the node that starts on this thread. `stop` tells it to stop in order.
     pub(super) fn of_run(self: &Arc<Self>, stop: CancellationToken) -> Arc<dyn broker::Faults> {
         self.disk.lock().has_struck = false;

@@ -19,6 +19,7 @@ use tokio::sync::{Mutex, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::faults::NodeFaults;
 use super::node_state::NodeState;
 
 /// The most connections that wait here for a node. Any more are closed.
@@ -32,6 +33,8 @@ pub(super) struct Door {
     pub(super) site: Arc<dyn Site>,
     /// A node with TLS or SASL would take HTTP for a failed login. So its connections are looked at here.
     pub(super) looks_first: bool,
+    /// So are those of a node that may end at any moment. It would take them with it.
+    pub(super) faults: Arc<NodeFaults>,
 }
 
 /// A bound port.
@@ -115,9 +118,9 @@ impl Way {
 
     async fn accept(mut self, socket: TcpListener) {
         let (mut waiting, places) = (JoinSet::new(), Arc::new(Semaphore::new(WAITING_MAX)));
-        let looks_first = self.door.as_ref().is_some_and(|door| door.looks_first);
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
+            let looks_first = self.door.as_ref().is_some_and(|d| d.looks_first || d.faults.may_end_node());
             while waiting.try_join_next().is_some() {}
             if !looks_first {
                 let place = tokio::select! {

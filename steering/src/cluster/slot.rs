@@ -122,7 +122,8 @@ impl Slot {
         let cluster = self.cluster.upgrade().ok_or_else(|| failed(std::io::ErrorKind::Interrupted.into()))?;
         let setup = &cluster.setup;
         let looks_first = setup.is_protected && setup.steer.is_some();
-        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first });
+        let faults = self.faults.clone();
+        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first, faults });
         let socket = net::bind(host, port).await?;
         let bound =
             Port::new(name, socket, door, self.state.subscribe(), &cluster.runtime).map_err(failed)?;

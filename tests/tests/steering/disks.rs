@@ -63,7 +63,7 @@ fn a_failing_disk_outlives_its_node(mode: &[&str]) {
     let (status, problem) = kafka.call("PUT", "nodes/1", &json!({"state": "running"}));
     assert!(status == 409 && problem.to_string().contains("all log dirs have failed"), "{problem}");
     assert_eq!(kafka.get("nodes/1/disk"), json!({"full": false, "failing": true, "latency": "0s"}));
-    kafka.put("nodes/1/disk", json!({}));
+    kafka.put("nodes/1/disk", json!({"failing": false}));
     assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 1));
     assert_eq!(kafka.call("GET", "nodes/2/disk", &Value::Null).0, 404);
 }
