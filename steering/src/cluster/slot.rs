@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::Cluster;
+use super::faults::NodeFaults;
 use super::node_state::NodeState;
 use super::port::{Door, Port};
 use super::service::SteeredService;
@@ -57,12 +58,14 @@ pub struct Slot {
     pub(super) state: watch::Sender<NodeState>,
     pub(super) life: Mutex<Life>,
     pub(super) ports: Mutex<Vec<Arc<Port>>>,
+    pub(super) faults: Arc<NodeFaults>,
 }
 
 impl Slot {
     pub(super) fn new(id: i32, dir: PathBuf, cluster: Weak<Cluster>) -> Arc<Self> {
         let state = watch::Sender::new(NodeState::Starting);
-        Arc::new(Self { id, dir, cluster, state, life: Mutex::default(), ports: Mutex::default() })
+        let (life, ports, faults) = Default::default();
+        Arc::new(Self { id, dir, cluster, state, life, ports, faults })
     }
 
     /// `node.id`.
@@ -119,7 +122,8 @@ impl Slot {
         let cluster = self.cluster.upgrade().ok_or_else(|| failed(std::io::ErrorKind::Interrupted.into()))?;
         let setup = &cluster.setup;
         let looks_first = setup.is_protected && setup.steer.is_some();
-        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first });
+        let faults = self.faults.clone();
+        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first, faults });
         let socket = net::bind(host, port).await?;
         let bound =
             Port::new(name, socket, door, self.state.subscribe(), &cluster.runtime).map_err(failed)?;
@@ -157,6 +161,10 @@ impl Slot {
 }
 
 impl Front for Slot {
+    fn faults(&self) -> Arc<dyn broker::Faults> {
+        self.faults.of_run(self.life.lock().stop.clone())
+    }
+
     fn serve(
         &self,
         listener: Listener,
