@@ -14,15 +14,17 @@ use std::path::{Path, PathBuf};
 
 use storage::StorageError;
 use storage::dirs::{DirError, LogDir};
+use storage::durable::ThrowAway;
 use uuid::Uuid;
 
 const PREFIX: &str = "minikafka-dev-";
 /// End of the name of a directory that is being deleted.
 const REMOVED: &str = ".removed";
 
-/// A directory that is deleted at the end of the process.
+/// A directory that is deleted at the end of the process. Nothing in it is synced.
 pub(crate) struct TemporaryDir {
     path: PathBuf,
+    _unsynced: ThrowAway,
 }
 
 impl TemporaryDir {
@@ -43,12 +45,16 @@ impl TemporaryDir {
                 DirError::Io(StorageError { operation: "create", path: path.clone(), source })
             })?;
             match LogDir::open(&path) {
-                Ok(lock) if path.join(".lock").exists() => return Ok((Self { path }, lock)),
+                Ok(lock) if path.join(".lock").exists() => return Ok((Self::at(path), lock)),
                 // Another process took the new directory for a leftover.
                 Ok(_) | Err(DirError::Locked(_)) => {}
                 Err(e) => return Err(e),
             }
         }
+    }
+
+    fn at(path: PathBuf) -> Self {
+        Self { _unsynced: ThrowAway::at(&path), path }
     }
 
     /// The path of the directory.
@@ -113,7 +119,7 @@ mod tests {
         remove_leftovers(parent.path());
         assert!(!half_removed.exists() && !leftover.exists() && live.exists() && other.exists());
         drop(lock);
-        drop(TemporaryDir { path: live.clone() });
+        drop(TemporaryDir::at(live.clone()));
         assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1, "only the other one is left");
     }
 }

@@ -226,7 +226,7 @@ impl LogDir {
 
     /// Makes the logs of all replicas durable at once. At a stop this takes less time than one sync per file.
     pub fn sync_filesystem(&self) -> Result<(), DirError> {
-        Ok(self.lock.sync_logs(&self.path)?)
+        if durable::is_kept(&self.path) { Ok(self.lock.sync_logs(&self.path)?) } else { Ok(()) }
     }
 
     /// Whether [`LogDir::sync_filesystem`] is one call of the system, however many logs there are.

@@ -1,10 +1,48 @@
-//! Replaces files as a whole, and syncs directories.
+//! Syncs files and directories, and replaces files as a whole.
+//!
+//! Every sync of this crate goes through this module, which skips those below a [`ThrowAway`] directory.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::{PoisonError, RwLock};
 
 use crate::error::StorageError;
+
+static THROW_AWAY: RwLock<Vec<PathBuf>> = RwLock::new(Vec::new());
+
+/// A directory that does not outlive the process. Nothing in it is synced until this is dropped.
+#[derive(Debug)]
+pub struct ThrowAway(PathBuf);
+
+impl ThrowAway {
+    /// Only paths that begin with `root` as it is written here count. No link is followed.
+    pub fn at(root: &Path) -> Self {
+        THROW_AWAY.write().unwrap_or_else(PoisonError::into_inner).push(root.to_owned());
+        Self(root.to_owned())
+    }
+}
+
+impl Drop for ThrowAway {
+    fn drop(&mut self) {
+        THROW_AWAY.write().unwrap_or_else(PoisonError::into_inner).retain(|root| *root != self.0);
+    }
+}
+
+/// Whether what is at `path` must survive a crash of the machine.
+pub fn is_kept(path: &Path) -> bool {
+    !THROW_AWAY.read().unwrap_or_else(PoisonError::into_inner).iter().any(|root| path.starts_with(root))
+}
+
+/// [`File::sync_all`] for the file at `path`, or in the directory `path`.
+pub fn sync_all(file: &File, path: &Path) -> io::Result<()> {
+    if is_kept(path) { file.sync_all() } else { Ok(()) }
+}
+
+/// [`File::sync_data`] for the file at `path`, or in the directory `path`.
+pub fn sync_data(file: &File, path: &Path) -> io::Result<()> {
+    if is_kept(path) { file.sync_data() } else { Ok(()) }
+}
 
 /// Replaces the file at `path`: writes `<path>.tmp`, syncs it, renames it, and syncs the directory.
 ///
@@ -15,7 +53,7 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     let temporary = PathBuf::from(temporary);
     let mut file = File::create(&temporary).map_err(StorageError::of("create", &temporary))?;
     file.write_all(content).map_err(StorageError::of("write", &temporary))?;
-    file.sync_all().map_err(StorageError::of("sync", &temporary))?;
+    sync_all(&file, path).map_err(StorageError::of("sync", &temporary))?;
     drop(file);
     fs::rename(&temporary, path).map_err(StorageError::of("rename", &temporary))?;
     match path.parent() {
@@ -26,6 +64,24 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
 
 /// Syncs a directory, so that files created, renamed or removed in it stay so after a crash.
 pub fn sync_dir(path: &Path) -> Result<(), StorageError> {
+    if !is_kept(path) {
+        return Ok(());
+    }
     let dir = File::open(path).map_err(StorageError::of("open", path))?;
     dir.sync_all().map_err(|e| StorageError::of("sync", path)(e).lasting())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_is_below_a_throw_away_directory_is_not_kept() {
+        let kept =
+            || ["/gone/a", "/gone/a/1/x.log", "/gone/ab", "/gone"].map(|path| is_kept(Path::new(path)));
+        let root = ThrowAway::at(Path::new("/gone/a"));
+        assert_eq!(kept(), [false, false, true, true]);
+        drop(root);
+        assert_eq!(kept(), [true; 4]);
+    }
 }

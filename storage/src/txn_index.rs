@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
+use crate::durable;
 use crate::error::StorageError;
 
 /// Bytes of an entry.
@@ -229,7 +230,7 @@ impl TransactionIndex {
     /// Syncs the file if it exists.
     pub fn flush(&self) -> Result<(), StorageError> {
         match &self.file {
-            Some(file) => file.sync_all().map_err(StorageError::of("sync", &self.path)),
+            Some(file) => durable::sync_all(file, &self.path).map_err(StorageError::of("sync", &self.path)),
             None => Ok(()),
         }
     }

@@ -59,7 +59,9 @@ impl Log {
             }
             if after > 0 {
                 // No later flush comes to these segments.
-                File::open(&path).and_then(|file| file.sync_all()).map_err(StorageError::of("sync", path))?;
+                File::open(&path)
+                    .and_then(|file| durable::sync_all(&file, &path))
+                    .map_err(StorageError::of("sync", &path))?;
                 has_written = true;
             }
         }

@@ -36,6 +36,9 @@ pub struct FlushJob {
 impl FlushJob {
     /// Syncs the files.
     pub fn run(&self) -> Result<(), StorageError> {
+        if !durable::is_kept(&self.of) {
+            return Ok(());
+        }
         for (file, path) in &self.logs {
             let synced =
                 file.with_file(|file| Ok(file.sync_data())).map_err(StorageError::of("open", path))?;

@@ -81,7 +81,7 @@ pub(super) fn write_epoch(file: &SegmentFile, position: u64, epoch: i32) -> io::
     }
     patch_leader_epoch(&mut header, epoch);
     file.write_at(&header, position)?;
-    file.with_file(File::sync_data)
+    file.sync_data()
 }
 
 impl Checked {
@@ -240,5 +240,5 @@ fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>]) -> Result<
             at += n as u64;
         }
     }
-    out.sync_all().map_err(StorageError::of("sync", to))
+    durable::sync_all(&out, to).map_err(StorageError::of("sync", to))
 }

@@ -11,6 +11,7 @@ use std::time::SystemTime;
 use protocol::batch::BatchHeader;
 
 use super::{Indexes, Largest, joined};
+use crate::durable;
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
@@ -99,7 +100,7 @@ impl CleanedSegment {
         self.size += bytes.len() as u64;
         self.next_offset = header.next_offset();
         if self.size - self.synced >= SYNC_CHUNK {
-            let synced = self.out.flush().and_then(|()| self.out.get_ref().sync_data());
+            let synced = self.out.flush().and_then(|()| durable::sync_data(self.out.get_ref(), &self.dir));
             synced
                 .map_err(StorageError::of("sync", Self::path(&self.dir, FileKind::Log, self.base_offset)))?;
             self.synced = self.size;
@@ -121,7 +122,7 @@ impl CleanedSegment {
         self.txns.flush()?;
         joined::mark(&path(FileKind::Index), limit - self.next_offset);
         for kind in [FileKind::Index, FileKind::TimeIndex] {
-            let synced = File::open(path(kind)).and_then(|file| file.sync_all());
+            let synced = File::open(path(kind)).and_then(|file| durable::sync_all(&file, &self.dir));
             synced.map_err(StorageError::of("sync", path(kind)))?;
         }
         self.out.flush().map_err(StorageError::of("write", path(FileKind::Log)))?;
@@ -129,7 +130,7 @@ impl CleanedSegment {
         if let Some(modified) = modified {
             file.set_modified(modified).map_err(StorageError::of("touch", path(FileKind::Log)))?;
         }
-        file.sync_all().map_err(StorageError::of("sync", path(FileKind::Log)))?;
+        durable::sync_all(file, &self.dir).map_err(StorageError::of("sync", path(FileKind::Log)))?;
         Ok(self.txns.exists())
     }
 }

@@ -220,5 +220,9 @@ fn touch(path: &Path, syncs: bool) -> Result<(), StorageError> {
     let Ok(dir) = File::open(path) else { return Ok(()) };
     let now = Timespec { tv_sec: 0, tv_nsec: UTIME_NOW };
     let _ = futimens(&dir, &Timestamps { last_access: now, last_modification: now });
-    if syncs { dir.sync_all().map_err(StorageError::of("sync", path)) } else { Ok(()) }
+    if syncs {
+        storage::durable::sync_all(&dir, path).map_err(StorageError::of("sync", path))
+    } else {
+        Ok(())
+    }
 }

@@ -307,7 +307,7 @@ impl raft::Log for KraftLog {
         let Some((_, file)) = self.partial.take().filter(|(partial, _)| *partial == id) else {
             return Err(io::Error::other(format!("no snapshot {} is being written", file_name(id))).into());
         };
-        file.sync_all()?;
+        durable::sync_all(&file, &self.dir)?;
         let size = file.metadata()?.len();
         drop(file);
         self.finish_snapshot(id, &self.partial_path(id))?;
@@ -339,7 +339,11 @@ impl MetadataLog for KraftLog {
         if self.synced_end.is_some() {
             durable::replace(&path, state.encode().as_bytes()).map_err(|error| error.source)
         } else {
-            fs::write(path, state.encode())
+            // ext4 writes a file to the disk soon after it was emptied, and the next change would wait for that.
+            let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
+            let text = state.encode();
+            file.write_all(text.as_bytes())?;
+            file.set_len(text.len() as u64)
         }
     }
 
@@ -363,7 +367,7 @@ impl MetadataLog for KraftLog {
         Box::new(move |bytes| {
             let mut file = File::create(&partial)?;
             file.write_all(bytes)?;
-            file.sync_all()
+            durable::sync_all(&file, &partial)
         })
     }
 
