@@ -21,6 +21,7 @@ mod outgoing;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::RangeInclusive;
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -40,7 +41,7 @@ use self::login::SessionEnd;
 pub use self::login::{ClientSecurity, Login};
 use self::outgoing::Frame;
 pub use self::outgoing::Outgoing;
-use crate::links::Link;
+use crate::links::{self, Link};
 use crate::names;
 use crate::transport::{TlsStream, Transport};
 
@@ -212,6 +213,7 @@ impl Connection {
         let security = limits.security.clone();
         let opened = async {
             let failed = |source| ClientError::Connect { host: host.to_owned(), port, source };
+            links::may_connect(port).await.map_err(failed)?;
             let stream = names::connect(host, port).await.map_err(failed)?;
             stream.set_nodelay(true).map_err(failed)?;
             let link = Link::of(&stream);
@@ -445,17 +447,17 @@ struct Work {
 }
 
 /// Does the work of one connection, until it breaks or the last handle is dropped.
-async fn drive(mut stream: Transport, _link: Option<Link>, work: Work, closed: Closed) {
+async fn drive(mut stream: Transport, link: Option<Link>, work: Work, closed: Closed) {
     let in_flight: InFlight = Mutex::new(Some(VecDeque::new()));
     let exchanged = async {
         match &mut stream {
             Transport::Plain(socket) => {
                 let (reader, writer) = socket.split();
-                exchange(reader, writer, work, &in_flight).await
+                exchange(reader, writer, link.as_ref(), work, &in_flight).await
             }
             Transport::Tls(stream) => {
                 let (reader, writer) = tokio::io::split(stream);
-                exchange(reader, writer, work, &in_flight).await
+                exchange(reader, writer, link.as_ref(), work, &in_flight).await
             }
         }
     };
@@ -506,14 +508,12 @@ impl Incoming for ReadHalf<&mut Box<TlsStream>> {
 async fn exchange(
     reader: impl Incoming,
     writer: impl AsyncWrite + Unpin + Send,
+    link: Option<&Link>,
     work: Work,
     in_flight: &InFlight,
 ) -> io::Result<()> {
-    let response_bytes = work.limits.response_bytes;
-    tokio::select! {
-        ended = write_requests(writer, work, in_flight) => ended,
-        ended = read_responses(reader, in_flight, response_bytes) => ended,
-    }
+    let responses = pin!(read_responses(reader, in_flight, work.limits.response_bytes));
+    Link::carry(link, pin!(write_requests(writer, work, in_flight)), responses).await
 }
 
 /// Writes requests one after the other, and numbers them.

@@ -15,6 +15,7 @@
 //! buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits. A parked
 //! request hears that its peer has left before it is polled again.
 
+mod link;
 mod patience;
 
 use std::collections::VecDeque;
@@ -204,6 +205,7 @@ async fn serve<S: Service, R>(
         granted: 0,
         kept,
         is_admitted: false,
+        link: link::ClientLink::Unknown,
         patience: Patience::new(bounds.limits.frame),
         period: None,
         takes_http: hall.site.is_some(),
@@ -255,6 +257,7 @@ struct Connection<S: Service> {
     kept: Account,
     /// The first frame has waited for room in `kept`, and has it now.
     is_admitted: bool,
+    link: link::ClientLink,
     patience: Patience,
     /// The time between two checks, if the timer runs for more than the idle time.
     period: Option<Duration>,
@@ -281,6 +284,7 @@ impl<S: Service> Connection<S> {
     async fn serve(mut self, mut cancelled: Cancellation) -> Result<(), End> {
         let mut idle = Box::pin(tokio::time::sleep_until(self.deadline()));
         loop {
+            self.wait_for_link(&mut cancelled).await?;
             let handled = self.take_turn();
             self.service.turn_ended(&mut self.session);
             if self.frames.is_counted() && !self.frames.has_free_pass(0) {
@@ -628,6 +632,7 @@ impl<S: Service> Connection<S> {
                     return Err(End::Refused("the peer does not read its answers".to_owned()));
                 }
             }
+            self.wait_for_link(cancelled).await?;
             sent = self.out.try_send(&mut self.stream)?;
             if self.out.unsent() < unsent {
                 self.is_active();
@@ -640,6 +645,9 @@ impl<S: Service> Connection<S> {
     /// Waits for bytes from the peer, for the answer of the first parked request, for memory, or for the timer.
     async fn wait(&mut self, mut idle: Pin<&mut Sleep>) -> Result<Wake, End> {
         poll_fn(|cx| {
+            if self.link.is_cut(cx) {
+                return Poll::Ready(Ok(Wake::Ready));
+            }
             let is_reading = self.has_room() && !self.kept.is_waiting();
             let has_left = self.is_half_closed || !is_reading && self.stream.poll_peer_closed(cx);
             if !is_reading {

@@ -1,41 +1,262 @@
-//! The connections between the nodes of one process. A listener can ask which node has opened a connection.
+//! The links of the nodes of one process: which node has opened a connection, and which ways a test has cut.
+//!
+//! Whoever moves the bytes of a connection asks a [`Gate`] first. Between nodes that is the one who has connected, once for
+//! requests and once for responses. For a client it is the listener. Under `minikafka start` no thread belongs to a node
+//! of a [`Network`], and there are no gates.
+//!
+//! Invariant: when [`Network::set`] returns, each gate tells the new state, and the task that has asked it is woken.
 
 use std::collections::BTreeMap;
+use std::future::{pending, poll_fn};
+use std::io;
 use std::net::SocketAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
+use tokio_util::sync::CancellationToken;
 
+use crate::cancellation::Cancellation;
 use crate::process::Process;
+use crate::transport::has_peer_closed;
+
+/// How often a connection whose bytes are dropped looks whether its peer has given up. Unread bytes hide that event.
+const PEER_CHECK: Duration = Duration::from_secs(1);
 
 /// The node of each open connection, by the addresses of its own end and of the listener.
-static OPEN: Mutex<BTreeMap<[SocketAddr; 2], i32>> = Mutex::new(BTreeMap::new());
+static OPEN: Mutex<BTreeMap<[SocketAddr; 2], Node>> = Mutex::new(BTreeMap::new());
+
+/// What happens to the bytes on a way that is cut.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cut {
+    /// They wait, and no side hears of it.
+    Drop,
+    /// Their connection ends.
+    Refuse,
+}
+
+/// A way of bytes, as a node sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Way {
+    /// Between the node and its clients, in both directions.
+    Clients,
+    /// From the node to the listener at this port.
+    Requests(u16),
+    /// From the listener at this port back to the node.
+    Responses(u16),
+}
+
+/// The ways that are cut, each with the id of its node.
+pub type Cuts = BTreeMap<(i32, Way), Cut>;
+
+/// The links of one cluster.
+#[derive(Debug, Default)]
+pub struct Network {
+    /// The token is cancelled when the cuts change.
+    state: Mutex<(Cuts, CancellationToken)>,
+}
+
+impl Network {
+    /// Replaces all cuts.
+    pub fn set(&self, cuts: Cuts) {
+        let (_, changed) = std::mem::replace(&mut *self.state.lock(), (cuts, CancellationToken::new()));
+        changed.cancel();
+    }
+}
+
+/// A node in a network.
+#[derive(Clone, Debug, Default)]
+pub struct Node {
+    /// The links of its cluster.
+    pub network: Arc<Network>,
+    /// `node.id`.
+    pub id: i32,
+}
+
+impl PartialEq for Node {
+    fn eq(&self, other: &Self) -> bool {
+        self.id == other.id && Arc::ptr_eq(&self.network, &other.network)
+    }
+}
+
+impl Node {
+    /// The node of this thread.
+    pub(crate) fn current() -> Option<Self> {
+        Process::current().map(|process| process.place().clone())
+    }
+
+    /// The node that has opened an accepted connection. Ask after its first bytes have come.
+    pub fn behind(socket: &TcpStream) -> Option<Self> {
+        OPEN.lock().get(&canonical([socket.peer_addr().ok()?, socket.local_addr().ok()?])).cloned()
+    }
+
+    /// Whether a way is cut now.
+    pub fn is_cut(&self, way: Way) -> bool {
+        self.network.state.lock().0.contains_key(&(self.id, way))
+    }
+
+    /// The gate of a way.
+    pub fn gate(&self, way: Way) -> Gate {
+        let state = self.network.state.lock();
+        let (cut, changed) = (state.0.get(&(self.id, way)).copied(), Cancellation::of(state.1.clone()));
+        Gate { node: self.clone(), way, cut, changed }
+    }
+}
+
+/// Tells one task whether a way is cut. While nothing changes, that costs one look at a flag.
+pub struct Gate {
+    node: Node,
+    way: Way,
+    cut: Option<Cut>,
+    changed: Cancellation,
+}
+
+impl Gate {
+    /// The state of the way. The task is woken when it may have changed.
+    pub fn poll(&mut self, cx: &mut Context<'_>) -> Option<Cut> {
+        while Pin::new(&mut self.changed).poll(cx).is_ready() {
+            *self = self.node.gate(self.way);
+        }
+        self.cut
+    }
+
+    /// Polls `work` only while the way is up, and fails when it is refused.
+    async fn guard<T>(&mut self, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+        let mut work = pin!(work);
+        poll_fn(|cx| match self.poll(cx) {
+            None => work.as_mut().poll(cx),
+            Some(Cut::Drop) => Poll::Pending,
+            Some(Cut::Refuse) => Poll::Ready(Err(io::ErrorKind::ConnectionRefused.into())),
+        })
+        .await
+    }
+
+    /// Waits until the bytes of an accepted connection may move.
+    ///
+    /// # Errors
+    ///
+    /// The way is refused, or the peer has given up while it was cut. The caller drops the socket, which resets the connection.
+    pub async fn pass(&mut self, socket: &TcpStream) -> io::Result<()> {
+        if poll_fn(|cx| Poll::Ready(self.poll(cx))).await.is_none() {
+            return Ok(());
+        }
+        let passed = async {
+            loop {
+                let is_up =
+                    tokio::time::timeout(PEER_CHECK, self.guard(async { Ok(()) })).await.ok().transpose()?;
+                // The runtime hears of a closed connection only between two tasks.
+                tokio::task::yield_now().await;
+                if has_peer_closed(socket) {
+                    return Err(io::ErrorKind::TimedOut.into());
+                }
+                if is_up.is_some() {
+                    return Ok(());
+                }
+            }
+        };
+        // Boxed, because few connections ever need this future.
+        Box::pin(passed).await.inspect_err(|_| {
+            // If this fails, the connection closes in the usual way.
+            let _ = socket2::SockRef::from(socket).set_linger(Some(Duration::ZERO));
+        })
+    }
+}
+
+/// Waits until this thread's node can connect to `port`, which takes bytes in both directions.
+///
+/// # Errors
+///
+/// One of the directions is refused.
+pub(crate) async fn may_connect(port: u16) -> io::Result<()> {
+    let Some(node) = Node::current() else { return Ok(()) };
+    let mut gates = [Way::Requests(port), Way::Responses(port)].map(|way| node.gate(way));
+    poll_fn(|cx| match gates.each_mut().map(|gate| gate.poll(cx)) {
+        [None, None] => Poll::Ready(Ok(())),
+        cuts if cuts.contains(&Some(Cut::Refuse)) => {
+            Poll::Ready(Err(io::ErrorKind::ConnectionRefused.into()))
+        }
+        _ => Poll::Pending,
+    })
+    .await
+}
 
 /// A connection that a node has opened. It is known from before its first byte until this is dropped.
-pub(crate) struct Link([SocketAddr; 2]);
+pub struct Link {
+    node: Node,
+    ends: [SocketAddr; 2],
+}
 
 impl Link {
     /// `None` if this thread belongs to no [`Process`].
-    pub(crate) fn of(socket: &TcpStream) -> Option<Self> {
-        let node = Process::current()?.node();
+    pub fn of(socket: &TcpStream) -> Option<Self> {
+        let node = Node::current()?;
         let ends = canonical([socket.local_addr().ok()?, socket.peer_addr().ok()?]);
-        OPEN.lock().insert(ends, node);
-        Some(Self(ends))
+        OPEN.lock().insert(ends, node.clone());
+        Some(Self { node, ends })
+    }
+
+    /// Runs both halves of a connection until one ends. Each stands still while its way is cut.
+    pub(crate) async fn carry(
+        link: Option<&Self>,
+        requests: Pin<&mut impl Future<Output = io::Result<()>>>,
+        responses: Pin<&mut impl Future<Output = io::Result<()>>>,
+    ) -> io::Result<()> {
+        let Some(Self { node, ends: [_, listener] }) = link else {
+            return tokio::select! {
+                ended = requests => ended,
+                ended = responses => ended,
+            };
+        };
+        let [mut out, mut back] = [Way::Requests, Way::Responses].map(|way| node.gate(way(listener.port())));
+        tokio::select! {
+            ended = out.guard(requests) => ended,
+            ended = back.guard(responses) => ended,
+        }
     }
 }
 
 impl Drop for Link {
     fn drop(&mut self) {
-        OPEN.lock().remove(&self.0);
+        OPEN.lock().remove(&self.ends);
     }
 }
 
 /// The node that has opened the connection from `peer` to the listener at `local`. Ask after its first bytes have come.
 pub fn node_at(peer: SocketAddr, local: SocketAddr) -> Option<i32> {
-    OPEN.lock().get(&canonical([peer, local])).copied()
+    OPEN.lock().get(&canonical([peer, local])).map(|node| node.id)
+}
+
+/// Completes when the way is cut. Without a gate it never does.
+pub async fn until_cut(gate: Option<&mut Gate>) {
+    let Some(gate) = gate else { return pending().await };
+    poll_fn(|cx| gate.poll(cx).map_or(Poll::Pending, |_| Poll::Ready(()))).await;
 }
 
 /// A listener on all interfaces sees an IPv4 address as one of IPv6.
 fn canonical(ends: [SocketAddr; 2]) -> [SocketAddr; 2] {
     ends.map(|end| SocketAddr::new(end.ip().to_canonical(), end.port()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Waker;
+
+    use super::*;
+
+    #[test]
+    fn a_cut_is_seen_at_once_and_only_in_its_network() {
+        let [one, other] = [(); 2].map(|()| Node { id: 1, ..Node::default() });
+        assert_ne!(one, other);
+        let mut gates =
+            [one.gate(Way::Requests(9)), one.gate(Way::Responses(9)), other.gate(Way::Requests(9))];
+        let mut states = || gates.each_mut().map(|gate| gate.poll(&mut Context::from_waker(Waker::noop())));
+        assert_eq!(states(), [None; 3]);
+        one.network.set(Cuts::from([((1, Way::Requests(9)), Cut::Drop)]));
+        assert_eq!(states(), [Some(Cut::Drop), None, None]);
+        one.network.set(Cuts::new());
+        assert_eq!(states(), [None; 3]);
+    }
 }

@@ -9,13 +9,15 @@ use std::cell::RefCell;
 use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::CancellationToken;
+
+use crate::links::Node;
 
 /// How long a freeze waits for a worker that hangs, as on a disk. That worker stops when it comes back.
 const FREEZE_PATIENCE: Duration = Duration::from_secs(1);
@@ -26,7 +28,7 @@ thread_local! {
 
 /// One run of a node, from its start to its end.
 pub struct Process {
-    node: i32,
+    node: Node,
     state: Mutex<State>,
     changed: Condvar,
     killed: CancellationToken,
@@ -58,8 +60,8 @@ impl Drop for Member {
 }
 
 impl Process {
-    /// A process without threads, for the node with this id.
-    pub fn new(node: i32) -> Arc<Self> {
+    /// A process without threads, for this node.
+    pub fn new(node: Node) -> Arc<Self> {
         Arc::new(Self {
             node,
             state: Mutex::default(),
@@ -75,7 +77,12 @@ impl Process {
 
     /// The id of its node.
     pub fn node(&self) -> i32 {
-        self.node
+        self.node.id
+    }
+
+    /// Its node in the network of the cluster.
+    pub(crate) fn place(&self) -> &Node {
+        &self.node
     }
 
     /// Starts a thread of this process.
@@ -190,6 +197,13 @@ pub fn block_on<F: Future>(runtime: &Runtime, work: F) -> Option<F::Output> {
     }))
 }
 
+/// The number of processors that this program may use. The system is asked once, because that reads several files.
+pub fn processors() -> usize {
+    static PROCESSORS: LazyLock<usize> =
+        LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
+    *PROCESSORS
+}
+
 /// Blocks a worker that is out of service. A freeze does not wait for it.
 pub(crate) fn rest(wait: impl FnOnce()) {
     match Process::current() {
@@ -207,7 +221,8 @@ mod tests {
 
     #[test]
     fn a_busy_task_freezes_goes_on_and_dies() {
-        let (process, turns) = (Process::new(1), Arc::new(AtomicUsize::new(0)));
+        let (process, turns) =
+            (Process::new(Node { id: 1, ..Node::default() }), Arc::new(AtomicUsize::new(0)));
         let (counted, (begun, has_begun)) = (turns.clone(), mpsc::channel());
         let node = process.spawn("node", move || {
             let runtime = runtime(Builder::new_multi_thread().worker_threads(3)).unwrap();

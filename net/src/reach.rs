@@ -17,6 +17,7 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+use crate::links::{self, Link};
 use crate::names;
 
 /// Number of attempts if a connection is accepted but closed without an answer. The listener may just be closing.
@@ -70,8 +71,12 @@ async fn ask(host: &str, port: u16, question: &[u8], patience: Duration) -> Reac
             return Reach::Unknown;
         };
         for _ in 0..LOOKS {
+            if links::may_connect(port).await.is_err() {
+                return Reach::Refused;
+            }
             match connect(&addresses).await {
                 Ok(mut stream) => {
+                    let _link = Link::of(&stream);
                     if is_answered(&mut stream, question).await {
                         return Reach::Answering;
                     }

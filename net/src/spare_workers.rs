@@ -38,8 +38,7 @@ pub struct SpareWorkers {
 impl SpareWorkers {
     /// The workers of a runtime beyond the number of processors. They serve at first.
     pub fn of(runtime: Handle) -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let count = runtime.metrics().num_workers().saturating_sub(processors);
+        let count = runtime.metrics().num_workers().saturating_sub(crate::process::processors());
         Self {
             runtime,
             count,

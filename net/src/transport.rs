@@ -36,6 +36,12 @@ pub(crate) async fn until_left(socket: &TcpStream) {
     let _ = tokio::time::timeout(LEAVING_TIME, left).await;
 }
 
+/// See [`Transport::has_peer_closed`].
+pub(crate) fn has_peer_closed(socket: &TcpStream) -> bool {
+    let ready = pin!(socket.ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop()));
+    matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+}
+
 /// An open connection.
 pub(crate) enum Transport {
     /// The bytes are on the socket as they are.
@@ -69,9 +75,7 @@ impl Transport {
 
     /// Whether the end of the peer's bytes has arrived, although there may be bytes before it. This needs no system call.
     pub(crate) fn has_peer_closed(&self) -> bool {
-        let ready =
-            pin!(self.socket().ready(Interest::READABLE)).poll(&mut Context::from_waker(Waker::noop()));
-        matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+        has_peer_closed(self.socket())
     }
 
     /// Like [`Self::has_peer_closed`]. If no bytes wait to be read, the task is woken when the end arrives.

@@ -107,8 +107,10 @@ impl DevCluster {
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("minikafka-steering").enable_all().build();
         let runtime = runtime.map_err(NodeError::from)?;
+        let steering = steering::cluster(setup, runtime.handle());
+        zookeeper.iter().for_each(|server| server.join(&steering));
         Ok(Self {
-            steering: steering::cluster(setup, runtime.handle()),
+            steering,
             stops_in_order: is_kept || plan.zookeeper.is_some() && zookeeper.is_none(),
             first,
             plan: Arc::new(plan),
@@ -182,9 +184,12 @@ fn metadata_of(
         Some("") => {
             let data = (!place.is_temporary).then(|| place.of_zookeeper());
             let server = BuiltInZooKeeper::start(data.as_deref()).map_err(StartError::Unsupported)?;
-            Ok((Metadata::ZooKeeper { connect: server.address().to_owned() }, Some(server)))
+            Ok((
+                Metadata::ZooKeeper { connect: server.address().to_owned(), is_built_in: true },
+                Some(server),
+            ))
         }
-        Some(connect) => Ok((Metadata::ZooKeeper { connect: connect.to_owned() }, None)),
+        Some(connect) => Ok((Metadata::ZooKeeper { connect: connect.to_owned(), is_built_in: false }, None)),
     }
 }
 
@@ -235,6 +240,7 @@ enum Metadata {
     ZooKeeper {
         /// `zookeeper.connect`.
         connect: String,
+        is_built_in: bool,
     },
 }
 
@@ -472,7 +478,7 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
             ("listener.security.protocol.map", own("PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")),
             ("node.id", node_id),
         ]),
-        Metadata::ZooKeeper { connect } => {
+        Metadata::ZooKeeper { connect, .. } => {
             properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", node_id)])
         }
     }
@@ -481,8 +487,15 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
             .extend([("broker.rack", rack.clone()), ("replica.selector.class", own(RACK_AWARE_SELECTOR))]);
     }
     if *brokers > 1 {
+        // Kafka's 50 partitions are 150 new logs for the first group or transaction. A topic that exists keeps its number.
+        for key in ["offsets.topic.num.partitions", "transaction.state.log.num.partitions"] {
+            properties.push((key, brokers.to_string()));
+        }
         // If one broker hangs, the others notice it within about a second.
         properties.push(("replica.lag.time.max.ms", own("1000")));
+        if let Metadata::ZooKeeper { is_built_in: true, .. } = metadata {
+            properties.extend(built_in_zookeeper::BROKER_DEFAULTS.map(|(key, value)| (key, own(value))));
+        }
         if let Metadata::Raft { .. } = metadata {
             properties.extend([
                 ("broker.session.timeout.ms", own("1000")),

@@ -123,6 +123,7 @@ pub struct Cluster {
     events: events::Events,
 
     links: links::Links,
+    zookeeper: zookeeper_server::BuiltInServer,
 
     clock: clock::Clock,
 
@@ -157,6 +158,7 @@ impl Cluster {
             journal: journal::Journal::default(),
             events: events::Events::default(),
             links: links::Links::default(),
+            zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),
             snapshots: snapshots::Snapshots::default(),
         })

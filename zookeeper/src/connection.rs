@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
+use net::links::{Node, Way, until_cut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -31,6 +32,8 @@ const EVENT_OVERHEAD: usize = 96;
 pub(crate) enum Message {
     /// A client has connected. What the server has for it goes into the queue.
     Opened(ConnectionId, SocketAddr, Queue),
+    /// The client is a node of this process.
+    IsNode(ConnectionId, Node),
     /// Something has come from a client, at this time.
     Received(ConnectionId, Input, Instant),
 }
@@ -96,8 +99,21 @@ async fn exchange(
 ) -> io::Result<()> {
     let mut received = BytesMut::new();
     let (mut unanswered, mut is_first, mut is_open) = (0, true, true);
-    let mut ready = Vec::new();
+    let (mut ready, mut gate) = (Vec::new(), None);
     loop {
+        if is_first
+            && gate.is_none()
+            && !received.is_empty()
+            && let Some(node) = Node::behind(stream)
+        {
+            // A link to ZooKeeper is always cut in both directions.
+            gate = Some(node.gate(Way::Requests(stream.local_addr()?.port())));
+            // If the server has ended, the next message finds that out.
+            let _ = ends.inbox.send(Message::IsNode(id, node)).await;
+        }
+        if let Some(gate) = &mut gate {
+            gate.pass(stream).await?;
+        }
         while unanswered < PIPELINE
             && let Some(input) = next_input(&mut received, is_first, max_frame)?
         {
@@ -112,6 +128,8 @@ async fn exchange(
         }
         received.reserve(READ_SIZE);
         tokio::select! {
+            biased;
+            () = until_cut(gate.as_mut()) => {}
             count = ends.deliveries.recv_many(&mut ready, PIPELINE) => {
                 if count == 0 {
                     return Ok(());

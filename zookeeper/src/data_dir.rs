@@ -99,8 +99,19 @@ impl DataDir {
             .iter()
             .flat_map(|(header, transaction)| log_file::encode(header, transaction))
             .collect();
-        log.write_all(&entries).and_then(|()| log.sync_data()).map_err(DataError::of(path))?;
+        log.write_all(&entries).and_then(|()| durable::sync_data(log, path)).map_err(DataError::of(path))?;
         self.since_snapshot += transactions.len();
+        Ok(())
+    }
+
+    /// Goes on with another database. Its zxid is greater than all in the log, so the next start replays none of them.
+    ///
+    /// # Errors
+    ///
+    /// The snapshot cannot be written.
+    pub(crate) fn replace(&mut self, database: &Database) -> Result<(), DataError> {
+        write_snapshot(&self.settings, database)?;
+        (self.log, self.since_snapshot) = (None, 0);
         Ok(())
     }
 
@@ -232,7 +243,9 @@ fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Resul
     if found.is_torn {
         tracing::warn!("{}: cut off an interrupted write at byte {}", path.display(), found.end);
         let log = OpenOptions::new().write(true).open(path).map_err(DataError::of(path))?;
-        log.set_len(found.end as u64).and_then(|()| log.sync_all()).map_err(DataError::of(path))?;
+        log.set_len(found.end as u64)
+            .and_then(|()| durable::sync_all(&log, path))
+            .map_err(DataError::of(path))?;
     }
     let mut replayed = 0;
     for (header, transaction) in &found.entries {

@@ -21,6 +21,17 @@ pub(crate) struct Database {
 }
 
 impl Database {
+    /// The database after the end of all sessions, at the same zxid.
+    pub(crate) fn without_sessions(mut self) -> Self {
+        let owners: Vec<i64> = self.tree.owners().map(|(session, _)| session).collect();
+        for session in owners {
+            let header = Header { session, xid: 0, zxid: self.last_zxid, time: 0 };
+            self.apply(&header, &Transaction::CloseSession(Vec::new()));
+        }
+        self.sessions.clear();
+        self
+    }
+
     /// Applies a transaction that was found to be right, and returns what clients hear of it.
     pub(crate) fn apply(&mut self, header: &Header, transaction: &Transaction) -> Vec<Event> {
         self.last_zxid = header.zxid;

@@ -25,4 +25,4 @@ mod watches;
 
 pub use config::{Config, ConfigError, KEYS};
 pub use data_dir::DataError;
-pub use service::{Service, StartError};
+pub use service::{Control, Service, StartError};

@@ -7,6 +7,7 @@
 mod answers;
 mod commands;
 mod reads;
+mod steered;
 #[cfg(test)]
 mod tests;
 mod writes;
@@ -15,6 +16,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 
 use bytes::Bytes;
+use net::links::Node;
 
 use crate::acl::{self, Id};
 use crate::code::Code;
@@ -103,6 +105,8 @@ struct Connection {
     ids: Vec<Id>,
     /// 0 before the client has a session.
     session: i64,
+    /// The node of this process that has opened it.
+    node: Option<Node>,
     since: Now,
     received: u64,
     sent: u64,
@@ -139,6 +143,8 @@ pub(crate) struct Server {
     deadlines: Deadlines,
     watches: Watches,
     connections: HashMap<ConnectionId, Connection>,
+    /// The sessions of the nodes of this process.
+    owners: HashMap<i64, Node>,
     next_session: i64,
     next_container_check: i64,
     /// Before this time, no session or connection expires and no container is checked.
@@ -164,6 +170,7 @@ impl Server {
             deadlines,
             watches: Watches::default(),
             connections: HashMap::new(),
+            owners: HashMap::new(),
             totals: Totals::default(),
         }
     }
@@ -258,8 +265,10 @@ impl Server {
             return;
         }
         let ids = vec![Id::of_address(ip)];
-        self.connections
-            .insert(id, Connection { address, ids, session: 0, since: now, received: 0, sent: 0 });
+        self.connections.insert(
+            id,
+            Connection { address, ids, session: 0, node: None, since: now, received: 0, sent: 0 },
+        );
         self.next_tick = self.next_tick.min(now.steady + SESSIONLESS);
     }
 
@@ -326,6 +335,7 @@ impl Server {
             self.next_tick = self.next_tick.min(now.steady + i64::from(timeout));
             if let Some(connection) = self.connections.get_mut(&id) {
                 connection.session = session;
+                self.owners.extend(connection.node.clone().map(|node| (session, node)));
             }
         }
         let answer = answers::connected(session, timeout, connect.has_read_only);
@@ -428,6 +438,7 @@ impl Server {
         let header = self.next_header(session, xid, now);
         self.commit(header, Transaction::CloseSession(paths), out);
         self.deadlines.remove(session);
+        self.owners.remove(&session);
     }
 
     /// Applies a transaction, and sends its events.

@@ -1,11 +1,14 @@
 //! Runs a server with its port, clock and folders. One task owns the [`Server`]. In each round it handles all waiting
 //! requests, syncs the log once for all of them, and then sends the answers.
 
+mod control;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use net::tasks::{Tasks, contained};
@@ -15,6 +18,8 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
+pub use self::control::Control;
+use self::control::{Done, Order};
 use crate::config::Config;
 use crate::connection::{self, Message, Queue};
 use crate::data_dir::{DataDir, DataError, write_snapshot};
@@ -47,6 +52,7 @@ pub enum StartError {
 pub struct Service {
     address: SocketAddr,
     tasks: Tasks,
+    control: Control,
     server: JoinHandle<Result<(), DataError>>,
 }
 
@@ -90,10 +96,18 @@ impl Service {
         let tasks = Tasks::new();
         let (inbox, messages) = mpsc::channel(INBOX);
         let server = Server::new(config.settings, database, clock.now());
-        let core = Core { server, data, clock, queues: HashMap::new() };
-        let server = tasks.spawn(core.run(messages, tasks.cancelled()));
-        tasks.spawn(accept(listener, config.max_frame, inbox, tasks.clone()));
-        Ok(Self { address, tasks, server })
+        let (max_frame, last_id) = (config.max_frame, Arc::default());
+        let entrance = Entrance { address, max_frame, last_id, inbox, tasks: tasks.clone() };
+        let core =
+            Core { server, data, clock, queues: HashMap::new(), port: entrance.open(listener), entrance };
+        let (control, orders) = mpsc::channel(1);
+        let server = tasks.spawn(core.run(messages, orders, tasks.cancelled()));
+        Ok(Self { address, tasks, control: Control(control), server })
+    }
+
+    /// The way to steer the server.
+    pub fn control(&self) -> Control {
+        self.control.clone()
     }
 
     /// The address of the port.
@@ -123,9 +137,32 @@ fn in_memory(wall_ms: i64) -> Database {
     Database { last_zxid: time << COUNTER_BITS, ..Database::default() }
 }
 
-async fn accept(listener: Listener, max_frame: usize, inbox: mpsc::Sender<Message>, tasks: Tasks) {
+/// What it takes to accept connections.
+#[derive(Clone)]
+struct Entrance {
+    address: SocketAddr,
+    max_frame: usize,
+    /// The id of the last connection.
+    last_id: Arc<AtomicU64>,
+    inbox: mpsc::Sender<Message>,
+    tasks: Tasks,
+}
+
+impl Entrance {
+    fn open(&self, listener: Listener) -> Port {
+        Port::Open(self.tasks.spawn(accept(listener, self.clone())))
+    }
+}
+
+/// While the port is closed, the server is down: it serves nobody, and no session expires.
+enum Port {
+    Open(JoinHandle<()>),
+    Closed { _reserved: net::Reserved },
+}
+
+async fn accept(listener: Listener, Entrance { max_frame, last_id, inbox, tasks, .. }: Entrance) {
     let cancelled = tasks.cancelled();
-    for id in (1..).map(ConnectionId) {
+    loop {
         let (stream, peer) = tokio::select! {
             biased;
             () = cancelled.cancelled() => return,
@@ -133,6 +170,7 @@ async fn accept(listener: Listener, max_frame: usize, inbox: mpsc::Sender<Messag
         };
         // An answer must not wait for the next one.
         let _ = stream.set_nodelay(true);
+        let id = ConnectionId(last_id.fetch_add(1, Ordering::Relaxed) + 1);
         let (queue, ends) = Queue::new(inbox.clone());
         if inbox.send(Message::Opened(id, peer, queue)).await.is_err() {
             return;
@@ -153,28 +191,33 @@ struct Core {
     data: Option<DataDir>,
     clock: Clock,
     queues: HashMap<ConnectionId, Queue>,
+    port: Port,
+    entrance: Entrance,
 }
 
 impl Core {
     async fn run(
         mut self,
         mut messages: mpsc::Receiver<Message>,
+        mut orders: mpsc::Receiver<(Order, Done)>,
         cancelled: CancellationToken,
     ) -> Result<(), DataError> {
         let mut batch = Vec::new();
         loop {
             let next_tick = self.clock.moment(self.server.next_tick());
+            let (mut out, mut obeyed) = (Output::default(), None);
             tokio::select! {
                 biased;
                 () = cancelled.cancelled() => return Ok(()),
+                Some((order, done)) = orders.recv() => obeyed = Some((done, self.obey(order, &mut out).await)),
                 // What a client has sent in time counts before its session can expire.
                 _ = messages.recv_many(&mut batch, INBOX) => {}
-                () = sleep_until(next_tick.into()) => {}
+                () = sleep_until(next_tick.into()), if self.is_up() => {}
             }
-            let (now, mut out) = (self.clock.now(), Output::default());
+            let now = self.clock.now();
             let received: Vec<Instant> =
                 batch.drain(..).filter_map(|message| self.handle(message, now, &mut out)).collect();
-            if now.steady >= self.server.next_tick() {
+            if now.steady >= self.server.next_tick() && self.is_up() && obeyed.is_none() {
                 self.server.tick(now, &mut out);
             }
             if !out.log.is_empty() {
@@ -184,12 +227,26 @@ impl Core {
             for (id, delivery) in out.deliveries {
                 self.deliver(id, delivery);
             }
+            if let Some((done, result)) = obeyed {
+                // The caller may have stopped waiting.
+                let _ = done.send(result);
+            }
         }
+    }
+
+    fn is_up(&self) -> bool {
+        matches!(self.port, Port::Open(_))
     }
 
     /// Handles a message. The result is the time of a request.
     fn handle(&mut self, message: Message, now: Now, out: &mut Output) -> Option<Instant> {
         match message {
+            // The end of its queue closes the connection.
+            Message::Opened(..) if !self.is_up() => None,
+            Message::IsNode(id, node) => {
+                self.server.note_node(id, node);
+                None
+            }
             Message::Opened(id, address, queue) => {
                 self.queues.insert(id, queue);
                 self.server.open(id, address, now, out);

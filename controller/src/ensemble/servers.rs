@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use net::client::Backoff;
+use net::links::Link;
 use net::{LogPause, steady_ms};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, lookup_host};
@@ -132,6 +133,8 @@ impl Server {
 async fn exchange(address: SocketAddr, request: &ConnectRequest) -> io::Result<(TcpStream, ConnectResponse)> {
     let mut stream = within(CONNECT_PATIENCE, TcpStream::connect(address)).await?;
     stream.set_nodelay(true)?;
+    // The server that is built into `dev` asks at the first request which node has connected.
+    let _link = Link::of(&stream);
     stream.write_all(request.bytes()).await?;
     match ConnectResponse::read(&mut stream).await {
         Ok(response) => Ok((stream, response)),

@@ -9,6 +9,11 @@ use zookeeper::{Config, Service};
 /// The longest session. It is longer than that of any broker with Kafka's defaults.
 const MAX_SESSION_MS: &str = "60000";
 
+/// Defaults for the brokers. One that hangs or is cut off loses its roles after its session. The server gives all sessions
+/// more time if the whole process has stood still. The wait for a first session stays Kafka's.
+pub(super) const BROKER_DEFAULTS: [(&str, &str); 2] =
+    [("zookeeper.session.timeout.ms", "3000"), ("zookeeper.connection.timeout.ms", "18000")];
+
 /// A running server.
 pub(super) struct BuiltInZooKeeper {
     /// `None` only at the end.
@@ -36,6 +41,11 @@ impl BuiltInZooKeeper {
         let service = runtime.block_on(Service::start(config)).map_err(|error| error.to_string())?;
         let address = service.address().to_string();
         Ok(Self { running: Some((runtime, service)), address })
+    }
+
+    /// Lets tests steer the server.
+    pub(super) fn join(&self, cluster: &steering::Cluster) {
+        self.running.iter().for_each(|(_, service)| cluster.adopt_zookeeper(service));
     }
 
     /// The value for `zookeeper.connect`.

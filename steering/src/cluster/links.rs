@@ -1,10 +1,190 @@
-//! To be written.
+//! Cuts the links of nodes: to their clients, to each other, and to the built-in ZooKeeper server.
+//!
+//! A test says what holds for each node. This module makes the ways of [`net::links`] from that, which the connections ask.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use hyper::Method;
+use net::links::{Cut, Cuts, Network, Node, Way};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::Cluster;
+use super::nodes::NodePath;
 use super::route::Route;
+use crate::problem::Problem;
 
-pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+/// The state of a link. Where several apply, the one that is named last here wins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum LinkState {
+    /// Bytes pass.
+    #[default]
+    Up,
+    /// Silence, as behind a firewall. What has waited arrives when the link is up again, unless its sender has given up.
+    Drop,
+    /// Connections end at once, and so do new ones.
+    Refuse,
+}
+
+/// The links of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
+pub struct LinkView {
+    /// To and from Kafka's clients. HTTP is never cut.
+    pub clients: LinkState,
+    /// To and from all other nodes, and the built-in ZooKeeper server.
+    pub nodes: LinkState,
+    /// One way: the requests and responses that this node sends to the node with that id.
+    #[schema(value_type = BTreeMap<String, LinkState>)]
+    pub to: BTreeMap<i32, LinkState>,
+}
+
+/// How the links of a node should be. A field that is left out stays as it is.
+#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct LinkChange {
+    /// To and from Kafka's clients.
+    pub clients: Option<LinkState>,
+    /// To and from all other nodes, and the built-in ZooKeeper server.
+    pub nodes: Option<LinkState>,
+    /// One way, by the id of the other node. This replaces all such cuts of the node.
+    #[schema(value_type = Option<BTreeMap<String, LinkState>>)]
+    pub to: Option<BTreeMap<i32, LinkState>>,
 }
 
 #[derive(Default)]
-pub(super) struct Links {}
+pub(super) struct Links {
+    network: Arc<Network>,
+    /// The nodes whose links were set.
+    wanted: Mutex<BTreeMap<i32, LinkView>>,
+}
+
+impl Links {
+    /// A node in the network of this cluster.
+    pub(super) fn node(&self, id: i32) -> Node {
+        Node { network: self.network.clone(), id }
+    }
+
+    /// Whether what `from` sends reaches `to`, and the response comes back.
+    pub(super) fn are_up(&self, from: i32, to: i32) -> bool {
+        let wanted = self.wanted.lock();
+        between(&wanted, from, Some(to)).max(between(&wanted, to, Some(from))) == LinkState::Up
+    }
+}
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(
+            (Method::GET, "/v1/nodes/{node}/link"),
+            "The links of a node",
+            |cluster, path: NodePath| async move { cluster.link(path.node) },
+        ),
+        Route::with_body(
+            (Method::PUT, "/v1/nodes/{node}/link"),
+            "Cut a node off from clients or other nodes, or connect it again",
+            |cluster, path: NodePath, change: LinkChange| async move { cluster.set_link(path.node, change) },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// The links of a node.
+    pub fn link(&self, node: i32) -> Result<LinkView, Problem> {
+        self.slot(node)?;
+        Ok(self.links.wanted.lock().get(&node).cloned().unwrap_or_default())
+    }
+
+    /// Cuts links of a node, or connects them again. That holds for open and new connections, and after the node's next start.
+    pub fn set_link(&self, node: i32, change: LinkChange) -> Result<LinkView, Problem> {
+        self.slot(node)?;
+        for other in change.to.iter().flat_map(BTreeMap::keys) {
+            let field = format!("to.{other}");
+            self.slot(*other).map_err(|problem| Problem::not_found(&field, problem.detail))?;
+            if *other == node {
+                return Err(Problem::invalid(&field, "a node has no link to itself"));
+            }
+        }
+        let mut wanted = self.links.wanted.lock();
+        let link = wanted.entry(node).or_default();
+        link.clients = change.clients.unwrap_or(link.clients);
+        link.nodes = change.nodes.unwrap_or(link.nodes);
+        if let Some(to) = change.to {
+            link.to = to.into_iter().filter(|(_, state)| *state != LinkState::Up).collect();
+        }
+        let link = link.clone();
+        self.has_faults.fetch_or(link != LinkView::default(), Ordering::Relaxed);
+        let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
+        self.links.network.set(cuts(&wanted, &nodes, &self.listening_ports()));
+        self.changed.notify_waiters();
+        Ok(link)
+    }
+
+    /// Connects all links again.
+    pub fn reset_links(&self) {
+        let mut wanted = self.links.wanted.lock();
+        wanted.clear();
+        self.links.network.set(Cuts::new());
+        self.changed.notify_waiters();
+    }
+
+    /// Each port with its node, or with `None` for ZooKeeper.
+    fn listening_ports(&self) -> Vec<(u16, Option<i32>)> {
+        let mut ports: Vec<_> = self.zookeeper.port().map(|port| (port, None)).into_iter().collect();
+        for slot in &self.slots {
+            ports.extend(slot.ports.lock().iter().map(|port| (port.address.port(), Some(slot.id()))));
+        }
+        ports
+    }
+}
+
+/// The state of the way from one node to another one, or to ZooKeeper.
+fn between(wanted: &BTreeMap<i32, LinkView>, from: i32, to: Option<i32>) -> LinkState {
+    let of_all = |node| wanted.get(&node).map(|link: &LinkView| link.nodes);
+    let one_way = to.and_then(|to| wanted.get(&from)?.to.get(&to).copied());
+    let states = [of_all(from), to.and_then(of_all), one_way];
+    states.into_iter().flatten().max().filter(|_| to != Some(from)).unwrap_or_default()
+}
+
+fn cuts(wanted: &BTreeMap<i32, LinkView>, nodes: &[i32], ports: &[(u16, Option<i32>)]) -> Cuts {
+    let mut ways: Vec<_> = wanted.iter().map(|(node, link)| ((*node, Way::Clients), link.clients)).collect();
+    for &node in nodes {
+        for &(port, owner) in ports {
+            let out = between(wanted, node, owner);
+            let back = owner.map_or(out, |owner| between(wanted, owner, Some(node)));
+            ways.extend([((node, Way::Requests(port)), out), ((node, Way::Responses(port)), back)]);
+        }
+    }
+    let cut = |(way, state)| match state {
+        LinkState::Up => None,
+        LinkState::Drop => Some((way, Cut::Drop)),
+        LinkState::Refuse => Some((way, Cut::Refuse)),
+    };
+    ways.into_iter().filter_map(cut).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn cut_by(link: LinkView) -> Vec<(i32, Way)> {
+        let ports = [(10, Some(1)), (20, Some(2)), (30, Some(3)), (99, None)];
+        cuts(&BTreeMap::from([(2, link)]), &[1, 2, 3], &ports).into_keys().collect()
+    }
+
+    #[test]
+    fn one_way_cuts_the_requests_and_the_responses_of_one_node() {
+        let link = LinkView { to: BTreeMap::from([(3, LinkState::Drop)]), ..LinkView::default() };
+        assert_eq!(cut_by(link), [(2, Way::Requests(30)), (3, Way::Responses(20))]);
+    }
+
+    #[test]
+    fn a_node_that_is_cut_off_reaches_only_itself() {
+        let both = |node, port| [(node, Way::Requests(port)), (node, Way::Responses(port))];
+        let mut expected = [both(1, 20), both(2, 10), both(2, 30), both(2, 99), both(3, 20)].concat();
+        expected.sort_unstable();
+        assert_eq!(cut_by(LinkView { nodes: LinkState::Refuse, ..LinkView::default() }), expected);
+    }
+}

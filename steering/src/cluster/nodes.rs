@@ -195,6 +195,7 @@ impl Cluster {
             (_, NodeState::Killed | NodeState::Stopped) => {
                 self.has_faults.store(true, Ordering::Relaxed);
                 self.end_node(slot, state).await?;
+                self.end_zookeeper_sessions(node).await;
                 self.arrange_ports(slot).await?;
             }
         }
@@ -208,6 +209,7 @@ impl Cluster {
     /// Starts a node that is down. It is not ready yet.
     pub(super) async fn start_again(self: &Arc<Self>, slot: &Arc<Slot>) -> Result<(), Problem> {
         wait_for_threads(slot).await?;
+        self.end_zookeeper_sessions(slot.id()).await;
         slot.enter(NodeState::Starting);
         let started =
             self.arrange_ports(slot).await.and_then(|()| self.launch(slot).map_err(Problem::conflict));
@@ -219,7 +221,7 @@ impl Cluster {
 
     fn launch(self: &Arc<Self>, slot: &Arc<Slot>) -> Result<(), String> {
         let launcher = self.launcher.get().ok_or("the cluster has not started")?.clone();
-        let process = Process::new(slot.id());
+        let process = Process::new(self.links.node(slot.id()));
         let mut life = slot.life.lock();
         if self.is_ended.load(Ordering::SeqCst) {
             return Err("the cluster has ended".to_owned());
@@ -307,16 +309,18 @@ impl Cluster {
     async fn wait_until_known(&self, slot: &Slot) {
         let is_up = !slot.state().is_down();
         let is_known = |image: &MetadataImage| broker::is_in_metadata(image, slot.id()) == is_up;
-        let known = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_known)));
+        // A broker that is cut off never hears of it.
+        let teller = self.controller().map_or(slot.id(), |controller| controller.id());
+        let hearing = self.brokers().filter(|(other, _)| self.links.are_up(teller, other.id()));
+        let known = join_all(hearing.map(|(_, broker)| broker.wait_for_image(is_known)));
         if self.may_have_controller() {
-            // A broker that is cut off never hears of it.
             let _ = tokio::time::timeout(SETTLE_PATIENCE, known).await;
         }
     }
 
     fn may_have_controller(&self) -> bool {
         let voters = self.slots.iter().take(self.setup.controllers);
-        self.setup.has_zookeeper
+        self.setup.has_zookeeper && !self.zookeeper.is_down()
             || 2 * voters.filter(|slot| slot.running().is_some()).count() > self.setup.controllers
     }
 }

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | runs | go to the node | goes to the node, which passes it back |
 //! | starts, or is frozen | wait, as in the backlog of the system | is served |
+//! | is cut off from clients | wait, or are reset | is served |
 //! | is down | are refused | is refused |
 //! | is down, and so are all others | are closed at once | is served |
 
@@ -12,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use net::links::{self, Node};
 use net::{Backlog, Listener, Site, Visit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
@@ -50,6 +52,7 @@ struct Way {
     backlog: Arc<Backlog>,
     door: Option<Door>,
     state: watch::Receiver<NodeState>,
+    node: Node,
 }
 
 enum Socket {
@@ -62,11 +65,11 @@ impl Port {
         name: &str,
         socket: std::net::TcpListener,
         door: Option<Door>,
-        state: watch::Receiver<NodeState>,
+        (node, state): (Node, watch::Receiver<NodeState>),
         runtime: &Handle,
     ) -> io::Result<Arc<Self>> {
         let (address, way) =
-            (socket.local_addr()?, Way { name: name.into(), backlog: Arc::default(), door, state });
+            (socket.local_addr()?, Way { name: name.into(), backlog: Arc::default(), door, state, node });
         let socket = Mutex::new(way.clone().open(socket, runtime)?);
         Ok(Arc::new(Self { address, way, runtime: runtime.clone(), socket }))
     }
@@ -119,7 +122,7 @@ impl Way {
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
             while waiting.try_join_next().is_some() {}
-            if !looks_first {
+            if !looks_first && !self.node.is_cut(links::Way::Clients) {
                 let place = tokio::select! {
                     biased;
                     _ = self.state.wait_for(|state| *state != NodeState::Running) => None,
@@ -140,15 +143,17 @@ impl Way {
         }
     }
 
-    /// Tells HTTP from Kafka by the first bytes.
+    /// Tells HTTP from Kafka, and nodes from clients, by the first bytes. A client that is cut off gets no handshake either.
     async fn sort(mut self, stream: TcpStream, peer: SocketAddr) {
-        if let Some(door) = &self.door {
-            let mut first = [0; 4];
-            let seen = tokio::time::timeout(FIRST_BYTES_TIME, stream.peek(&mut first)).await;
-            if matches!(seen, Ok(Ok(4))) && net::is_http(first) {
-                Visit::new(stream).map(|visit| door.site.welcome(visit)).unwrap_or_default();
-                return;
-            }
+        let mut first = [0; 4];
+        let seen = tokio::time::timeout(FIRST_BYTES_TIME, stream.peek(&mut first)).await;
+        if let Some(door) = self.door.as_ref().filter(|_| matches!(seen, Ok(Ok(4))) && net::is_http(first)) {
+            Visit::new(stream).map(|visit| door.site.welcome(visit)).unwrap_or_default();
+            return;
+        }
+        if Node::behind(&stream).is_none() && self.node.gate(links::Way::Clients).pass(&stream).await.is_err()
+        {
+            return;
         }
         tokio::select! {
             biased;

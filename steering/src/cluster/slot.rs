@@ -121,8 +121,8 @@ impl Slot {
         let looks_first = setup.is_protected && setup.steer.is_some();
         let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first });
         let socket = net::bind(host, port).await?;
-        let bound =
-            Port::new(name, socket, door, self.state.subscribe(), &cluster.runtime).map_err(failed)?;
+        let node = (cluster.links.node(self.id), self.state.subscribe());
+        let bound = Port::new(name, socket, door, node, &cluster.runtime).map_err(failed)?;
         self.ports.lock().push(bound.clone());
         Ok(bound.listener())
     }

@@ -1,19 +1,175 @@
-//! To be written.
+//! The ZooKeeper server that is built into `dev --zookeeper`: it goes down and comes back, and ends the sessions of a node.
 
-use super::route::Route;
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+use hyper::Method;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use zookeeper::Control;
+
+use super::Cluster;
+use super::route::{NoParameters, Route};
+use crate::problem::Problem;
+
+/// How long an order waits until the controller has noticed the end of a session.
+const SETTLE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// Whether the built-in ZooKeeper server runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum ZooKeeperState {
+    /// It serves.
+    Up,
+    /// Its port is closed. Its data and its sessions are there again when it is up.
+    Down,
 }
 
-impl super::Cluster {
+/// The built-in ZooKeeper server.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct ZooKeeperView {
+    /// Its state.
+    pub state: ZooKeeperState,
+    /// The value for `zookeeper.connect`.
+    pub address: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ZooKeeperChange {
+    state: ZooKeeperState,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct SessionExpiry {
+    /// The node whose sessions end.
+    node: i32,
+}
+
+#[derive(Default)]
+pub(super) struct BuiltInServer {
+    server: OnceLock<(Control, SocketAddr)>,
+    is_down: AtomicBool,
+}
+
+impl BuiltInServer {
+    pub(super) fn port(&self) -> Option<u16> {
+        self.server.get().map(|(_, address)| address.port())
+    }
+
+    pub(super) fn is_down(&self) -> bool {
+        self.is_down.load(Ordering::Relaxed)
+    }
+
+    fn get(&self) -> Result<&(Control, SocketAddr), Problem> {
+        self.server.get().ok_or_else(|| {
+            Problem::conflict(
+                "the cluster has no built-in ZooKeeper. Start it with --zookeeper, without an address",
+            )
+        })
+    }
+}
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(
+            (Method::GET, "/v1/zookeeper"),
+            "The built-in ZooKeeper server",
+            |cluster, _: NoParameters| async move { cluster.zookeeper() },
+        ),
+        Route::with_body(
+            (Method::PUT, "/v1/zookeeper"),
+            "Take the built-in ZooKeeper server down, or bring it up",
+            |cluster, _: NoParameters, change: ZooKeeperChange| async move {
+                cluster.set_zookeeper(change.state).await
+            },
+        ),
+        Route::with_body(
+            (Method::POST, "/v1/zookeeper/expire"),
+            "End the sessions of a node with the built-in ZooKeeper server",
+            |cluster, _: NoParameters, expiry: SessionExpiry| async move {
+                cluster.expire_zookeeper_sessions(expiry.node).await
+            },
+        ),
+    ]
+}
+
+impl Cluster {
+    /// Makes the server that runs in this process a part of the cluster, before the nodes start.
+    pub fn adopt_zookeeper(&self, server: &zookeeper::Service) {
+        self.zookeeper.server.get_or_init(|| (server.control(), server.address()));
+    }
+
+    /// The built-in ZooKeeper server.
+    pub fn zookeeper(&self) -> Result<ZooKeeperView, Problem> {
+        let state = if self.zookeeper.is_down() { ZooKeeperState::Down } else { ZooKeeperState::Up };
+        Ok(ZooKeeperView { state, address: self.zookeeper.get()?.1.to_string() })
+    }
+
+    /// Takes the built-in server down, or brings it up. The nodes then connect again by themselves.
+    pub async fn set_zookeeper(&self, state: ZooKeeperState) -> Result<ZooKeeperView, Problem> {
+        let _turn = self.turn.lock().await;
+        self.switch_zookeeper(state).await?;
+        self.zookeeper()
+    }
+
+    async fn switch_zookeeper(&self, state: ZooKeeperState) -> Result<(), Problem> {
+        let is_down = state == ZooKeeperState::Down;
+        let switched = self.zookeeper.get()?.0.set_up(!is_down).await;
+        switched.map_err(|error| Problem::conflict(format!("ZooKeeper cannot be switched: {error}")))?;
+        self.has_faults.fetch_or(is_down, Ordering::Relaxed);
+        self.zookeeper.is_down.store(is_down, Ordering::Relaxed);
+        self.changed.notify_waiters();
+        Ok(())
+    }
+
+    /// Ends the sessions of a node, so that it loses its registration and its roles. A node that runs then registers again.
+    /// If the server is up, the answer also waits until a controller has noticed it.
+    pub async fn expire_zookeeper_sessions(&self, node: i32) -> Result<ZooKeeperView, Problem> {
+        self.zookeeper.get()?;
+        self.slot(node)?;
+        let before = self.registration_of(node).flatten();
+        self.has_faults.store(true, Ordering::Relaxed);
+        self.end_zookeeper_sessions(node).await;
+        let noticed = async {
+            // A controller that is elected meanwhile has no channel to listen to yet.
+            while self.registration_of(node).is_none_or(|now| now == before) {
+                tokio::time::sleep(Duration::from_millis(2)).await;
+            }
+        };
+        if before.is_some() && !self.zookeeper.is_down() {
+            // A controller that is cut off never hears of it.
+            let _ = tokio::time::timeout(SETTLE_PATIENCE, noticed).await;
+        }
+        self.zookeeper()
+    }
+
+    /// The epoch with which the controller knows a broker as alive. The outer `None`: no controller runs.
+    fn registration_of(&self, node: i32) -> Option<Option<i64>> {
+        let image = self.controller()?.running()?.controller.image();
+        Some(image.cluster.broker(node).filter(|broker| !broker.fenced).map(|broker| broker.epoch))
+    }
+
+    /// Without this, the next run of a killed node would wait until the sessions of the last one have timed out.
+    pub(super) async fn end_zookeeper_sessions(&self, node: i32) {
+        if let Ok((control, _)) = self.zookeeper.get() {
+            control.end_sessions(self.links.node(node)).await;
+            self.changed.notify_waiters();
+        }
+    }
+
     /// The persistent znodes, as ZooKeeper's own snapshot file. `None` without the built-in server.
     pub async fn saved_zookeeper(&self) -> Option<Vec<u8>> {
-        None
+        self.zookeeper.get().ok()?.0.save().await.ok()
     }
 
     /// Replaces all znodes, ends all sessions, and brings the server up. All nodes must be down. The zxid never goes back.
-    pub async fn restore_zookeeper(&self, _snapshot: &[u8]) -> Result<(), crate::Problem> {
-        Err(crate::Problem::conflict("the cluster has no built-in ZooKeeper"))
+    pub async fn restore_zookeeper(&self, snapshot: &[u8]) -> Result<(), Problem> {
+        let restored = self.zookeeper.get()?.0.restore(snapshot).await;
+        restored.map_err(|error| Problem::conflict(format!("the znodes cannot be restored: {error}")))?;
+        self.switch_zookeeper(ZooKeeperState::Up).await
     }
 }

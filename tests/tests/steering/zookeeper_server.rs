@@ -1,1 +1,90 @@
-//! To be written.
+//! The built-in ZooKeeper server goes down, and ends sessions.
+
+use std::net::TcpStream;
+use std::time::{Duration, Instant};
+
+use minikafka_tests::node::PATIENCE;
+use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::batch;
+use protocol::ErrorCode;
+use serde_json::{Value, json};
+
+use crate::links::{controller, create_orders, leader_and_isr, others, until, wire};
+
+const LONG_SESSIONS: [&str; 3] = ["--zookeeper", "--override", "zookeeper.session.timeout.ms=60000"];
+
+#[test]
+fn data_and_sessions_outlive_a_time_without_the_server() {
+    let kafka = Steered::three(&["--zookeeper", "--override", "zookeeper.session.timeout.ms=1500"]);
+    create_orders(&kafka, &[2, 3]);
+    let address = kafka.get("zookeeper")["address"].as_str().unwrap().to_owned();
+    for _ in 0..2 {
+        assert_eq!(kafka.put("zookeeper", json!({"state": "down"}))["state"], "down");
+    }
+    assert!(TcpStream::connect(&address).is_err());
+    let (began, mut leader) = (Instant::now(), wire(&kafka, 2));
+    until("a session's time has passed", || {
+        assert_eq!(leader.produce("orders", 0, batch(&["order"])).unwrap().0, ErrorCode::NONE);
+        began.elapsed() > Duration::from_millis(1700)
+    });
+    assert_eq!(kafka.put("zookeeper", json!({"state": "up"})), json!({"state": "up", "address": address}));
+    wire(&kafka, 1).create_by_metadata("later");
+    assert_eq!(leader_and_isr(&kafka, 1), (2, 2));
+    assert!(!kafka.output.text(0).contains("Expiring session"), "{}", kafka.output.tail());
+}
+
+#[test]
+fn a_node_whose_sessions_end_loses_its_roles_and_comes_back() {
+    let kafka = Steered::three(&LONG_SESSIONS);
+    let [first, second] = others(&kafka);
+    create_orders(&kafka, &[first, second]);
+    // While it is frozen, it cannot register again.
+    kafka.put(&format!("nodes/{first}"), json!({"state": "frozen"}));
+    kafka.post("zookeeper/expire", json!({"node": first}));
+    assert_eq!(leader_and_isr(&kafka, second), (second, 1));
+    kafka.put(&format!("nodes/{first}"), json!({"state": "running"}));
+    until("it is back", || leader_and_isr(&kafka, first) == (second, 2));
+
+    let (old, from) = (controller(&kafka), kafka.output.len());
+    kafka.put("zookeeper", json!({"state": "down"}));
+    kafka.post("zookeeper/expire", json!({"node": old}));
+    kafka.put("zookeeper", json!({"state": "up"}));
+    for news in ["Becoming the active controller", &format!("broker {old} in ZooKeeper was gone")] {
+        kafka.output.wait(from, PATIENCE, |line| line.contains(news).then_some(())).expect(news);
+    }
+}
+
+#[test]
+fn a_killed_node_does_not_wait_for_its_sessions() {
+    let kafka = Steered::three(&LONG_SESSIONS);
+    let (began, path) = (Instant::now(), format!("nodes/{}", controller(&kafka)));
+    kafka.put(&path, json!({"state": "killed"}));
+    kafka.put(&path, json!({"state": "running"}));
+    assert!(began.elapsed() < Duration::from_secs(30));
+    assert!(!kafka.output.text(0).contains("waits until that session has ended"));
+}
+
+#[test]
+fn a_frozen_node_loses_its_partitions_within_seconds() {
+    let kafka = Steered::three(&["--zookeeper"]);
+    let [first, second] = others(&kafka);
+    create_orders(&kafka, &[first, second]);
+    let began = Instant::now();
+    kafka.put(&format!("nodes/{first}"), json!({"state": "frozen"}));
+    until("the other node leads", || leader_and_isr(&kafka, second) == (second, 1));
+    assert!(began.elapsed() < Duration::from_secs(12), "Kafka's own session lasts 18 s");
+}
+
+#[test]
+fn only_the_built_in_server_is_steered() {
+    let kafka = Steered::start(&[]);
+    for (method, path, body) in [
+        ("GET", "zookeeper", Value::Null),
+        ("PUT", "zookeeper", json!({"state": "down"})),
+        ("POST", "zookeeper/expire", json!({"node": 1})),
+    ] {
+        let (status, problem) = kafka.call(method, path, &body);
+        assert!(status == 409 && problem["detail"].as_str().unwrap().contains("--zookeeper"), "{problem}");
+    }
+    assert_eq!(Steered::start(&["--zookeeper"]).call("POST", "zookeeper/expire", &json!({"node": 2})).0, 404);
+}

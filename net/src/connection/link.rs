@@ -1,0 +1,50 @@
+//! The link of a client to a node of a steered cluster. While it is cut, the connection handles no request and sends no answer.
+
+use std::task::Context;
+
+use super::{Connection, End};
+use crate::cancellation::Cancellation;
+use crate::links::{Gate, Node, Way};
+use crate::service::Service;
+
+/// Only its first bytes show whether a connection is that of a client: nodes and browsers come to the same port.
+#[derive(Default)]
+pub(super) enum ClientLink {
+    #[default]
+    Unknown,
+    /// Nothing cuts the connection here.
+    Free,
+    Gated(Box<Gate>),
+}
+
+impl ClientLink {
+    /// Whether it is cut. The task is woken when that may have changed.
+    pub(super) fn is_cut(&mut self, cx: &mut Context<'_>) -> bool {
+        self.gate().is_some_and(|gate| gate.poll(cx).is_some())
+    }
+
+    fn gate(&mut self) -> Option<&mut Gate> {
+        match self {
+            Self::Gated(gate) => Some(gate),
+            Self::Unknown | Self::Free => None,
+        }
+    }
+}
+
+impl<S: Service> Connection<S> {
+    /// Waits while the link is cut.
+    pub(super) async fn wait_for_link(&mut self, cancelled: &mut Cancellation) -> Result<(), End> {
+        if matches!(self.link, ClientLink::Unknown) && !self.read.is_empty() {
+            let node =
+                Node::current().filter(|_| !self.is_http() && Node::behind(self.stream.socket()).is_none());
+            self.link =
+                node.map_or(ClientLink::Free, |node| ClientLink::Gated(Box::new(node.gate(Way::Clients))));
+        }
+        let Some(gate) = self.link.gate() else { return Ok(()) };
+        tokio::select! {
+            biased;
+            passed = gate.pass(self.stream.socket()) => Ok(passed?),
+            () = cancelled => Err(End::Refused("the node is stopping".to_owned())),
+        }
+    }
+}

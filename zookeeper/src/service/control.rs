@@ -1,0 +1,111 @@
+//! What a test can do to the server that is built into `dev`: take it down, end the sessions of a node, and replace its data.
+
+use std::io;
+
+use bytes::Bytes;
+use net::Listener;
+use net::links::Node;
+use tokio::sync::{mpsc, oneshot};
+
+use super::{Core, Port};
+use crate::database::Database;
+use crate::server::Output;
+use crate::snapshot;
+
+/// Steers a running server. Each method returns when it has had its effect, and does nothing after the end of the server.
+#[derive(Clone, Debug)]
+pub struct Control(pub(super) mpsc::Sender<(Order, Done)>);
+
+/// Gets the snapshot for [`Order::Save`], and nothing for the other orders.
+pub(super) type Done = oneshot::Sender<io::Result<Vec<u8>>>;
+
+#[derive(Debug)]
+pub(super) enum Order {
+    Down,
+    Up,
+    EndSessions(Node),
+    Save,
+    Restore(Database),
+}
+
+impl Control {
+    /// Closes the port and all connections, or opens the port again. As after a restart, the data is still there, and each
+    /// session has its whole time-out again.
+    ///
+    /// # Errors
+    ///
+    /// The port cannot be bound again.
+    pub async fn set_up(&self, is_up: bool) -> io::Result<()> {
+        self.order(if is_up { Order::Up } else { Order::Down }).await.map(drop)
+    }
+
+    /// Ends the sessions of a node as if their time-out had passed, also while the server is down.
+    pub async fn end_sessions(&self, node: Node) {
+        // A server that has ended has no sessions.
+        let _ = self.order(Order::EndSessions(node)).await;
+    }
+
+    /// A snapshot file without sessions and ephemeral znodes.
+    ///
+    /// # Errors
+    ///
+    /// The server has ended.
+    pub async fn save(&self) -> io::Result<Vec<u8>> {
+        self.order(Order::Save).await
+    }
+
+    /// Replaces all znodes with the persistent ones of a snapshot file, and ends all sessions. The zxid does not go back.
+    ///
+    /// # Errors
+    ///
+    /// The file is no snapshot, or cannot be written. Then nothing has changed.
+    pub async fn restore(&self, file: &[u8]) -> io::Result<()> {
+        let invalid = || io::Error::new(io::ErrorKind::InvalidData, "this is no whole snapshot of ZooKeeper");
+        let mut database = snapshot::decode(Bytes::copy_from_slice(file), 0).map_err(|_| invalid())?;
+        let zxids = database.tree.nodes().flat_map(|(_, node)| [node.czxid, node.mzxid, node.pzxid]);
+        // There must be room for the transactions to come.
+        database.last_zxid = zxids.max().filter(|zxid| *zxid < i64::MAX - (1 << 48)).ok_or_else(invalid)?;
+        self.order(Order::Restore(database.without_sessions())).await.map(drop)
+    }
+
+    async fn order(&self, order: Order) -> io::Result<Vec<u8>> {
+        let (done, result) = oneshot::channel();
+        // If the server has ended, `done` is dropped with the order.
+        let _ = self.0.send((order, done)).await;
+        result.await.unwrap_or_else(|_| Err(io::Error::other("the server has ended")))
+    }
+}
+
+impl Core {
+    pub(super) async fn obey(&mut self, order: Order, out: &mut Output) -> io::Result<Vec<u8>> {
+        let now = self.clock.now();
+        match (order, &mut self.port) {
+            (Order::Down, Port::Open(accepting)) => {
+                accepting.abort();
+                // The socket is closed when its task has ended.
+                let _ = accepting.await;
+                self.port = Port::Closed { _reserved: net::Reserved::at(self.entrance.address) };
+                self.server.close_all(out);
+            }
+            (Order::Up, Port::Closed { .. }) => {
+                let address = self.entrance.address;
+                let listener = Listener::bind(&address.ip().to_string(), address.port()).await;
+                self.port = self.entrance.open(listener.map_err(io::Error::other)?);
+                self.server.renew_sessions(now);
+            }
+            (Order::Down | Order::Up, _) => {}
+            (Order::EndSessions(node), _) => self.server.end_sessions_of(&node, now, out),
+            (Order::Save, _) => {
+                return Ok(snapshot::encode(&self.server.database().clone().without_sessions()));
+            }
+            (Order::Restore(mut database), _) => {
+                database.last_zxid = database.last_zxid.max(self.server.database().last_zxid) + 1;
+                if let Some(data) = &mut self.data {
+                    data.replace(&database).map_err(io::Error::other)?;
+                }
+                self.server.replace(database, out);
+            }
+        }
+        Ok(Vec::new())
+    }
+}
