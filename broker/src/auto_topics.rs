@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::BrokerSettings;
-use crate::controller_channel::{ControllerChannel, Origin, PATIENCE, send};
+use crate::controller_channel::{ControllerChannel, Origin, patience, send};
 use crate::metadata_cache::{
     GROUP_METADATA_TOPIC, MetadataCache, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
@@ -86,7 +86,7 @@ impl AutoTopics {
         let settings = self.settings.load_full();
         let topics = names.iter().filter(|name| is_valid_name(name)).map(|name| creatable(&settings, name));
         for creation in self.begin(client, topics) {
-            let ended = timeout_at(creation.began + PATIENCE, creation.ended.cancelled());
+            let ended = timeout_at(creation.began + patience(), creation.ended.cancelled());
             if ended.await.is_err() {
                 tracing::debug!("some of {} topics are not created yet", names.len());
             }

@@ -3,7 +3,7 @@
 /// The number of threads that serve clients. Half of them are spare. They serve clients
 /// while a disk hangs and blocks the threads that write to it.
 pub fn serving_threads() -> usize {
-    2 * std::thread::available_parallelism().map_or(2, usize::from)
+    2 * net::process::processors()
 }
 
 /// Runs `work` on a thread for blocking calls, and waits for its result. A panic in `work` continues in the caller.

@@ -14,7 +14,12 @@ use protocol::{Encodable, ErrorCode, Request, guard};
 
 /// How long a client's request waits for the controller, if the broker can also respond without it. The client's
 /// later requests wait too, so this time is short: a producer must not stop because no controller responds.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(100);
+///
+/// In `dev` it is longer. There the controller is more often slow than away, because many clusters start on one machine, and
+/// a test must not see errors that it has not asked for.
+pub(crate) fn patience() -> Duration {
+    Duration::from_millis(if net::process::Process::current().is_some() { 2000 } else { 100 })
+}
 
 /// The response of the controller.
 #[derive(Clone, Debug)]

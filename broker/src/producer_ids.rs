@@ -8,7 +8,7 @@ use protocol::messages::{AllocateProducerIdsRequest, BrokerId};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::controller_channel::{ControllerChannel, Origin, PATIENCE, send};
+use crate::controller_channel::{ControllerChannel, Origin, patience, send};
 use crate::lifecycle::Lifecycle;
 
 /// The current block of ids, and the request for the next one.
@@ -43,7 +43,7 @@ impl ProducerIds {
             return Ok(id);
         }
         // If this wait ends, the request continues.
-        let _ = timeout(PATIENCE, self.ask().cancelled()).await;
+        let _ = timeout(patience(), self.ask().cancelled()).await;
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 

@@ -23,6 +23,7 @@ use std::time::Duration;
 use metadata::zookeeper::znode::ClusterIdZnode;
 use net::LogPause;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error, SessionInfo, StateWatcher};
 
 use self::relay::Relay;
@@ -196,11 +197,20 @@ impl Sessions {
 /// Creates what is missing of the chroot and the folders. ZooKeeper checks the right to create a znode before it looks
 /// whether there is one, and `mkdir` goes up only as far as parents are missing.
 async fn create_folders(client: &Client, chroot: &str) -> Result<(), NoSession> {
-    for folder in FOLDERS {
-        let path = format!("{chroot}{folder}");
-        if client.check_stat(&path).await?.is_none() {
-            client.mkdir(&path, &PERSISTENT).await.map_err(|error| NoSession::Folder(path, error))?;
-        }
+    // One after the other, they would take more than 30 round trips.
+    let creations = FOLDERS.map(|folder| {
+        AbortOnDropHandle::new(tokio::spawn(create_folder(client.clone(), format!("{chroot}{folder}"))))
+    });
+    for creation in creations {
+        // A task has no result only when the runtime ends.
+        creation.await.unwrap_or(Err(Error::ClientClosed.into()))?;
+    }
+    Ok(())
+}
+
+async fn create_folder(client: Client, path: String) -> Result<(), NoSession> {
+    if client.check_stat(&path).await?.is_none() {
+        client.mkdir(&path, &PERSISTENT).await.map_err(|error| NoSession::Folder(path, error))?;
     }
     Ok(())
 }

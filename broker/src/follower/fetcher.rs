@@ -37,8 +37,10 @@ const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 13..=17;
 const LIST_OFFSETS_VERSIONS: std::ops::RangeInclusive<i16> = 4..=10;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-/// The first pause before a retry for a partition or a leader. It doubles up to `replica.fetch.backoff.ms`.
+/// The first pause before a retry for a leader. It doubles up to `replica.fetch.backoff.ms`.
 const RETRY_MIN: Duration = Duration::from_millis(10);
+/// The same for a partition. A follower often hears of a new one just before its leader, and the first record waits for it.
+const PARTITION_RETRY_MIN: Duration = Duration::from_millis(1);
 /// The pause before a throttled partition is checked again.
 const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
 /// The pause before a partition is checked again whose directory does not respond.
@@ -149,7 +151,7 @@ impl Fetcher {
         match order {
             Order::Follow { partition, leader_epoch } => {
                 let key = (partition.topic_id, partition.name.partition);
-                let backoff = Backoff::new(RETRY_MIN, self.backoff_max());
+                let backoff = Backoff::new(PARTITION_RETRY_MIN, self.backoff_max());
                 let followed = Followed { partition, leader_epoch, backoff, paused_until: None, idle: None };
                 self.followed.insert(key, followed);
                 self.due.insert(key);

@@ -285,8 +285,7 @@ fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
             }
         }
     };
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(cores);
+    let threads = closed.len().div_ceil(LOGS_PER_THREAD).min(net::process::processors());
     thread::scope(|scope| {
         // If no more threads can be started, this thread does the work alone.
         let more = |_: &usize| thread::Builder::new().spawn_scoped(scope, work).is_ok();
