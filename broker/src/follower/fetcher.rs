@@ -176,13 +176,19 @@ impl Fetcher {
         self.session.reset();
         self.due = self.followed.keys().copied().collect();
         let mut in_flight: VecDeque<InFlight> = VecDeque::new();
+        // No request can overtake the one that opens the session, so that one must not wait for records.
+        let mut may_wait = false;
         while !self.followed.is_empty() {
             while orders.try_recv().map(|order| self.obey(order)).is_ok() {}
             let is_due = self.resume.is_some_and(|at| at <= Instant::now());
             if in_flight.is_empty() || ((self.has_new || is_due) && self.may_overtake(&in_flight)) {
                 self.update_positions();
                 if !self.session.is_empty() {
-                    in_flight.push_back(self.send(&connection, version));
+                    in_flight.push_back(self.send(
+                        &connection,
+                        version,
+                        std::mem::replace(&mut may_wait, true),
+                    ));
                 }
             }
             let may_send = in_flight.is_empty() || self.may_overtake(&in_flight);
@@ -253,12 +259,12 @@ impl Fetcher {
         });
     }
 
-    fn send(&mut self, connection: &Connection, version: i16) -> InFlight {
+    fn send(&mut self, connection: &Connection, version: i16, may_wait: bool) -> InFlight {
         let settings = self.ctx.settings();
         let terms = Terms {
             broker_id: self.ctx.config.node_id,
             broker_epoch: self.ctx.lifecycle.epoch(),
-            max_wait_ms: settings.replica_fetch_wait_max_ms,
+            max_wait_ms: if may_wait { settings.replica_fetch_wait_max_ms } else { 0 },
             min_bytes: settings.replica_fetch_min_bytes,
             max_bytes: settings.replica_fetch_response_max_bytes,
             partition_max_bytes: settings.replica_fetch_max_bytes,

@@ -1,11 +1,13 @@
 //! The ZooKeeper server that is built into `dev --zookeeper`: it goes down and comes back, and ends the sessions of a node.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hyper::Method;
+use metadata::MetadataImage;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use zookeeper::Control;
@@ -14,7 +16,7 @@ use super::Cluster;
 use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
-/// How long an order waits until the controller has noticed the end of a session.
+/// How long an order waits until the cluster has noticed the end of a session.
 const SETTLE_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Whether the built-in ZooKeeper server runs.
@@ -127,30 +129,40 @@ impl Cluster {
     }
 
     /// Ends the sessions of a node, so that it loses its registration and its roles. A node that runs then registers again.
-    /// If the server is up, the answer also waits until a controller has noticed it.
+    /// If the server is up, the answer also waits until the controller and the brokers have noticed it.
     pub async fn expire_zookeeper_sessions(&self, node: i32) -> Result<ZooKeeperView, Problem> {
         self.zookeeper.get()?;
         self.slot(node)?;
-        let before = self.registration_of(node).flatten();
+        let before = self.known_to_controller().filter(|(_, image)| epoch_of(image, node).is_some());
         self.has_faults.store(true, Ordering::Relaxed);
         self.end_zookeeper_sessions(node).await;
-        let noticed = async {
-            // A controller that is elected meanwhile has no channel to listen to yet.
-            while self.registration_of(node).is_none_or(|now| now == before) {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        };
-        if before.is_some() && !self.zookeeper.is_down() {
+        if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
             // A controller that is cut off never hears of it.
-            let _ = tokio::time::timeout(SETTLE_PATIENCE, noticed).await;
+            let _ = tokio::time::timeout(SETTLE_PATIENCE, self.wait_until_noticed(node, controller, &before))
+                .await;
         }
         self.zookeeper()
     }
 
-    /// The epoch with which the controller knows a broker as alive. The outer `None`: no controller runs.
-    fn registration_of(&self, node: i32) -> Option<Option<i64>> {
-        let image = self.controller()?.running()?.controller.image();
-        Some(image.cluster.broker(node).filter(|broker| !broker.fenced).map(|broker| broker.epoch))
+    /// Waits until the registration that `node` had in the metadata `before` has ended.
+    async fn wait_until_noticed(&self, node: i32, controller: i32, before: &MetadataImage) {
+        // The controller may be another one meanwhile, so there is no single channel to listen to.
+        while self.known_to_controller().is_none_or(|(_, now)| epoch_of(&now, node) == epoch_of(before, node))
+        {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        // A new controller may find the node registered again, and then changes no partition.
+        if node != controller {
+            let hearing = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));
+            join_all(hearing.map(|(_, broker)| broker.wait_for_image(|now| has_left(node, before, now))))
+                .await;
+        }
+    }
+
+    /// The node of the controller, and its metadata.
+    fn known_to_controller(&self) -> Option<(i32, Arc<MetadataImage>)> {
+        let slot = self.controller()?;
+        Some((slot.id(), slot.running()?.controller.image()))
     }
 
     /// Without this, the next run of a killed node would wait until the sessions of the last one have timed out.
@@ -172,4 +184,22 @@ impl Cluster {
         restored.map_err(|error| Problem::conflict(format!("the znodes cannot be restored: {error}")))?;
         self.switch_zookeeper(ZooKeeperState::Up).await
     }
+}
+
+/// The epoch of a broker that is alive.
+fn epoch_of(image: &MetadataImage, node: i32) -> Option<i64> {
+    image.cluster.broker(node).filter(|broker| !broker.fenced).map(|broker| broker.epoch)
+}
+
+/// Whether each partition has changed in whose ISR `node` was. The node itself may be back already.
+fn has_left(node: i32, before: &MetadataImage, now: &MetadataImage) -> bool {
+    before.topics.iter().all(|topic| {
+        let mut own = topic.partitions.iter().filter(|(_, old)| old.leader >= 0 && old.isr.contains(&node));
+        own.all(|(index, old)| {
+            let new = now.topics.partition(topic.id, *index);
+            new.is_none_or(|new| {
+                new.leader_epoch > old.leader_epoch || new.partition_epoch > old.partition_epoch
+            })
+        })
+    })
 }

@@ -64,6 +64,20 @@ fn only_data_that_is_kept_is_synced(mode: &[&str]) {
     assert!(!syncs(kept, 1).is_empty());
 }
 
+/// A follower whose first request waited for records would fetch no further partition meanwhile.
+#[test]
+fn a_second_topic_does_not_wait_for_the_followers_of_the_first() {
+    let timers = ["replica.fetch.wait.max.ms", "replica.lag.time.max.ms", "replica.socket.timeout.ms"];
+    let timers = timers.map(|key| format!("--override={key}=60000"));
+    let timers = timers.each_ref().map(String::as_str);
+    let kafka = Steered::three(&[&timers[..], &["--override=num.partitions=3"]].concat());
+    let mut first = wire(&kafka, 1);
+    first.create_by_metadata("idle");
+    first.create_by_metadata("second");
+    let mut leader = wire(&kafka, first.partition("second", 0).unwrap().1.into());
+    assert_eq!(leader.produce("second", 0, batch(&["first"])).unwrap(), (ErrorCode::NONE, 0));
+}
+
 /// Is killed when the test ends in any way.
 struct Owned(Child);
 

@@ -166,3 +166,33 @@ async fn what_is_answered_is_on_the_disk() {
     assert!(srvr.contains("Zxid: 0x79\n") && srvr.contains("Node count: 124\n"), "{srvr}");
     service.stop().await;
 }
+
+#[tokio::test]
+async fn restored_znodes_outlive_a_restart_and_the_zxid_only_rises() {
+    let dir = tempfile::tempdir().unwrap();
+    let keys = [("dataDir", dir.path().to_str().unwrap())];
+    let service = started(&keys).await;
+    let (control, mut client) = (service.control(), Client::start(&service).await);
+    let created = async |client: &mut Client, request: Writer| {
+        client.send(request).await;
+        i64::from_be_bytes(client.receive().await[4..12].try_into().unwrap())
+    };
+    let mut ephemeral = Writer::new();
+    ephemeral.int(1).int(1).string("/ephemeral").buffer(None).count(1);
+    ephemeral.int(31).string("world").string("anyone").int(1);
+    created(&mut client, ephemeral).await;
+    created(&mut client, create("/saved", b"")).await;
+    let saved = control.save().await.unwrap();
+    let before = created(&mut client, create("/undone", b"")).await;
+    assert!(control.restore(&saved[1..]).await.is_err());
+    control.restore(&saved).await.unwrap();
+    assert!(client.0.read_u8().await.is_err(), "its connection has ended");
+    assert!(created(&mut Client::start(&service).await, create("/later", b"")).await > before);
+    service.stop().await;
+
+    let service = started(&keys).await;
+    let database = crate::snapshot::decode(service.control().save().await.unwrap().into(), 0).unwrap();
+    let children: Vec<&str> = database.tree.get("/").unwrap().children().collect();
+    assert_eq!(children, ["later", "saved", "zookeeper"]);
+    service.stop().await;
+}
