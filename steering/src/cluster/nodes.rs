@@ -308,7 +308,13 @@ impl Cluster {
     /// Waits until the running brokers tell clients of a node if and only if it is up.
     async fn wait_until_known(&self, slot: &Slot) {
         let is_up = !slot.state().is_down();
-        let is_known = |image: &MetadataImage| broker::is_in_metadata(image, slot.id()) == is_up;
+        let leads = |image: &MetadataImage| {
+            image.topics.iter().any(|topic| topic.partitions.values().any(|p| p.leader == slot.id()))
+        };
+        // In ZooKeeper mode, the end of a broker can be told before the new leaders.
+        let is_known = |image: &MetadataImage| {
+            broker::is_in_metadata(image, slot.id()) == is_up && (is_up || !leads(image))
+        };
         // A broker that is cut off never hears of it.
         let teller = self.controller().map_or(slot.id(), |controller| controller.id());
         let hearing = self.brokers().filter(|(other, _)| self.links.are_up(teller, other.id()));
