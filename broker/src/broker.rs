@@ -292,6 +292,9 @@ impl Broker {
         let (ctx, orders) = context(config, settings_source, metadata, replicas, &node, &lifecycle);
         let ctx = Arc::new(ctx);
         probe.attach(&ctx);
+        if let Some(clock) = bound.front.as_ref().and_then(|front| front.clock()) {
+            clock.attach(&ctx);
+        }
         let (background, serving) = (begun.background.clone(), begun.serving.clone());
         background.spawn(marker_sender::run(ctx.clone(), orders, background.cancelled()));
         let mut listeners = Some(bound);

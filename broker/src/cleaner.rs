@@ -33,6 +33,7 @@ use crate::clock;
 use crate::clock::millis;
 use crate::context::Context;
 use crate::maintenance;
+use crate::metadata_cache::is_internal;
 use crate::replica::manager::{FlushRequest, ReplicaManager};
 use crate::replica::partition::{LockedLog, Partition};
 
@@ -50,12 +51,7 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
         return;
     }
     let cancel = tasks.cancelled();
-    let cleaner = Arc::new(Cleaner {
-        ctx: ctx.clone(),
-        cancel: cancel.clone(),
-        state: Mutex::default(),
-        pace: Mutex::new(Pace { debt: 0.0, at: Instant::now() }),
-    });
+    let cleaner = Arc::new(Cleaner::new(ctx.clone(), cancel.clone()));
     loop {
         let mut configs = ctx.metadata.changed();
         while cleaner.has_too_few_workers() {
@@ -66,6 +62,30 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
             _ = configs.changed() => {}
         }
     }
+}
+
+/// Cleans each log that is due, and removes the expired tombstones of the others. Internal topics are left to the workers.
+/// Returns how many of the cleaned logs this broker leads. This blocks.
+pub(crate) fn clean_now(ctx: Arc<Context>, cancel: CancellationToken) -> usize {
+    let mut logs = ctx.replicas.compacted.members();
+    logs.retain(|log| {
+        ctx.settings().log_cleaner_enable && !log.is_offline() && !is_internal(&log.name.topic)
+    });
+    let (cleaner, mut led) = (Cleaner::new(ctx, cancel), 0);
+    for partition in logs {
+        let Some((mut cleanable, view)) = cleanable(&cleaner.ctx, &partition) else { continue };
+        if !cleanable.is_due() {
+            if cleanable.clean_bytes == 0 || cleanable.first_dirty_offset > cleanable.first_uncleanable_offset
+            {
+                continue;
+            }
+            cleanable.first_uncleanable_offset = cleanable.first_dirty_offset;
+        }
+        let claim = Claim { partition, replicated_offset: Replicated::default().update(view) };
+        cleaner.clean_claimed(&claim, &cleanable);
+        led += usize::from(view.is_leader);
+    }
+    led
 }
 
 struct Cleaner {
@@ -91,6 +111,11 @@ struct Claim {
 }
 
 impl Cleaner {
+    fn new(ctx: Arc<Context>, cancel: CancellationToken) -> Self {
+        let pace = Mutex::new(Pace { debt: 0.0, at: Instant::now() });
+        Self { ctx, cancel, state: Mutex::default(), pace }
+    }
+
     fn threads(&self) -> usize {
         usize::try_from(self.ctx.settings().log_cleaner_threads).unwrap_or(1).max(1)
     }
@@ -136,14 +161,18 @@ impl Cleaner {
     /// Tries to clean one log. Returns false if no log needs it now.
     fn clean_dirtiest(&self) -> bool {
         let Some((claim, cleanable)) = self.claim_dirtiest() else { return false };
+        self.clean_claimed(&claim, &cleanable);
+        self.state.lock().turns.release(id_of(&claim.partition));
+        true
+    }
+
+    fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         // A record must be on the disk before the one that it replaces is removed there.
         let up_to = cleanable.first_uncleanable_offset;
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
-        self.clean(&claim, &cleanable);
+        self.clean(claim, cleanable);
         maintenance::apply_retention_to(replicas, partition);
-        self.state.lock().turns.release(id_of(partition));
-        true
     }
 
     fn claim_dirtiest(&self) -> Option<(Claim, Cleanable)> {

@@ -1,5 +1,7 @@
 //! The broker's wall clock, in milliseconds as in Kafka's records.
 
+pub(crate) mod ages;
+
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Milliseconds since 1970.

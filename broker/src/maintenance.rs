@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use crate::blocking::blocking;
 use crate::clock::{self, millis};
 use crate::context::Context;
-use crate::replica::manager::{FlushRequest, ReplicaManager};
+use crate::replica::manager::{FlushRequest, Removal, ReplicaManager};
 use crate::replica::partition::Partition;
 
 /// The longest time that the task waits for one piece of work before it continues with the next.
@@ -64,7 +64,7 @@ impl Doomed {
 pub(crate) async fn run(
     ctx: Arc<Context>,
     mut flushes: mpsc::Receiver<FlushRequest>,
-    mut removed: mpsc::UnboundedReceiver<(PathBuf, i64)>,
+    mut removed: mpsc::UnboundedReceiver<Removal>,
     cancel: CancellationToken,
 ) {
     let settings = ctx.settings();
@@ -82,7 +82,14 @@ pub(crate) async fn run(
         tokio::select! {
             () = cancel.cancelled() => return,
             Some(request) = flushes.recv() => for_a_while(move || flush(&replicas, &request)).await,
-            Some((path, delay_ms)) = removed.recv() => doomed.add(vec![path], delay_ms),
+            Some(removal) = removed.recv() => match removal {
+                Removal::After(path, delay_ms) => doomed.add(vec![path], delay_ms),
+                Removal::AllNow(done) => {
+                    let all = std::mem::take(&mut doomed).heap.into_iter().flat_map(|Reverse((_, paths))| paths);
+                    for_a_while(move || all.for_each(|path| remove(&path))).await;
+                    let _ = done.send(());
+                }
+            },
             _ = high_watermarks.tick() => {
                 for_a_while(move || {
                     replicas.write_checkpoint(Checkpoint::HighWatermark);
@@ -204,22 +211,25 @@ fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {
 fn forget_producers(replicas: &ReplicaManager) {
     for partition in replicas.all().iter().filter(|p| !p.is_offline()) {
         let Some(mut state) = partition.try_enter() else { continue };
-        state.unnoticed().log.producers_mut().remove_expired(clock::now_ms());
+        state.unnoticed().log.expire_producers(clock::now_ms());
     }
 }
 
 /// Removes old segments of every log.
 fn apply_retention(replicas: &ReplicaManager) {
-    replicas.all().iter().for_each(|partition| apply_retention_to(replicas, partition));
+    for partition in replicas.all() {
+        apply_retention_to(replicas, &partition);
+    }
 }
 
 /// Removes the old segments of a log, unless it is being compacted. Also frees memory that idle readers have left.
-pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) {
+/// Returns the number of removed segments.
+pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) -> usize {
     if partition.is_offline() || partition.is_deleted() {
-        return;
+        return 0;
     }
     let files = partition.files.try_lock();
-    let Some(mut state) = partition.try_enter() else { return };
+    let Some(mut state) = partition.try_enter() else { return 0 };
     let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
     let (is_idle, first_segment) = (state.is_idle(), state.log.first_segment_base_offset());
     let log = &mut state.unnoticed().log;
@@ -239,9 +249,17 @@ pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partitio
     }
     drop((state, files));
     match removed {
-        Ok(doomed) => doomed.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms)),
+        Ok(DoomedFiles { paths, .. }) => {
+            let segments = paths
+                .iter()
+                .filter(|path| path.as_os_str().as_encoded_bytes().ends_with(b".log.deleted"))
+                .count();
+            paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms));
+            segments
+        }
         Err(error) => {
             replicas.storage_failed(partition, &error);
+            0
         }
     }
 }

@@ -2,12 +2,16 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+mod clock;
+
 use std::sync::Arc;
 
 use metadata::MetadataImage;
 use net::tasks::Tasks;
 use net::{Bounds, Listener};
 
+pub use self::clock::{AgeJob, AgeReport, ClusterClock};
+pub use crate::clock::ages::SavedAges;
 use crate::metadata_cache::MetadataCache;
 use crate::server::BrokerService;
 
@@ -22,6 +26,9 @@ pub trait Front: Send + Sync {
         bounds: Arc<Bounds>,
         tasks: &Tasks,
     );
+
+    /// The time that the brokers of the cluster share.
+    fn clock(&self) -> Option<Arc<ClusterClock>>;
 }
 
 impl BrokerService {

@@ -23,13 +23,14 @@ pub(crate) mod state;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI16, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use protocol::ErrorCode;
 use protocol::compress::Codec;
 use tokio::sync::mpsc;
 
+use crate::clock::ages::Ages;
 use crate::coordinator::{Coordinator, Reply, TopicLog};
 
 pub(crate) use shard::{Answer, TransactionShard};
@@ -62,6 +63,8 @@ pub(crate) struct Transactions {
     version: AtomicI16,
     next_order: AtomicU64,
     orders: mpsc::UnboundedSender<Order>,
+    /// Set only in a steered cluster.
+    pub(crate) ages: OnceLock<Arc<Ages>>,
 }
 
 impl Transactions {
@@ -134,8 +137,13 @@ impl TransactionCoordinator {
     ) -> (Arc<Self>, mpsc::UnboundedReceiver<Order>) {
         let (orders, receiver) = mpsc::unbounded_channel();
         let partitions = config.partitions;
-        let common =
-            Transactions { config, version: AtomicI16::new(0), next_order: AtomicU64::new(0), orders };
+        let common = Transactions {
+            config,
+            version: AtomicI16::new(0),
+            next_order: AtomicU64::new(0),
+            orders,
+            ages: OnceLock::new(),
+        };
         (Self::start(Arc::new(common), log, partitions, Codec::None), receiver)
     }
 

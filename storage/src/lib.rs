@@ -8,6 +8,7 @@
 //! Invariants: this crate does blocking file IO and nothing else. It has no clock and no random source: time and ids
 //! are arguments. No lock inside is held for long. Callers need one lock around each `Log`, and no other.
 
+mod advances;
 mod cold;
 pub mod compaction;
 pub mod config;
@@ -27,6 +28,7 @@ mod segment_file;
 pub mod txn_index;
 pub mod validate;
 
+pub use advances::Advances;
 pub use cold::ColdPart;
 pub use config::LogConfig;
 pub use error::{ReadError, StorageError, is_shortage};

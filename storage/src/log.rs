@@ -11,6 +11,7 @@
 //! writes until it is opened again: the page cache may have dropped data that counts as written.
 
 mod aborted;
+mod ages;
 mod api;
 mod append;
 mod clean;
@@ -32,6 +33,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+pub use ages::{AgeNote, LogAges};
 pub use api::{
     AppendArgs, AppendInfo, DoomedFiles, LogSlice, OffsetPosition, OnDamage, OpenArgs, Quarantined,
     RecoveryReport, TimestampOffset,
@@ -84,6 +86,8 @@ pub struct Log {
     opened_sealed: AtomicBool,
     /// The log end at the last [`Log::release_idle`].
     idle_end: i64,
+    /// `None` unless a test has advanced the clock.
+    ages: Option<Box<LogAges>>,
 }
 
 impl Log {

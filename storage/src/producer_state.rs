@@ -571,6 +571,16 @@ impl ProducerStates {
         }
     }
 
+    /// Whether [`ProducerStates::remove_expired`] would forget a producer at this time.
+    pub(crate) fn has_expired(&self, entry: &ProducerEntry, now_ms: i64) -> bool {
+        is_expired(entry, now_ms, self.expiration_ms)
+    }
+
+    /// Forgets a producer that has no open transaction.
+    pub(crate) fn forget(&mut self, producer_id: i64) {
+        self.entries.remove(&producer_id);
+    }
+
     /// Changes `producer.id.expiration.ms`.
     pub fn set_expiration_ms(&mut self, expiration_ms: i64) {
         self.expiration_ms = expiration_ms;

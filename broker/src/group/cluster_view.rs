@@ -8,6 +8,7 @@ use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use parking_lot::RwLock;
 use tokio::sync::mpsc;
 
+use crate::clock::ages::Ages;
 use crate::metadata_source::SourceRules;
 
 use super::consumer::Settings;
@@ -23,6 +24,8 @@ pub(crate) struct ClusterView {
     pub(super) known: RwLock<KnownTopics>,
     /// Takes the names of topics that have offsets, and whose deletion the source of the metadata must confirm.
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
+    /// Set only in a steered cluster.
+    pub(super) ages: OnceLock<Arc<Ages>>,
     changes: RwLock<TopicChanges>,
     topics_created: AtomicI64,
 }
@@ -41,6 +44,7 @@ impl ClusterView {
             known: RwLock::new(KnownTopics::new(rules.absence())),
             rules,
             missing: OnceLock::new(),
+            ages: OnceLock::new(),
             topics,
             changes: RwLock::new(TopicChanges::new()),
             topics_created: AtomicI64::new(-1),

@@ -10,6 +10,7 @@
 //! - A read never waits for another group.
 //! - A group exists if it has offsets.
 
+mod ages;
 mod charges;
 mod classic_groups;
 mod commits;
@@ -178,6 +179,7 @@ impl coordinator::Shard for Shard {
         self.consumers_loaded(cx.now);
         self.shares_loaded(cx.now);
         self.streams_loaded(cx.now);
+        self.expire_aged_soon(cx);
         self.arm_retention(cx.now);
     }
 
@@ -240,6 +242,10 @@ impl coordinator::Shard for Shard {
                 self.timers.cancel(&ShardTimer::Deferred(id));
                 self.complete(deferred, Ok(()), cx);
             } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
+                if let Some(spared_ms) = self.spared_ms(&timer) {
+                    self.timers.set(timer, cx.now.ticks_ms + spared_ms);
+                    continue;
+                }
                 has_removed = matches!(timer, ShardTimer::Member(..));
                 self.fire(timer, cx);
             } else {

@@ -23,8 +23,8 @@ mod unclaimed;
 mod unopened;
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use dashmap::DashMap;
@@ -41,10 +41,11 @@ use self::hosted::HostedTopic;
 use self::load::{ClosedLog, Loaded};
 use self::moves::Move;
 use self::outlets::Outlets;
-pub(crate) use self::outlets::{DirAssignment, FlushRequest, Inlets, channels};
+pub(crate) use self::outlets::{DirAssignment, FlushRequest, Inlets, Removal, channels};
 use self::settings::SettingsOfTopics;
 use self::unavailable::Unavailable;
 use self::unopened::Unopened;
+use crate::clock::ages::Ages;
 use crate::clock::millis;
 use crate::config::SettingsSource;
 use crate::metadata_cache::MetadataCache;
@@ -83,6 +84,8 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
+    /// Set only in a steered cluster.
+    pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
     held_back: Mutex<HeldBack>,
     deletions: Mutex<Deletions>,
@@ -152,6 +155,7 @@ impl ReplicaManager {
             active: Arc::default(),
             compacted: ReplicaSet::default(),
             flushed_by_time: ReplicaSet::default(),
+            ages: OnceLock::new(),
             unavailable: Mutex::default(),
             held_back: Mutex::default(),
             deletions,

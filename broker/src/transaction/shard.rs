@@ -11,6 +11,8 @@
 //! - One write at a time for each id.
 //! - A transaction that is decided has an order, or one is due when the log has committed what was loaded.
 
+mod ages;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
@@ -158,6 +160,10 @@ impl Shard for TransactionShard {
         if self.loaded_end.is_some_and(|end| end <= self.high_watermark) {
             self.loaded_end = None;
             self.resume(cx);
+            // The last coordinator may have missed an advance.
+            if self.advances().older_by(i64::MIN) > 0 {
+                self.end_aged(cx);
+            }
         }
         if self.next_abort_ms.is_some_and(|at| at <= cx.now.ticks_ms) {
             self.next_abort_ms = None;
@@ -225,6 +231,7 @@ impl TransactionShard {
     /// Returns the id if the request is held.
     fn add_or_hold(&mut self, id: &str, request: Held, cx: &mut Cx<'_>) -> Option<Arc<str>> {
         let Held { token, producer, version, ref partitions, deadline_ms } = request;
+        self.take_back(id, producer, cx.now.wall_ms);
         let known = self.known(id);
         let next = known.and_then(|current| current.add(producer, partitions, version, cx.now.wall_ms));
         if next == Err(ErrorCode::CONCURRENT_TRANSACTIONS)
@@ -240,6 +247,7 @@ impl TransactionShard {
 
     /// EndTxn.
     pub(super) fn end(&mut self, id: &str, request: End, token: Token, cx: &mut Cx<'_>) {
+        self.take_back(id, request.producer, cx.now.wall_ms);
         let known = self.known(id);
         let producer = known.map_or(request.producer, |current| current.producer);
         let next = known.and_then(|current| current.end(request, cx.now.wall_ms));
@@ -435,11 +443,12 @@ impl TransactionShard {
         self.next_expiry_ms.get_or_insert(cx.now.ticks_ms + config.expiry_interval_ms);
     }
 
-    fn abort_late(&mut self, cx: &mut Cx<'_>) {
-        let cluster = self.common.version();
-        let mut late = Vec::new();
+    /// Returns the ids whose transactions are being aborted.
+    fn abort_late(&mut self, cx: &mut Cx<'_>) -> Vec<Arc<str>> {
+        let (cluster, advances) = (self.common.version(), self.advances());
+        let (mut late, mut aborted) = (Vec::new(), Vec::new());
         for (id, transaction) in self.open.iter().filter_map(|id| self.transactions.get_key_value(id)) {
-            if transaction.is_late(cx.now.wall_ms) {
+            if transaction.is_late(cx.now.wall_ms.saturating_add(advances.older_by(transaction.started_ms))) {
                 late.push((id.clone(), transaction.fenced(cluster, cx.now.wall_ms)));
             }
         }
@@ -449,18 +458,26 @@ impl TransactionShard {
                 timeout_ms = next.timeout_ms,
                 "a transaction has timed out and is aborted"
             );
-            if let Err(error) = self.append(&id, Box::new(next), None, cx) {
-                tracing::warn!(id = &*id, error = error.name(), "cannot abort a transaction now");
+            match self.append(&id, Box::new(next), None, cx) {
+                Ok(()) => aborted.push(id),
+                Err(error) => {
+                    tracing::warn!(id = &*id, error = error.name(), "cannot abort a transaction now")
+                }
             }
         }
         if !self.open.is_empty() {
             self.next_abort_ms = Some(cx.now.ticks_ms + self.common.config.abort_interval_ms);
         }
+        aborted
     }
 
-    fn delete_unused(&mut self, cx: &mut Cx<'_>) {
+    /// Returns the ids that are being deleted.
+    fn delete_unused(&mut self, cx: &mut Cx<'_>) -> Vec<Arc<str>> {
         let (limit_ms, now_ms) = (self.common.config.id_expiration_ms, cx.now.wall_ms);
-        let is_unused = |(_, transaction): &(_, &Transaction)| transaction.is_unused_for(limit_ms, now_ms);
+        let advances = self.advances();
+        let is_unused = |(_, known): &(_, &Transaction)| {
+            known.is_unused_for(limit_ms, now_ms.saturating_add(advances.older_by(known.updated_ms)))
+        };
         let unused: Vec<_> = self.transactions.iter().filter(is_unused).map(|(id, _)| id.clone()).collect();
         let (mut left, mut most) = (&unused[..], TOMBSTONES_PER_BATCH);
         while !left.is_empty() {
@@ -472,6 +489,7 @@ impl TransactionShard {
                     (left, most) = (rest, count);
                     tracing::info!(ids = ids.len(), "deleted unused transactional ids");
                     for id in ids {
+                        self.note_expired(id, now_ms);
                         if let Some(current) = self.transactions.get_mut(id) {
                             current.is_changing = true;
                         }
@@ -487,5 +505,6 @@ impl TransactionShard {
         if !self.transactions.is_empty() {
             self.next_expiry_ms = Some(cx.now.ticks_ms + self.common.config.expiry_interval_ms);
         }
+        unused[..unused.len() - left.len()].to_vec()
     }
 }

@@ -79,6 +79,7 @@ impl World {
     fn new(version: i16) -> Self {
         let (orders, receiver) = mpsc::unbounded_channel();
         let common = Arc::new(Transactions {
+            ages: std::sync::OnceLock::new(),
             config: CONFIG,
             version: AtomicI16::new(version),
             next_order: AtomicU64::new(0),

@@ -202,6 +202,9 @@ impl Cluster {
         drop(turn);
         self.wait_until_started(slot).await?;
         self.wait_until_known(slot).await;
+        if state == NodeState::Running {
+            self.catch_up_with_clock().await;
+        }
         Ok(view(slot))
     }
 

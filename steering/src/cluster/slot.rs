@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-use broker::{BrokerService, Front};
+use broker::{BrokerService, ClusterClock, Front};
 use controller::ControllerHandle;
 use metadata::MetadataDelta;
 use net::process::Process;
@@ -168,5 +168,9 @@ impl Front for Slot {
         let Some(cluster) = self.cluster.upgrade() else { return };
         let service = Arc::new(SteeredService { cluster, node: self.id, broker });
         tasks.spawn(listener.serve(name, service, bounds, tasks.clone()));
+    }
+
+    fn clock(&self) -> Option<Arc<ClusterClock>> {
+        Some(self.cluster.upgrade()?.clock.of_brokers.clone())
     }
 }

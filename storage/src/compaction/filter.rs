@@ -20,6 +20,7 @@ use protocol::compress::{LOG_RATIO, max_decompressed};
 
 use super::offset_map::OffsetMap;
 use super::transactions::{Marker, Transactions};
+use crate::advances::Advances;
 use crate::producer_state::marker::EndTxn;
 use crate::txn_index::AbortedTxn;
 
@@ -41,6 +42,7 @@ pub(crate) struct Rules<'a> {
     /// See [`super::CleanArgs::replicated_offset`].
     pub(crate) replicated_offset: i64,
     pub(crate) now_ms: i64,
+    pub(crate) advances: &'a Advances,
     /// `delete.retention.ms`.
     pub(crate) delete_retention_ms: i64,
 }
@@ -157,7 +159,9 @@ impl Rules<'_> {
 
     /// Whether neither a consumer nor a replica still needs the tombstones or the marker of a batch.
     fn is_expired(&self, header: &BatchHeader) -> bool {
-        header.delete_horizon_ms().is_some_and(|at| at <= self.now_ms)
+        let older_by =
+            |horizon_ms: i64| self.advances.older_by(horizon_ms.saturating_sub(self.delete_retention_ms));
+        header.delete_horizon_ms().is_some_and(|at| at.saturating_sub(older_by(at)) <= self.now_ms)
             && header.last_offset() < self.replicated_offset
     }
 }

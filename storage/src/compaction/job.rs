@@ -15,6 +15,7 @@ use super::filter::{CleanedBatch, LastOfProducer, Rules};
 use super::offset_map::OffsetMap;
 use super::transactions::Transactions;
 use super::{CleanArgs, CleanError};
+use crate::advances::Advances;
 use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::names::FileKind;
@@ -45,6 +46,7 @@ pub(crate) struct CleaningJob {
     pub(crate) upper_bound: i64,
     pub(crate) aborted: Vec<AbortedTxn>,
     pub(crate) producers: HashMap<i64, LastOfProducer>,
+    pub(crate) advances: Advances,
 }
 
 /// A cleaning whose map is complete.
@@ -85,6 +87,8 @@ impl CleaningJob {
         let start = self.first_dirty_offset;
         let keys = u64::try_from(self.upper_bound.saturating_sub(start)).unwrap_or(0);
         let mut map = OffsetMap::new(args.memory_bytes, args.load_factor, keys, args.hashers.clone());
+        // A cleaning without a dirty part still removes the tombstones before it.
+        map.set_latest_offset(start - 1);
         let met = self.aborted.iter().filter(|txn| txn.last_offset >= start).copied().collect();
         let mut transactions = Transactions::new(met);
         let mut scratch = Vec::new();
@@ -211,6 +215,7 @@ impl Cleaning<'_> {
             upper_bound: job.upper_bound,
             replicated_offset: args.replicated_offset,
             now_ms: args.now_ms,
+            advances: &job.advances,
             delete_retention_ms: job.config.delete_retention_ms.max(0),
         };
         let mut out =

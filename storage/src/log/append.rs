@@ -216,7 +216,22 @@ impl Log {
         })
     }
 
-    fn must_roll(&mut self, bytes: usize, summary: Summary, now_ms: i64) -> Result<bool, StorageError> {
+    fn must_roll(
+        &mut self,
+        bytes: usize,
+        mut summary: Summary,
+        mut now_ms: i64,
+    ) -> Result<bool, StorageError> {
+        if self.ages.is_some() {
+            // A follower may get records that are older too.
+            let between = self
+                .older_by(self.active().base_offset())
+                .saturating_sub(self.older_by(summary.first_offset));
+            now_ms = now_ms.saturating_add(between);
+            if summary.max_timestamp >= 0 {
+                summary.max_timestamp = summary.max_timestamp.saturating_add(between);
+            }
+        }
         let Log { segments, config, .. } = self;
         let active = segments.last_mut().expect("a log has a segment from open to close");
         active.should_roll(config, bytes, summary.last_offset, summary.max_timestamp, now_ms)

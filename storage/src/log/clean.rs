@@ -112,7 +112,8 @@ impl Log {
             let young = now_ms.saturating_sub(self.config.min_compaction_lag_ms);
             for at in first_dirty..end {
                 let segment = &self.segments[at];
-                if segment.largest().map_err(|e| segment.as_storage_error(e))?.timestamp > young {
+                let largest = segment.largest().map_err(|e| segment.as_storage_error(e))?.timestamp;
+                if largest.saturating_sub(self.segment_older_by(at)) > young {
                     end = at;
                     break;
                 }
@@ -136,9 +137,10 @@ impl Log {
         let limit = self.config.max_compaction_lag_ms.max(0);
         let mut overdue = 0;
         if limit < i64::MAX {
-            for segment in &mut self.segments[from..to] {
-                let first = segment.first_timestamp()?;
+            for at in from..to {
+                let first = self.segments[at].first_timestamp()?;
                 if first > 0 {
+                    let first = first.saturating_sub(self.older_by(self.segments[at].base_offset()));
                     overdue = overdue.max(now_ms.saturating_sub(limit).saturating_sub(first));
                 }
             }
@@ -180,6 +182,7 @@ impl Log {
             upper_bound,
             aborted,
             producers: producers.collect(),
+            advances: self.ages.as_ref().map(|ages| ages.advances.clone()).unwrap_or_default(),
         })
     }
 

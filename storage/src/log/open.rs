@@ -95,6 +95,7 @@ impl Log {
             swapping: None,
             opened_sealed: AtomicBool::new(false),
             idle_end: -1,
+            ages: None,
         };
         log.forget_gaps_above(log.active().base_offset() + 1);
         log.restore_epochs(&found_epochs, Kind::of(&args))?;

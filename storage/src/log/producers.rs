@@ -279,6 +279,7 @@ impl Log {
         }
         std::mem::swap(&mut self.producers.states, &mut from.producers.states);
         self.producers.states.set_snapshot_offset(end);
+        self.ages = from.ages.take();
         Ok(())
     }
 

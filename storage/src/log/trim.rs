@@ -150,11 +150,16 @@ impl Log {
     /// after `file.delete.delay.ms`.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<DoomedFiles, StorageError> {
         let mut doomed = DoomedFiles::default();
+        if self.ages.is_some() {
+            self.roll_if_aged(now_ms)?;
+        }
         if self.config.cleanup_delete {
             let limit = self.config.retention_ms;
             if limit >= 0 {
-                let end =
-                    self.deletable(|log, at| Ok(now_ms.saturating_sub(log.segment_time(at)?) > limit))?;
+                let end = self.deletable(|log, at| {
+                    let age = now_ms.saturating_sub(log.segment_time(at)?);
+                    Ok(age.saturating_add(log.segment_older_by(at)) > limit)
+                })?;
                 self.remove_front(end, now_ms, &mut doomed)?;
             }
             if let Ok(limit) = u64::try_from(self.config.retention_bytes) {

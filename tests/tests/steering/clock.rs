@@ -1,1 +1,445 @@
-//! To be written.
+//! Time that passes in one call, and sessions that are held.
+
+use std::path::Path;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use client::{Client, NewTopic};
+use minikafka_tests::cluster::text;
+use minikafka_tests::node::PATIENCE;
+use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::{Wire, name, produce_request};
+use protocol::ErrorCode;
+use protocol::batch::{BatchBuilder, batches};
+use protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use protocol::messages::*;
+use serde_json::{Value, json};
+
+minikafka_tests::steered_in_both_modes!(
+    advances_add_up_and_new_records_are_new,
+    the_ages_of_records_hold_for_nodes_that_were_away,
+    a_node_that_was_alone_and_down_catches_up,
+    compaction_follows_the_ages,
+    offsets_expire_unless_their_group_lives,
+    transactions_time_out_and_idle_producers_go_on,
+    tokens_end_earlier,
+);
+
+const TOPIC: &str = "orders";
+
+fn start(brokers: &str, mode: &[&str], overrides: &[&str]) -> Steered {
+    let few = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
+    let overrides: Vec<_> = few.iter().chain(overrides).flat_map(|pair| ["--override", pair]).collect();
+    Steered::start(&[&["--brokers", brokers], mode, &overrides].concat())
+}
+
+fn advance(kafka: &Steered, by: &str) -> Value {
+    kafka.post("clock/advance", json!({"by": by}))
+}
+
+fn set(kafka: &Steered, node: i32, state: &str) {
+    kafka.put(&format!("nodes/{node}"), json!({"state": state}));
+}
+
+fn wire(kafka: &Steered, node: i32) -> Wire {
+    Wire::connect(kafka.address(node.into())).unwrap()
+}
+
+fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        if let Some(value) = ask() {
+            return value;
+        }
+        assert!(Instant::now() < deadline, "{what}: not in {PATIENCE:?}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+fn create(kafka: &Steered, topic: NewTopic) {
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = Client::builder().bootstrap_servers(kafka.bootstrap()).build().unwrap();
+        client.admin().create_topics(&[topic]).await.unwrap().all().unwrap();
+    });
+}
+
+/// The leader of a partition of the topic, as node 1 knows it.
+fn leader(kafka: &Steered, partition: i32) -> i32 {
+    wire(kafka, 1).partition(TOPIC, partition).unwrap().1
+}
+
+fn record(mut batch: BatchBuilder, key: &str, value: Option<&str>) -> Bytes {
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64;
+    batch.push_pair(now_ms, Some(key.as_bytes()), value.map(str::as_bytes));
+    batch.build().freeze()
+}
+
+fn produce(wire: &mut Wire, partition: i32, key: &str, value: Option<&str>) {
+    let batch = record(BatchBuilder::new(0), key, value);
+    until("a leader", || {
+        (wire.produce(TOPIC, partition, batch.clone()).unwrap().0 == ErrorCode::NONE).then_some(())
+    });
+}
+
+fn log_start(kafka: &Steered, partition: i32) -> i64 {
+    until("a leader", || {
+        let leader = Some(leader(kafka, partition)).filter(|leader| *leader > 0)?;
+        Wire::connect(kafka.address(leader.into())).ok()?.log_start(TOPIC, partition).ok()
+    })
+}
+
+fn files(dir: &Path, suffix: &str) -> usize {
+    let names = std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name());
+    names.filter(|name| name.to_string_lossy().ends_with(suffix)).count()
+}
+
+fn advances_add_up_and_new_records_are_new(mode: &[&str]) {
+    let data = tempfile::tempdir().unwrap();
+    let kafka = start("3", &[mode, &["--data", data.path().to_str().unwrap()]].concat(), &[]);
+    create(&kafka, NewTopic::new(TOPIC, 2, 3));
+    let mut leaders = [0, 1].map(|partition| wire(&kafka, leader(&kafka, partition)));
+    produce(&mut leaders[0], 0, "old", Some(""));
+    produce(&mut leaders[1], 1, "old", Some(""));
+    assert_eq!(advance(&kafka, "4d")["segmentsDeleted"], 0);
+    produce(&mut leaders[1], 1, "new in the same segment", Some(""));
+    assert_eq!(advance(&kafka, "4d")["segmentsDeleted"], 1);
+    assert_eq!([0, 1].map(|partition| log_start(&kafka, partition)), [1, 0]);
+    for node in 1..=3 {
+        let dir = data.path().join(format!("{node}/{TOPIC}-0"));
+        assert_eq!([".log", "0.log", ".deleted"].map(|suffix| files(&dir, suffix)), [1, 0, 0], "node {node}");
+    }
+    produce(&mut leaders[0], 0, "new", Some(""));
+    produce(&mut leaders[1], 1, "after segment.ms", Some(""));
+    assert_eq!(advance(&kafka, "3d")["segmentsDeleted"], 1);
+    assert_eq!([0, 1].map(|partition| log_start(&kafka, partition)), [1, 2]);
+    assert_eq!(
+        kafka.get("clock"),
+        json!({"advanced": "11days", "advancedMs": 950_400_000, "sessions": "running"})
+    );
+}
+
+fn the_ages_of_records_hold_for_nodes_that_were_away(mode: &[&str]) {
+    let kafka = start("3", mode, &[]);
+    create(&kafka, NewTopic::new(TOPIC, 3, 3).config("segment.ms", "3600000"));
+    let partition = (0..3).find(|partition| leader(&kafka, *partition) == 2).unwrap();
+    produce(&mut wire(&kafka, 2), partition, "old", Some(""));
+    set(&kafka, 3, "killed");
+    set(&kafka, 2, "frozen");
+    advance(&kafka, "4d");
+    set(&kafka, 2, "running");
+    let batch = record(BatchBuilder::new(0), "new", Some(""));
+    until("a leader", || {
+        let produced = wire(&kafka, leader(&kafka, partition)).produce(TOPIC, partition, batch.clone());
+        (produced.unwrap().0 == ErrorCode::NONE).then_some(())
+    });
+    set(&kafka, 3, "running");
+    set(&kafka, 2, "stopped");
+    assert_eq!(log_start(&kafka, partition), 0);
+    assert_eq!(advance(&kafka, "4d")["segmentsDeleted"], 1);
+    assert_eq!(log_start(&kafka, partition), 1);
+}
+
+fn a_node_that_was_alone_and_down_catches_up(mode: &[&str]) {
+    let kafka = start("1", mode, &[]);
+    create(&kafka, NewTopic::new(TOPIC, 1, 1));
+    produce(&mut wire(&kafka, 1), 0, "old", Some(""));
+    commit(&mut coordinator(&kafka, "billing", 0).1, "billing", 1);
+    set(&kafka, 1, "killed");
+    assert_eq!(advance(&kafka, "7d")["segmentsDeleted"], 0);
+    set(&kafka, 1, "running");
+    assert_eq!((log_start(&kafka, 0), committed(&kafka, "billing")), (1, 0));
+    produce(&mut wire(&kafka, 1), 0, "new", Some(""));
+    set(&kafka, 1, "killed");
+    set(&kafka, 1, "running");
+    assert_eq!(advance(&kafka, "6d")["segmentsDeleted"], 0);
+    assert_eq!(advance(&kafka, "1d")["segmentsDeleted"], 1);
+}
+
+fn compaction_follows_the_ages(mode: &[&str]) {
+    let kafka = start("3", mode, &[]);
+    let topic =
+        NewTopic::new(TOPIC, 1, 3).config("cleanup.policy", "compact").config("segment.ms", "3600000");
+    create(&kafka, topic.config("min.compaction.lag.ms", "7200000"));
+    let mut wire = wire(&kafka, leader(&kafka, 0));
+    for (key, value) in [("a", Some("1")), ("a", Some("2")), ("b", Some("1")), ("b", None)] {
+        produce(&mut wire, 0, key, value);
+    }
+    let mut left_after = |by| -> Vec<i64> {
+        advance(&kafka, by);
+        let fetched = wire.fetch(TOPIC, 0, 0, 1 << 20).unwrap().2;
+        let headers = batches(&fetched).map(|batch| batch.unwrap().header().unwrap());
+        headers.filter(|header| header.records_count > 0).map(|header| header.base_offset).collect()
+    };
+    assert_eq!(left_after("90m"), [0, 1, 2, 3], "min.compaction.lag.ms");
+    assert_eq!(left_after("1h"), [1, 3]);
+    assert_eq!(left_after("23h"), [1, 3], "delete.retention.ms counts from the cleaning");
+    assert_eq!(left_after("1h"), [1]);
+}
+
+/// The coordinator of a group (`kind` 0) or of a transactional id (1), as node 1 knows it.
+fn coordinator(kafka: &Steered, id: &str, kind: i8) -> (i32, Wire) {
+    let request = FindCoordinatorRequest::default().with_key(text(id)).with_key_type(kind);
+    let found = until("a coordinator", || {
+        wire(kafka, 1).call(3, &request).ok().filter(|found| found.error_code == 0)
+    });
+    (found.node_id.0, wire(kafka, found.node_id.0))
+}
+
+/// Commits an offset for so many partitions, without being a member.
+fn commit(wire: &mut Wire, group: &str, partitions: i32) {
+    let offset =
+        |index| OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(1);
+    let topic = OffsetCommitRequestTopic::default().with_name(name(TOPIC));
+    let request = OffsetCommitRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_topics(vec![topic.with_partitions((0..partitions).map(offset).collect())]);
+    until("a commit", || {
+        (wire.call(8, &request).unwrap().topics[0].partitions[0].error_code == 0).then_some(())
+    });
+}
+
+/// The number of a group's offsets.
+fn committed(kafka: &Steered, group: &str) -> usize {
+    let request = OffsetFetchRequest::default().with_group_id(GroupId(text(group))).with_topics(None);
+    let fetched = until("offsets", || {
+        coordinator(kafka, group, 0).1.call(7, &request).ok().filter(|got| got.error_code == 0)
+    });
+    fetched.topics.iter().map(|topic| topic.partitions.len()).sum()
+}
+
+fn joining(group: &str, session_ms: i32) -> JoinGroupRequest {
+    // Version 0 of a subscription: the topic, and no user data.
+    let subscription = [&[0, 0, 0, 0, 0, 1, 0, 6][..], TOPIC.as_bytes(), &[0xff; 4]].concat();
+    let protocol =
+        JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(subscription.into());
+    JoinGroupRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_session_timeout_ms(session_ms)
+        .with_rebalance_timeout_ms(session_ms)
+        .with_protocol_type(text("consumer"))
+        .with_protocols(vec![protocol])
+}
+
+/// Joins an empty classic group. Returns the heartbeat of the member.
+fn join(wire: &mut Wire, group: &str, session_ms: i32) -> HeartbeatRequest {
+    let joined =
+        until("a join", || wire.call(3, &joining(group, session_ms)).ok().filter(|got| got.error_code == 0));
+    let (group, member, generation) = (GroupId(text(group)), joined.member_id, joined.generation_id);
+    let sync = SyncGroupRequest::default().with_group_id(group.clone()).with_generation_id(generation);
+    assert_eq!(wire.call(3, &sync.with_member_id(member.clone())).unwrap().error_code, 0);
+    HeartbeatRequest::default().with_group_id(group).with_member_id(member).with_generation_id(generation)
+}
+
+fn offsets_expire_unless_their_group_lives(mode: &[&str]) {
+    let kafka = start("3", mode, &["offsets.topic.num.partitions=3"]);
+    create(&kafka, NewTopic::new(TOPIC, 2, 3));
+    // Node 1 stays, because KRaft has its only controller there.
+    let mut names =
+        (0..).map(|number| format!("group-{number}")).filter(|id| coordinator(&kafka, id, 0).0 == 2);
+    let [old, new, live] = [(); 3].map(|()| names.next().unwrap());
+    let mut second = wire(&kafka, 2);
+    commit(&mut second, &old, 2);
+    commit(&mut second, &live, 2);
+    let beat = join(&mut second, &live, 30_000);
+    assert_eq!(advance(&kafka, "4d")["offsetsExpired"], 0);
+    commit(&mut second, &new, 2);
+    set(&kafka, 2, "stopped");
+    assert_eq!(committed(&kafka, &old), 2);
+    let done = advance(&kafka, "4d");
+    assert_eq!([&done["offsetsExpired"], &done["groupsDeleted"]], [2, 1]);
+    assert_eq!([&old, &new, &live].map(|group| committed(&kafka, group)), [0, 2, 2]);
+    assert_eq!(coordinator(&kafka, &live, 0).1.call(3, &beat).unwrap().error_code, 0);
+}
+
+/// A transactional producer with the requests of transactions v1, which both modes have.
+struct Transactional {
+    id: TransactionalId,
+    producer: InitProducerIdResponse,
+    coordinator: Wire,
+    sequence: i32,
+}
+
+impl Transactional {
+    fn new(kafka: &Steered, id: &str) -> Self {
+        let (mut coordinator, id) = (coordinator(kafka, id, 1).1, TransactionalId(text(id)));
+        let request = InitProducerIdRequest::default().with_transactional_id(Some(id.clone()));
+        let request = request.with_transaction_timeout_ms(600_000);
+        let producer =
+            until("an id", || coordinator.call(4, &request).ok().filter(|got| got.error_code == 0));
+        Self { id, producer, coordinator, sequence: 0 }
+    }
+
+    fn send(&mut self, leader: &mut Wire) {
+        let InitProducerIdResponse { producer_id, producer_epoch, .. } = self.producer;
+        let topic = AddPartitionsToTxnTopic::default().with_name(name(TOPIC)).with_partitions(vec![0]);
+        let request = AddPartitionsToTxnRequest::default()
+            .with_v3_and_below_transactional_id(self.id.clone())
+            .with_v3_and_below_producer_id(producer_id)
+            .with_v3_and_below_producer_epoch(producer_epoch)
+            .with_v3_and_below_topics(vec![topic]);
+        let error = until("the end of the last transaction", || {
+            let added = self.coordinator.call(3, &request).unwrap().results_by_topic_v3_and_below;
+            let error = ErrorCode(added[0].results_by_partition[0].partition_error_code);
+            (error != ErrorCode::CONCURRENT_TRANSACTIONS).then_some(error)
+        });
+        assert_eq!(error, ErrorCode::NONE);
+        let batch =
+            BatchBuilder::new(0).producer(producer_id.0, producer_epoch, self.sequence).transactional(true);
+        let request = produce_request(TOPIC, 0, record(batch, "", Some("")));
+        let sent = leader.send(9, &request.with_transactional_id(Some(self.id.clone()))).unwrap();
+        assert_eq!(leader.produced(sent).unwrap().0, ErrorCode::NONE);
+        self.sequence += 1;
+    }
+
+    fn commit(&mut self) -> ErrorCode {
+        let request = EndTxnRequest::default()
+            .with_transactional_id(self.id.clone())
+            .with_producer_id(self.producer.producer_id)
+            .with_producer_epoch(self.producer.producer_epoch)
+            .with_committed(true);
+        ErrorCode(self.coordinator.call(3, &request).unwrap().error_code)
+    }
+
+    /// The state of the id; empty if it is unknown.
+    fn state(&mut self) -> String {
+        let request = DescribeTransactionsRequest::default().with_transactional_ids(vec![self.id.clone()]);
+        self.coordinator.call(0, &request).unwrap().transaction_states[0].transaction_state.to_string()
+    }
+}
+
+fn transactions_time_out_and_idle_producers_go_on(mode: &[&str]) {
+    let kafka = start("3", mode, &[]);
+    create(&kafka, NewTopic::new(TOPIC, 1, 3));
+    let mut leader = wire(&kafka, leader(&kafka, 0));
+    let [mut open, mut idle] = ["open", "idle"].map(|id| Transactional::new(&kafka, id));
+    let idempotent =
+        until("an id", || leader.init_producer_id().ok().filter(|got| got.error_code == 0)).producer_id.0;
+    let numbered = |sequence| record(BatchBuilder::new(0).producer(idempotent, 0, sequence), "", Some(""));
+    assert_eq!(leader.produce(TOPIC, 0, numbered(0)).unwrap().0, ErrorCode::NONE);
+    idle.send(&mut leader);
+    assert_eq!(idle.commit(), ErrorCode::NONE);
+    until("the marker", || (idle.state() == "CompleteCommit").then_some(()));
+    open.send(&mut leader);
+    assert_eq!(advance(&kafka, "5m")["transactionsAborted"], 0);
+
+    let done = advance(&kafka, "7d");
+    let counts = ["transactionsAborted", "transactionalIdsExpired", "producersExpired", "segmentsDeleted"];
+    assert_eq!(counts.map(|count| &done[count]), [1, 1, 2, 1], "{done}");
+    assert_eq!([open.state(), idle.state()], ["CompleteAbort", ""]);
+    assert_eq!(open.commit(), ErrorCode::PRODUCER_FENCED);
+    assert_eq!(leader.produce(TOPIC, 0, numbered(1)).unwrap().0, ErrorCode::NONE);
+    idle.send(&mut leader);
+    let done = advance(&kafka, "5m");
+    assert_eq!(counts.map(|count| &done[count]), [0; 4], "{done}");
+    assert_eq!(idle.commit(), ErrorCode::NONE);
+}
+
+fn tokens_end_earlier(mode: &[&str]) {
+    const LOGIN: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="ann" password="a" user_ann="a";"#;
+    let kafka = start(
+        "3",
+        &[mode, &["--steer", "loopback"]].concat(),
+        &[
+            "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+            "inter.broker.listener.name=PLAINTEXT",
+            "sasl.enabled.mechanisms=PLAIN",
+            "sasl.mechanism.inter.broker.protocol=PLAIN",
+            &format!("listener.name.plaintext.plain.sasl.jaas.config={LOGIN}"),
+            "delegation.token.secret.key=secret",
+            "delegation.token.max.lifetime.ms=172800000",
+        ],
+    );
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let keys = [
+            ("security.protocol", "SASL_PLAINTEXT"),
+            ("sasl.mechanism", "PLAIN"),
+            ("sasl.jaas.config", LOGIN),
+        ];
+        let builder = Client::builder().bootstrap_servers(kafka.bootstrap());
+        let builder = keys.iter().fold(builder, |builder, (key, value)| builder.set(key, value).unwrap());
+        let admin = builder.build().unwrap().admin();
+        let renewed = admin.create_delegation_token(None, &[], None).await.unwrap();
+        admin.create_delegation_token(None, &[], None).await.unwrap();
+        for (expired, why) in [(0, "a token lasts a day"), (1, "the other one was not renewed")] {
+            assert_eq!(advance(&kafka, "20h")["tokensExpired"], expired, "{why}");
+            admin.renew_delegation_token(&renewed.hmac, None).await.unwrap();
+        }
+        let new = admin.create_delegation_token(None, &[], None).await.unwrap();
+        assert_eq!(advance(&kafka, "20h")["tokensExpired"], 1, "no renewal helps after two days");
+        let left = admin.describe_delegation_tokens(None).await.unwrap();
+        assert_eq!(left.iter().map(|token| &token.id).collect::<Vec<_>>(), [&new.id]);
+    });
+}
+
+#[test]
+fn members_stay_while_sessions_are_held() {
+    let short = [
+        "group.min.session.timeout.ms=100",
+        "group.consumer.min.session.timeout.ms=100",
+        "group.consumer.session.timeout.ms=100",
+        "group.consumer.min.heartbeat.interval.ms=10",
+        "group.consumer.heartbeat.interval.ms=10",
+    ];
+    let kafka = start("1", &[], &short);
+    assert_eq!(kafka.put("clock", json!({"sessions": "held"}))["sessions"], "held");
+    let mut wire = coordinator(&kafka, "classic", 0).1;
+    join(&mut wire, "classic", 100);
+    let newer = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(GroupId(text("newer")))
+        .with_member_id(text("member"))
+        .with_rebalance_timeout_ms(100)
+        .with_subscribed_topic_names(Some(vec![name(TOPIC)]))
+        .with_topic_partitions(Some(Vec::new()));
+    assert_eq!(wire.call(1, &newer).unwrap().error_code, 0);
+    let mut members = || {
+        let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![newer.group_id.clone()]);
+        wire.call(0, &request).unwrap().groups[0].members.len()
+    };
+    // The rebalance waits for the first member, whose session and time to join again are over.
+    let mut second = coordinator(&kafka, "classic", 0).1;
+    let sent = second.send(3, &joining("classic", 100)).unwrap();
+    assert!(!second.is_answered(Duration::from_millis(500)).unwrap());
+    assert_eq!(members(), 1);
+    kafka.put("clock", json!({"sessions": "running"}));
+    assert_eq!(second.receive::<JoinGroupRequest>(3, sent).unwrap().members.len(), 1);
+    until("the end of the session", || (members() == 0).then_some(()));
+}
+
+#[test]
+fn a_wrong_wish_changes_nothing() {
+    let kafka = Steered::start(&[]);
+    for body in
+        [json!({}), json!({"by": "-1d"}), json!({"by": "1us"}), json!({"by": "101y"}), json!({"by": 7})]
+    {
+        assert_eq!(kafka.call("POST", "clock/advance", &body).0, 400, "{body}");
+    }
+    assert_eq!(kafka.call("PUT", "clock", &json!({"sessions": "hold"})).0, 400);
+    assert_eq!(kafka.get("clock"), json!({"advanced": "0s", "advancedMs": 0, "sessions": "running"}));
+}
+
+#[test]
+#[ignore = "a time, for an optimised build on an idle machine"]
+fn a_week_passes_over_1000_segments_and_10000_offsets_in_300_ms() {
+    let times = [1, 3].map(|brokers| {
+        let kafka = Steered::start(&["--brokers", &brokers.to_string()]);
+        create(&kafka, NewTopic::new(TOPIC, 100, brokers).config("segment.ms", "1"));
+        let mut leaders: Vec<_> = (0..100).map(|partition| wire(&kafka, leader(&kafka, partition))).collect();
+        for _ in 0..10 {
+            (0..).zip(&mut leaders).for_each(|(partition, wire)| produce(wire, partition, "", Some("")));
+            // Each round needs later timestamps, to begin new segments.
+            std::thread::sleep(Duration::from_millis(2));
+        }
+        for group in (0..100).map(|number| format!("group-{number}")) {
+            commit(&mut coordinator(&kafka, &group, 0).1, &group, 100);
+        }
+        let began = Instant::now();
+        let done = advance(&kafka, "7d");
+        let took = began.elapsed();
+        println!("advance 7d with {brokers} brokers and as many replicas: {took:?}");
+        assert_eq!([&done["segmentsDeleted"], &done["offsetsExpired"]], [1000, 10_000]);
+        took
+    });
+    assert!(times.iter().all(|took| *took <= Duration::from_millis(300)), "{times:?}");
+}

@@ -436,6 +436,11 @@ impl ClassicGroup {
         }
     }
 
+    /// Whether the join timer only ends the wait for more members (`group.initial.rebalance.delay.ms`).
+    pub(in crate::group) fn is_in_initial_delay(&self) -> bool {
+        self.initial_delay.is_some()
+    }
+
     /// The join timer has expired.
     pub(super) fn join_expired(&mut self, now: Now, settings: &Settings, out: &mut Vec<Effect>) {
         if self.state != State::PreparingRebalance {

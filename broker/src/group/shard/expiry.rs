@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use protocol::ErrorCode;
+use storage::Advances;
 
 use super::super::classic::{ClassicGroup, State};
 use super::super::offsets::CommittedOffset;
@@ -13,7 +14,8 @@ use super::{Cx, Shard};
 
 impl Shard {
     /// Deletes expired offsets, and empty groups without offsets. If a write fails, the rest waits for the next round.
-    pub(super) fn expire(&mut self, cx: &mut Cx<'_>) {
+    /// Returns the numbers of deleted groups and offsets.
+    pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) -> (usize, usize) {
         let newer = self.consumers.keys().chain(self.streams.keys());
         let mut ids: Vec<Arc<str>> = self.groups.keys().chain(newer).cloned().collect();
         ids.sort_unstable();
@@ -26,25 +28,26 @@ impl Shard {
                 }
                 Err(error) => {
                     tracing::warn!(group = &*id, error = error.name(), "cannot delete expired offsets");
-                    return;
+                    break;
                 }
             }
         }
         if groups + offsets > 0 {
             tracing::info!(groups, offsets, "deleted expired offsets and empty groups");
         }
+        (groups, offsets)
     }
 
     fn expire_group(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) -> Result<(usize, bool), ErrorCode> {
         let group = self.groups.get(id);
         let consumers = self.consumers.get(id).map(|served| &served.group);
-        let mut expired = Vec::new();
+        let (mut expired, advances) = (Vec::new(), self.advances());
         let mut all = true;
         for (topic, partitions) in self.offsets.group(id).into_iter().flatten() {
             let in_use = self.uses(id, topic);
             for (partition, offset) in partitions {
                 let past = !in_use
-                    && self.is_expired(group, offset, cx.now.wall_ms)
+                    && self.is_expired(group, offset, cx.now.wall_ms, &advances)
                     && !self.offsets.has_pending(id, topic, *partition);
                 if past {
                     expired.push((topic.clone(), *partition));
@@ -64,7 +67,13 @@ impl Shard {
         Ok((expired.len(), group_goes))
     }
 
-    fn is_expired(&self, group: Option<&ClassicGroup>, offset: &CommittedOffset, wall_ms: i64) -> bool {
+    fn is_expired(
+        &self,
+        group: Option<&ClassicGroup>,
+        offset: &CommittedOffset,
+        wall_ms: i64,
+        advances: &Advances,
+    ) -> bool {
         let since_ms = match group {
             Some(group) if group.protocol_type.is_some() => match group.state() {
                 State::Empty => group.state_since_ms.unwrap_or(offset.commit_ms),
@@ -73,9 +82,10 @@ impl Shard {
             },
             _ => offset.commit_ms,
         };
+        let now_for = |since_ms| wall_ms.saturating_add(advances.older_by(since_ms));
         match offset.expire_ms {
-            Some(expire_ms) => wall_ms >= expire_ms,
-            None => wall_ms.saturating_sub(since_ms) >= self.config.offsets_retention_ms,
+            Some(expire_ms) => now_for(offset.commit_ms) >= expire_ms,
+            None => now_for(since_ms).saturating_sub(since_ms) >= self.config.offsets_retention_ms,
         }
     }
 

@@ -114,12 +114,26 @@ impl ReplicaManager {
         self.flushed_by_time.set(&replica, is_here && settings.log.flush_ms < i64::MAX);
     }
 
+    /// If a test has advanced the clock: notes which records the replica had then, and tells its log their ages.
+    pub(crate) fn note_ages(&self, partition: &Partition) {
+        let Some(ages) = self.ages.get() else { return };
+        let Ok(mut state) = partition.enter() else { return };
+        let log = &mut state.unnoticed().log;
+        let end = (log.size() > 0).then(|| (log.latest_epoch().unwrap_or(-1), log.log_end_offset()));
+        if let Some(ages) = ages.of_log((partition.topic_id, partition.name.partition), self.node_id, end) {
+            log.set_ages(ages);
+        }
+    }
+
     /// Lets requests and background tasks find a replica.
     pub(super) fn host(&self, partition: Partition) -> Arc<Partition> {
         let partition = Arc::new(partition);
         partition.begin_in(&self.active);
         self.sort_in(&partition);
+        self.note_ages(&partition);
         self.insert(&partition);
+        // An advance between these lines has not found the replica.
+        self.note_ages(&partition);
         if self.dirs[partition.log_dir()].is_offline() {
             // The directory failed after the log was opened, and before the replica was inserted.
             partition.set_offline();

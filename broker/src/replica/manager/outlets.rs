@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use uuid::Uuid;
 
 use super::ReplicaManager;
@@ -21,6 +21,14 @@ pub(crate) struct FlushRequest {
     pub(crate) up_to: i64,
 }
 
+/// A request to remove what is deleted.
+pub(crate) enum Removal {
+    /// Remove this file or folder after so many ms.
+    After(PathBuf, i64),
+    /// Remove all that waits, and tell of it.
+    AllNow(oneshot::Sender<()>),
+}
+
 /// The log directory of a replica, for a report to the controller.
 pub(crate) struct DirAssignment {
     pub(crate) topic_id: Uuid,
@@ -31,7 +39,7 @@ pub(crate) struct DirAssignment {
 /// The channels from the manager to the background tasks.
 pub(crate) struct Outlets {
     /// The folders of deleted replicas, with the `file.delete.delay.ms` of their topic.
-    pub(crate) removed: mpsc::UnboundedSender<(PathBuf, i64)>,
+    pub(crate) removed: mpsc::UnboundedSender<Removal>,
     pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
     /// At most [`FLUSH_QUEUE`] requests. A later flush covers the data of dropped requests.
     pub(crate) flushes: mpsc::Sender<FlushRequest>,
@@ -47,7 +55,7 @@ pub(crate) struct Outlets {
 
 /// The receiving ends of [`Outlets`].
 pub(crate) struct Inlets {
-    pub(crate) removed: mpsc::UnboundedReceiver<(PathBuf, i64)>,
+    pub(crate) removed: mpsc::UnboundedReceiver<Removal>,
     pub(crate) assignments: mpsc::UnboundedReceiver<DirAssignment>,
     pub(crate) flushes: mpsc::Receiver<FlushRequest>,
     pub(crate) isr_proposals: mpsc::UnboundedReceiver<IsrProposal>,
@@ -81,7 +89,14 @@ impl ReplicaManager {
     /// Tells the background task to remove a file or folder after `delay_ms`.
     pub(crate) fn remove_later(&self, path: PathBuf, delay_ms: i64) {
         // The receiver is gone only while the node stops. The next start removes the path.
-        let _ = self.outlets.removed.send((path, delay_ms));
+        let _ = self.outlets.removed.send(Removal::After(path, delay_ms));
+    }
+
+    /// Removes the files and folders whose delay has not ended yet.
+    pub(crate) async fn remove_now(&self) {
+        let (done, is_done) = oneshot::channel();
+        let _ = self.outlets.removed.send(Removal::AllNow(done));
+        let _ = is_done.await;
     }
 
     /// Asks the background task to sync everything below `up_to`. The request is dropped if too many are waiting.

@@ -1,0 +1,191 @@
+//! What a test has done to the time of a cluster. All its brokers share this, and it outlives each of them.
+//!
+//! An advance changes no clock and no stored time. It makes older what exists:
+//! - For a time that a broker has taken, such as that of a commit, the time of the advance tells what existed.
+//! - For records, each replica notes the end of its log: at the advance, or when it is opened after one.
+//!
+//! Invariant: a replica notes its end before it takes a record that was sent after an advance.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use storage::Advances;
+use storage::log::{AgeNote, LogAges};
+use uuid::Uuid;
+
+/// The time of a cluster.
+#[derive(Default)]
+pub(crate) struct Ages {
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    saved: SavedAges,
+    /// The same as in `saved`, for all logs to share.
+    advances: Advances,
+    holds_sessions: bool,
+    released: Option<Instant>,
+}
+
+/// The ages of all that a cluster has stored. They belong to a copy of its files.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SavedAges {
+    /// See [`Advances`].
+    advances: Vec<(i64, i64)>,
+    /// By topic id and partition.
+    logs: BTreeMap<u128, BTreeMap<i32, Notes>>,
+    /// The transactional ids that only an advance has made expire.
+    expired_ids: BTreeMap<String, ExpiredId>,
+    /// By how much each delegation token has been made to end earlier.
+    tokens: BTreeMap<String, i64>,
+}
+
+/// The last producer of a transactional id.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct ExpiredId {
+    pub(crate) producer_id: i64,
+    pub(crate) epoch: i16,
+    pub(crate) timeout_ms: i32,
+}
+
+/// The ends that the replicas of a partition have had.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Notes {
+    /// For each node: the sum of all advances when it last noted its end.
+    noted_at: BTreeMap<i32, i64>,
+    /// A leader epoch and a log end, and the sum of the advances that were made before the log was that long. Both rise.
+    ends: Vec<((i32, i64), i64)>,
+}
+
+impl Notes {
+    /// The replica on `node` has had these records in all advances since its last note.
+    fn note(&mut self, node: i32, end: Option<(i32, i64)>, advanced_ms: i64) {
+        let before_ms = self.noted_at.insert(node, advanced_ms).unwrap_or(0);
+        let Some(end) = end.filter(|_| before_ms < advanced_ms) else { return };
+        if !self.ends.iter().any(|known| known.0 >= end && known.1 <= before_ms) {
+            self.ends.retain(|known| known.0 > end || known.1 < before_ms);
+            self.ends.insert(self.ends.partition_point(|known| known.0 < end), (end, before_ms));
+        }
+    }
+
+    fn ages(&self, advanced_ms: i64) -> Vec<AgeNote> {
+        let note = |&((epoch, end_offset), before_ms): &((i32, i64), i64)| AgeNote {
+            epoch,
+            end_offset,
+            older_by_ms: advanced_ms.saturating_sub(before_ms),
+        };
+        self.ends.iter().map(note).collect()
+    }
+}
+
+impl Ages {
+    /// Makes all that has existed at `at_ms` older.
+    pub(crate) fn advance(&self, at_ms: i64, by_ms: i64) {
+        let state = &mut *self.state.lock();
+        let advances = &mut state.saved.advances;
+        advances.push((advances.last().map_or(at_ms, |(last_ms, _)| at_ms.max(*last_ms)), 0));
+        advances.iter_mut().for_each(|(_, sum_ms)| *sum_ms = sum_ms.saturating_add(by_ms));
+        state.advances = Advances(advances[..].into());
+    }
+
+    pub(crate) fn advances(&self) -> Advances {
+        self.state.lock().advances.clone()
+    }
+
+    /// The sum of all advances.
+    pub(crate) fn advanced_ms(&self) -> i64 {
+        self.advances().older_by(i64::MIN)
+    }
+
+    /// Notes the last leader epoch and the end of a replica, if it has records. Returns its ages, if there was an advance.
+    pub(crate) fn of_log(&self, log: (Uuid, i32), node: i32, end: Option<(i32, i64)>) -> Option<LogAges> {
+        let state = &mut *self.state.lock();
+        let &(_, advanced_ms) = state.saved.advances.first()?;
+        let notes = state.saved.logs.entry(log.0.as_u128()).or_default().entry(log.1).or_default();
+        notes.note(node, end, advanced_ms);
+        Some(LogAges { advances: state.advances.clone(), notes: notes.ages(advanced_ms) })
+    }
+
+    /// A transactional id is deleted. `last` is its producer, if that has not really been idle for so long.
+    pub(crate) fn id_expired(&self, id: &str, last: Option<ExpiredId>) {
+        let ids = &mut self.state.lock().saved.expired_ids;
+        match last {
+            Some(last) => ids.insert(id.to_owned(), last),
+            None => ids.remove(id),
+        };
+    }
+
+    pub(crate) fn expired_id(&self, id: &str) -> Option<ExpiredId> {
+        self.state.lock().saved.expired_ids.get(id).copied()
+    }
+
+    /// By how much a token has been made to end earlier.
+    pub(crate) fn token_shortened_ms(&self, id: &str) -> i64 {
+        self.state.lock().saved.tokens.get(id).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn token_shortened(&self, id: &str, by_ms: i64) {
+        self.state.lock().saved.tokens.insert(id.to_owned(), by_ms);
+    }
+
+    pub(crate) fn holds_sessions(&self) -> bool {
+        self.state.lock().holds_sessions
+    }
+
+    pub(crate) fn hold_sessions(&self, holds: bool) {
+        let mut state = self.state.lock();
+        if std::mem::replace(&mut state.holds_sessions, holds) && !holds {
+            state.released = Some(Instant::now());
+        }
+    }
+
+    /// How long a member that is late must still stay, at least. After sessions were held, it has `grace_ms` to come back.
+    pub(crate) fn spared_ms(&self, grace_ms: i64) -> Option<i64> {
+        let state = self.state.lock();
+        let passed_ms = if state.holds_sessions { 0 } else { state.released?.elapsed().as_millis() };
+        Some(grace_ms - i64::try_from(passed_ms).ok()?).filter(|left_ms| *left_ms > 0)
+    }
+
+    pub(crate) fn saved(&self) -> SavedAges {
+        self.state.lock().saved.clone()
+    }
+
+    /// Goes back to these ages. Sessions run again.
+    pub(crate) fn restore(&self, saved: SavedAges) {
+        let advances = Advances(saved.advances[..].into());
+        *self.state.lock() = State { saved, advances, ..State::default() };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_advance_counts_for_what_was_there() {
+        let ages = Ages::default();
+        ages.advance(100, 4);
+        ages.advance(200, 3);
+        assert_eq!([0, 100, 101, 200, 201].map(|at| ages.advances().older_by(at)), [7, 7, 3, 3, 0]);
+    }
+
+    #[test]
+    fn the_replica_that_knows_most_counts() {
+        let ages = Ages::default();
+        let note = |node, end| -> Vec<_> {
+            let notes = ages.of_log((Uuid::nil(), 0), node, Some((0, end))).unwrap().notes;
+            notes.iter().map(|note| (note.end_offset, note.older_by_ms)).collect()
+        };
+        ages.advance(100, 4);
+        assert_eq!(note(2, 5), [(5, 4)]);
+        assert_eq!(note(1, 10), [(10, 4)], "the leader has had more");
+        assert_eq!(note(1, 15), [(10, 4)], "these records are new");
+        ages.advance(200, 3);
+        assert_eq!(note(1, 20), [(10, 7), (20, 3)]);
+        assert_eq!(note(3, 8), [(10, 7), (20, 3)], "it was down in both advances");
+    }
+}

@@ -1,0 +1,271 @@
+//! Advances the time of a cluster, and runs the jobs that depend on it without waiting for their timers.
+
+use std::collections::{BTreeMap, HashMap};
+use std::net::Ipv4Addr;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use metadata::authorizer::Requester;
+use parking_lot::Mutex;
+use protocol::messages::ExpireDelegationTokenRequest;
+use protocol::{ErrorCode, Principal};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+use crate::blocking::blocking;
+use crate::clock::ages::{Ages, SavedAges};
+use crate::context::Context;
+use crate::controller_channel::{Origin, send};
+use crate::coordinator::{Coordinator, Cx, Shard};
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::Partition;
+use crate::server::BrokerService;
+use crate::{cleaner, clock, maintenance};
+
+/// The pause between two looks at work that a job waits for.
+const PAUSE: Duration = Duration::from_millis(1);
+/// How long a broker waits for the log starts of its leaders, which it may not reach, and for a cleaning that is under way.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// The time of a cluster whose brokers share a process.
+#[derive(Default)]
+pub struct ClusterClock {
+    ages: Arc<Ages>,
+    /// The replicas of each node, also while it is frozen or not ready.
+    nodes: Mutex<BTreeMap<i32, Weak<ReplicaManager>>>,
+}
+
+impl ClusterClock {
+    /// A broker starts. It has no replica and no group yet.
+    pub(crate) fn attach(&self, ctx: &Context) {
+        ctx.replicas.ages.get_or_init(|| self.ages.clone());
+        ctx.groups.shared.set_ages(self.ages.clone());
+        ctx.transactions.shared.ages.get_or_init(|| self.ages.clone());
+        self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
+    }
+
+    /// Makes all that exists older. What is made after the return is new. This blocks.
+    pub fn advance(&self, by_ms: i64) {
+        self.ages.advance(clock::now_ms(), by_ms);
+        let nodes: Vec<_> = self.nodes.lock().values().filter_map(Weak::upgrade).collect();
+        for replicas in nodes {
+            replicas.all().iter().for_each(|partition| replicas.note_ages(partition));
+        }
+        // All that has the millisecond of the advance counts as made before it.
+        std::thread::sleep(Duration::from_millis(1));
+    }
+
+    /// The number of advances, and their sum in ms.
+    pub fn advanced(&self) -> (usize, i64) {
+        (self.ages.advances().0.len(), self.ages.advanced_ms())
+    }
+
+    /// Whether members stay in their groups however late they are.
+    pub fn holds_sessions(&self) -> bool {
+        self.ages.holds_sessions()
+    }
+
+    /// Holds the sessions of members, or lets them run.
+    pub fn hold_sessions(&self, holds: bool) {
+        self.ages.hold_sessions(holds);
+    }
+
+    /// The ages, to be kept with a copy of the files.
+    pub fn saved(&self) -> SavedAges {
+        self.ages.saved()
+    }
+
+    /// Goes back to these ages. All nodes are down.
+    pub fn restore(&self, saved: SavedAges) {
+        self.nodes.lock().clear();
+        self.ages.restore(saved);
+    }
+}
+
+/// Work after an advance. All brokers finish one job before any begins the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AgeJob {
+    /// Leaders delete segments and forget producers.
+    Retention,
+    /// Late transactions are aborted, and unused ids are deleted.
+    Transactions,
+    /// Offsets expire. The aborts have ended those that were pending.
+    Offsets,
+    /// Followers delete segments, logs are compacted up to where the aborts allow it, and deleted files go.
+    Files,
+    /// Delegation tokens end earlier. One broker does this for all.
+    Tokens,
+}
+
+/// What the jobs have done. Only leaders count, so the numbers do not depend on the number of replicas.
+#[derive(Debug, Default)]
+pub struct AgeReport {
+    /// Segments that retention has deleted.
+    pub segments: usize,
+    /// Partitions that were compacted.
+    pub compacted: usize,
+    /// Producers that were forgotten, once for each of their partitions.
+    pub producers: usize,
+    /// Transactions that were aborted.
+    pub transactions: usize,
+    /// Transactional ids that were deleted.
+    pub transactional_ids: usize,
+    /// Committed offsets that were deleted.
+    pub offsets: usize,
+    /// Groups that were deleted.
+    pub groups: usize,
+    /// Delegation tokens that were removed.
+    pub tokens: usize,
+    /// The log starts that leaders have raised.
+    log_starts: HashMap<(Uuid, i32), i64>,
+}
+
+type Report = Arc<Mutex<AgeReport>>;
+
+impl BrokerService {
+    /// Does this broker's part of a job, on its runtime. It waits as long as a disk, a replica or the controller takes.
+    pub async fn run_age_job(self: Arc<Self>, job: AgeJob, report: Arc<Mutex<AgeReport>>) {
+        let ctx = self.ctx.clone();
+        match job {
+            AgeJob::Retention => blocking(move || age_led_logs(&ctx.replicas, &report)).await,
+            AgeJob::Transactions => {
+                let ended = in_each_shard(
+                    &ctx.transactions,
+                    |shard, cx| shard.end_aged(cx),
+                    |shard, ids| ids.iter().all(|ids| shard.has_ended(ids)),
+                );
+                for [aborted, deleted] in ended.await {
+                    let mut report = report.lock();
+                    report.transactions += aborted.len();
+                    report.transactional_ids += deleted.len();
+                }
+            }
+            AgeJob::Offsets => {
+                let expired = in_each_shard(
+                    &ctx.groups,
+                    |shard, cx| Some((shard.expire(cx), shard.written_to())),
+                    |shard, (deleted, end)| *deleted == (0, 0) || shard.has_committed(*end),
+                );
+                for ((groups, offsets), _) in expired.await {
+                    let mut report = report.lock();
+                    report.groups += groups;
+                    report.offsets += offsets;
+                }
+            }
+            AgeJob::Files => {
+                let cancel = CancellationToken::new();
+                let _ends_with_the_job = cancel.clone().drop_guard();
+                blocking(move || {
+                    age_followed_logs(&ctx, &report);
+                    let compacted = cleaner::clean_now(ctx, cancel);
+                    report.lock().compacted += compacted;
+                })
+                .await;
+                self.ctx.replicas.remove_now().await;
+            }
+            AgeJob::Tokens => age_tokens(&ctx, &report).await,
+        }
+    }
+}
+
+/// Returns the numbers of deleted segments and of forgotten producers.
+fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
+    // Another replica may have noted more.
+    replicas.note_ages(partition);
+    let producers =
+        partition.enter().map(|mut state| state.unnoticed().log.expire_producers(clock::now_ms()));
+    drop(partition.files.try_lock_for(PATIENCE));
+    (maintenance::apply_retention_to(replicas, partition), producers.unwrap_or(0))
+}
+
+fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
+    replicas.open_unopened(|| true);
+    for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| state.is_leader())) {
+        let (segments, producers) = age_log(replicas, partition);
+        report.lock().producers += producers;
+        if segments > 0
+            && let Ok(log_start) = partition.enter().map(|state| state.log.log_start_offset())
+        {
+            partition.waiters.tell_followers();
+            let mut report = report.lock();
+            report.segments += segments;
+            report.log_starts.insert((partition.topic_id, partition.name.partition), log_start);
+        }
+    }
+}
+
+/// A follower may not know yet that its last records are committed. It would keep them, and show them if it leads next.
+fn age_followed_logs(ctx: &Context, report: &Report) {
+    let (replicas, deadline) = (&ctx.replicas, Instant::now() + PATIENCE);
+    for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| !state.is_leader())) {
+        let wanted = report.lock().log_starts.get(&(partition.topic_id, partition.name.partition)).copied();
+        let is_behind = |start| {
+            partition.enter().is_ok_and(|state| {
+                state.isr.contains(&ctx.config.node_id) && state.log.log_start_offset() < start
+            })
+        };
+        while wanted.is_some_and(is_behind) && Instant::now() < deadline {
+            std::thread::sleep(PAUSE);
+        }
+        age_log(replicas, partition);
+    }
+}
+
+/// Begins work in each shard as soon as it can, and waits until all of it `is_done`. If a shard moves, the next coordinator
+/// does the work after its load.
+async fn in_each_shard<S: Shard, T>(
+    coordinator: &Coordinator<S>,
+    begin: impl Fn(&mut S, &mut Cx<'_, S::Response>) -> Option<T>,
+    is_done: impl Fn(&S, &T) -> bool,
+) -> Vec<T> {
+    let (mut left, mut done): (Vec<_>, _) =
+        (coordinator.cells().into_iter().map(|cell| (cell, None)).collect(), Vec::new());
+    loop {
+        left.retain_mut(|(cell, begun)| {
+            let looked = coordinator.with(cell, |shard, cx| {
+                *begun = begun.take().or_else(|| begin(shard, cx));
+                (begun.as_ref().is_some_and(|begun| is_done(shard, begun)), None)
+            });
+            let is_over = matches!(looked, Ok((true, _)) | Err(ErrorCode::NOT_COORDINATOR));
+            done.extend(begun.take_if(|_| is_over));
+            !is_over
+        });
+        if left.is_empty() {
+            return done;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// A token does not say when it was last renewed, so its end moves in the metadata, as if its owner had asked for that.
+async fn age_tokens(ctx: &Context, report: &Report) {
+    let (Some(ages), Some(tokens)) = (ctx.replicas.ages.get(), &ctx.tokens) else { return };
+    let image = ctx.metadata.image();
+    for token in image.tokens.values() {
+        let (id, older_by) = (&token.token_id, ages.advances().older_by(token.issue_timestamp));
+        let earlier_by = older_by.saturating_sub(ages.token_shortened_ms(id));
+        let Some(owner) = Principal::parse(&token.owner).filter(|_| earlier_by > 0) else { continue };
+        let ends_ms = token.expiration_timestamp.saturating_sub(earlier_by);
+        let left_ms =
+            ends_ms.min(token.max_timestamp.saturating_sub(older_by)).saturating_sub(clock::now_ms());
+        let request = ExpireDelegationTokenRequest::default()
+            .with_hmac(tokens.settings().hmac(id).into())
+            .with_expiry_time_period_ms(if left_ms > 0 { left_ms } else { -1 });
+        let owner =
+            Origin::Client(Requester { principal: Arc::new(owner), host: Ipv4Addr::LOCALHOST.into() });
+        loop {
+            if let Ok((response, offset)) = send(&*ctx.controller, owner.clone(), 2, "clock", &request).await
+                && !matches!(
+                    ErrorCode(response.error_code),
+                    ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT
+                )
+            {
+                ages.token_shortened(id, older_by);
+                report.lock().tokens += usize::from(response.error_code == 0 && left_ms <= 0);
+                ctx.metadata.wait_for(offset).await;
+                break;
+            }
+            tokio::time::sleep(PATIENCE / 10).await;
+        }
+    }
+}
