@@ -73,6 +73,10 @@ pub(crate) fn clean_now(ctx: Arc<Context>, cancel: CancellationToken) -> usize {
     });
     let (cleaner, mut led) = (Cleaner::new(ctx, cancel), 0);
     for partition in logs {
+        // A directory that is slow would be left out.
+        while partition.is_stalled() && !partition.is_offline() && !cleaner.cancel.is_cancelled() {
+            std::thread::sleep(SHORTEST_PAUSE);
+        }
         let Some((mut cleanable, view)) = cleanable(&cleaner.ctx, &partition) else { continue };
         if !cleanable.is_due() {
             if cleanable.clean_bytes == 0 || cleanable.first_dirty_offset > cleanable.first_uncleanable_offset

@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use storage::DoomedFiles;
 use storage::dirs::{Checkpoint, remove_dir};
 use tokio::sync::mpsc;
@@ -22,7 +23,7 @@ use crate::blocking::blocking;
 use crate::clock::{self, millis};
 use crate::context::Context;
 use crate::replica::manager::{FlushRequest, Removal, ReplicaManager};
-use crate::replica::partition::Partition;
+use crate::replica::partition::{Locked, Partition};
 
 /// The longest time that the task waits for one piece of work before it continues with the next.
 const TURN: Duration = Duration::from_secs(30);
@@ -217,19 +218,30 @@ fn forget_producers(replicas: &ReplicaManager) {
 
 /// Removes old segments of every log.
 fn apply_retention(replicas: &ReplicaManager) {
-    for partition in replicas.all() {
-        apply_retention_to(replicas, &partition);
-    }
+    replicas.all().iter().for_each(|partition| apply_retention_to(replicas, partition));
 }
 
 /// Removes the old segments of a log, unless it is being compacted. Also frees memory that idle readers have left.
-/// Returns the number of removed segments.
-pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) -> usize {
+pub(crate) fn apply_retention_to(replicas: &ReplicaManager, partition: &Partition) {
+    if partition.is_offline() {
+        return;
+    }
+    let files = partition.files.try_lock();
+    if let Some(state) = partition.try_enter() {
+        apply_retention_locked(replicas, partition, files, state);
+    }
+}
+
+/// The same with the locks taken. Returns the number of removed segments.
+pub(crate) fn apply_retention_locked(
+    replicas: &ReplicaManager,
+    partition: &Partition,
+    files: Option<MutexGuard<'_, ()>>,
+    mut state: Locked<'_>,
+) -> usize {
     if partition.is_offline() || partition.is_deleted() {
         return 0;
     }
-    let files = partition.files.try_lock();
-    let Some(mut state) = partition.try_enter() else { return 0 };
     let (delay_ms, log_start) = (state.settings.log.file_delete_delay_ms, state.log.log_start_offset());
     let (is_idle, first_segment) = (state.is_idle(), state.log.first_segment_base_offset());
     let log = &mut state.unnoticed().log;

@@ -172,10 +172,11 @@ impl BrokerService {
 fn age_log(replicas: &ReplicaManager, partition: &Partition) -> (usize, usize) {
     // Another replica may have noted more.
     replicas.note_ages(partition);
-    let producers =
-        partition.enter().map(|mut state| state.unnoticed().log.expire_producers(clock::now_ms()));
-    drop(partition.files.try_lock_for(PATIENCE));
-    (maintenance::apply_retention_to(replicas, partition), producers.unwrap_or(0))
+    let files = partition.files.try_lock_for(PATIENCE);
+    // The timers leave out a directory that is slow. This work has no later turn, so it waits.
+    let Ok(mut state) = partition.enter() else { return (0, 0) };
+    let producers = state.unnoticed().log.expire_producers(clock::now_ms());
+    (maintenance::apply_retention_locked(replicas, partition, files, state), producers)
 }
 
 fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
