@@ -8,6 +8,7 @@ pub mod reads;
 pub mod refusals;
 pub mod selector;
 mod replicas;
+mod clock;
 
 use std::sync::Arc;
 
@@ -16,6 +17,8 @@ use net::tasks::Tasks;
 use net::{Bounds, Listener};
 
 use crate::faults::Faults;
+pub use self::clock::{AgeJob, AgeReport, ClusterClock};
+pub use crate::clock::ages::SavedAges;
 use crate::metadata_cache::MetadataCache;
 use crate::server::BrokerService;
 
@@ -33,6 +36,9 @@ pub trait Front: Send + Sync {
         bounds: Arc<Bounds>,
         tasks: &Tasks,
     );
+
+    /// The time that the brokers of the cluster share.
+    fn clock(&self) -> Option<Arc<ClusterClock>>;
 }
 
 impl BrokerService {
