@@ -143,14 +143,16 @@ impl BrokerService {
             AgeJob::Offsets => {
                 let expired = in_each_shard(
                     &ctx.groups,
-                    |shard, cx| Some((shard.expire(cx), shard.written_to())),
-                    |shard, (deleted, end)| *deleted == (0, 0) || shard.has_committed(*end),
+                    |shard, cx| {
+                        let (groups, offsets, is_all) = shard.expire(cx);
+                        let mut report = report.lock();
+                        report.groups += groups;
+                        report.offsets += offsets;
+                        is_all.then(|| (groups + offsets > 0).then(|| shard.written_to()))
+                    },
+                    |shard, end| end.is_none_or(|end| shard.has_committed(end)),
                 );
-                for ((groups, offsets), _) in expired.await {
-                    let mut report = report.lock();
-                    report.groups += groups;
-                    report.offsets += offsets;
-                }
+                expired.await;
             }
             AgeJob::Files => {
                 let cancel = CancellationToken::new();
@@ -234,7 +236,9 @@ async fn in_each_shard<S: Shard, T>(
         if left.is_empty() {
             return done;
         }
-        tokio::time::sleep(PAUSE).await;
+        // Work that could not begin may have failed with a warning.
+        let has_begun = left.iter().all(|(_, begun)| begun.is_some());
+        tokio::time::sleep(if has_begun { PAUSE } else { 50 * PAUSE }).await;
     }
 }
 

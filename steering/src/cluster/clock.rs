@@ -18,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use utoipa::ToSchema;
 
 use super::Cluster;
+use super::node_state::NodeState;
 use super::route::{NoParameters, Route};
 use crate::duration::Span;
 use crate::problem::Problem;
@@ -162,7 +163,15 @@ impl Cluster {
     /// Runs the jobs that a node may have missed while it was down or frozen. Otherwise they would wait for their timers.
     pub(super) async fn catch_up_with_clock(&self) {
         if self.clock.of_brokers.advanced().0 > 0 {
-            let deadline = Instant::now() + SHORT_PATIENCE;
+            // Only a leader knows which records are committed, and may be deleted.
+            let is_up = |node: &i32| self.slot(*node).is_ok_and(|slot| slot.state() == NodeState::Running);
+            let has_leaders = |image: &MetadataImage| {
+                let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
+                partitions.all(|partition| partition.leader >= 0 || !partition.isr.iter().any(is_up))
+            };
+            let led = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
+            let _ = tokio::time::timeout(SHORT_PATIENCE, led).await;
+            let deadline = Instant::now() + 2 * SHORT_PATIENCE;
             if let Ok(_jobs) = timeout_at(deadline, self.clock.turn.lock()).await {
                 // The node runs, even if the jobs wait for another one.
                 let _ = self.run_age_jobs(deadline).await;

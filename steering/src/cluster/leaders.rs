@@ -295,14 +295,9 @@ impl Cluster {
         let image = self.image_now();
         for slot in &self.slots {
             let mut all = slot.faults.kept_out.lock();
-            let was_out = all.insert(key, nodes.to_vec()).is_some_and(|before| before.contains(&slot.id()));
+            all.insert(key, nodes.to_vec());
             let exists = |topic: Uuid| image.as_ref().is_none_or(|image| image.topics.by_id(topic).is_some());
             all.retain(|(topic, _), nodes| !nodes.is_empty() && exists(*topic));
-            drop(all);
-            if was_out && !nodes.contains(&slot.id()) {
-                // Otherwise it would wait for up to `replica.fetch.backoff.ms`.
-                drop(on_node(slot, move |broker| async move { broker.follow_at_once(key.0, key.1) }));
-            }
         }
     }
 
@@ -319,7 +314,15 @@ impl Cluster {
             let isr = image.topics.partition(key.0, key.1).map_or(members, |state| &state.isr);
             Some(members.iter().copied().filter(|id| !isr.contains(id)).collect::<Vec<_>>())
         };
-        if until(|| async { missing().filter(Vec::is_empty) }).await.is_none() {
+        let joined = until(|| async {
+            let missing = missing()?;
+            for slot in self.slots.iter().filter(|slot| missing.contains(&slot.id())) {
+                // A replica joins with a fetch, and its next one may be a second away.
+                on_node(slot, move |broker| async move { broker.follow_at_once(key.0, key.1) }).await;
+            }
+            missing.is_empty().then_some(())
+        });
+        if joined.await.is_none() {
             let what = format!("the nodes {:?} are not in the ISR", missing().ok_or_else(no_controller)?);
             return Err(late(&what, "They need a running leader, a link to it, and a disk that keeps up"));
         }

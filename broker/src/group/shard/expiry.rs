@@ -14,8 +14,8 @@ use super::{Cx, Shard};
 
 impl Shard {
     /// Deletes expired offsets, and empty groups without offsets. If a write fails, the rest waits for the next round.
-    /// Returns the numbers of deleted groups and offsets.
-    pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) -> (usize, usize) {
+    /// Returns the numbers of deleted groups and offsets, and whether that was all.
+    pub(crate) fn expire(&mut self, cx: &mut Cx<'_>) -> (usize, usize, bool) {
         let newer = self.consumers.keys().chain(self.streams.keys());
         let mut ids: Vec<Arc<str>> = self.groups.keys().chain(newer).cloned().collect();
         ids.sort_unstable();
@@ -28,14 +28,14 @@ impl Shard {
                 }
                 Err(error) => {
                     tracing::warn!(group = &*id, error = error.name(), "cannot delete expired offsets");
-                    break;
+                    return (groups, offsets, false);
                 }
             }
         }
         if groups + offsets > 0 {
             tracing::info!(groups, offsets, "deleted expired offsets and empty groups");
         }
-        (groups, offsets)
+        (groups, offsets, true)
     }
 
     fn expire_group(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) -> Result<(usize, bool), ErrorCode> {
