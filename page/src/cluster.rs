@@ -1,17 +1,22 @@
 //! The state of the cluster as JSON.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
-use client::{Admin, Client, Each, GroupDescription, GroupListing, Node, OffsetAt, Topic, TopicPartition};
+use client::{
+    Admin, Client, Each, GroupDescription, GroupListing, Node, OffsetAt, Received, Topic, TopicPartition,
+};
 use futures_util::future::join_all;
 use serde::Serialize;
 
+use crate::reader::Reader;
 use crate::timeline::Event;
 
 /// Members and lag are only read for this many groups, so that a look at a large cluster stays cheap.
 const GROUPS: usize = 200;
 /// Ends of partitions are only read for this many partitions.
 const PARTITIONS: usize = 10_000;
+/// Records are only counted in this many offsets. They must be read for that, since markers and gaps take offsets too.
+const COUNTED: i64 = 10_000;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -40,6 +45,8 @@ struct TopicView {
     /// Tells a topic from an earlier one with its name.
     id: String,
     is_internal: bool,
+    /// `None`: not counted.
+    records: Option<usize>,
     partitions: Vec<PartitionView>,
 }
 
@@ -108,7 +115,9 @@ pub(crate) async fn look(client: Client, events: Vec<Event>) -> client::Result<C
     let mut brokers: Vec<BrokerView> = cluster.nodes.iter().map(|node| broker(node, false)).collect();
     brokers.extend(cluster.fenced.iter().map(|node| broker(node, true)));
     brokers.sort_by_key(|broker| broker.id);
-    let topics = topics.into_iter().map(|topic| topic_view(topic, &starts, &ends)).collect();
+    let mut topics: Vec<_> = topics.into_iter().map(|topic| topic_view(topic, &starts, &ends)).collect();
+    // A client may be allowed to describe a topic, but not to read it.
+    let _ = count_records(&client, &mut topics).await;
     Ok(ClusterView {
         cluster_id: cluster.cluster_id,
         controller: cluster.controller,
@@ -145,8 +154,33 @@ fn topic_view(topic: Topic, starts: &Offsets, ends: &Offsets) -> TopicView {
             end: ends.get(&name).copied(),
         }
     });
-    let id = topic.id.to_string();
-    TopicView { partitions: partitions.collect(), is_internal: topic.is_internal, name: topic.name, id }
+    let (id, partitions) = (topic.id.to_string(), partitions.collect());
+    TopicView { partitions, is_internal: topic.is_internal, name: topic.name, id, records: None }
+}
+
+/// Counts the records of users' topics, as far as [`COUNTED`] allows.
+async fn count_records(client: &Client, topics: &mut [TopicView]) -> client::Result<()> {
+    let (mut wanted, mut left) = (BTreeMap::new(), COUNTED);
+    for topic in topics.iter().filter(|topic| !topic.is_internal) {
+        let range =
+            |p: &PartitionView| Some((TopicPartition::new(&topic.name, p.partition), p.start?..p.end?));
+        let Some(ranges) = topic.partitions.iter().map(range).collect::<Option<Vec<_>>>() else { continue };
+        let offsets =
+            ranges.iter().map(|(_, range)| (range.end - range.start).max(0)).fold(0, i64::saturating_add);
+        if offsets <= left {
+            left -= offsets;
+            wanted.extend(ranges);
+        }
+    }
+    let (mut reader, mut counts) = (Reader::new(client, wanted)?, HashMap::new());
+    let mut count = |record: Received| *counts.entry(record.topic).or_insert(0) += 1;
+    reader.read(|records| records.into_iter().for_each(&mut count)).await?;
+    for topic in topics {
+        let is_read =
+            topic.partitions.iter().all(|p| reader.has_read(&TopicPartition::new(&topic.name, p.partition)));
+        topic.records = is_read.then(|| counts.get(topic.name.as_str()).copied().unwrap_or(0));
+    }
+    Ok(())
 }
 
 async fn group_view(admin: &Admin, group: GroupListing, is_read: bool, ends: &Offsets) -> GroupView {

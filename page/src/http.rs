@@ -1,4 +1,4 @@
-//! The HTTP side: three paths, only to be read.
+//! The HTTP side: the files of the page and two paths with data, only to be read.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,15 +13,32 @@ use serde::Serialize;
 
 use crate::{Page, cluster, records};
 
-const INDEX: &str = include_str!("index.html");
-
 const HTML: &str = "text/html; charset=utf-8";
+const SCRIPT: &str = "text/javascript; charset=utf-8";
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// Everything that the page needs is in its own file, and its data comes from here.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; connect-src 'self'; \
-                      img-src data:; frame-ancestors 'none'; base-uri 'none'; form-action 'none'";
+/// The path, the content type and the text of each file.
+const FILES: [(&str, &str, &str); 14] = [
+    ("/", HTML, include_str!("../web/index.html")),
+    ("/page/icon.svg", "image/svg+xml", include_str!("../web/icon.svg")),
+    ("/page/page.css", "text/css; charset=utf-8", include_str!("../web/page.css")),
+    ("/page/api.js", SCRIPT, include_str!("../web/api.js")),
+    ("/page/as-client.js", SCRIPT, include_str!("../web/as-client.js")),
+    ("/page/dom.js", SCRIPT, include_str!("../web/dom.js")),
+    ("/page/format.js", SCRIPT, include_str!("../web/format.js")),
+    ("/page/groups.js", SCRIPT, include_str!("../web/groups.js")),
+    ("/page/journal.js", SCRIPT, include_str!("../web/journal.js")),
+    ("/page/main.js", SCRIPT, include_str!("../web/main.js")),
+    ("/page/nodes.js", SCRIPT, include_str!("../web/nodes.js")),
+    ("/page/records.js", SCRIPT, include_str!("../web/records.js")),
+    ("/page/state.js", SCRIPT, include_str!("../web/state.js")),
+    ("/page/topics.js", SCRIPT, include_str!("../web/topics.js")),
+];
+
+/// Only these files run, and they cannot turn text into markup.
+const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; img-src 'self'; \
+                      frame-ancestors 'none'; base-uri 'none'; form-action 'none'; require-trusted-types-for 'script'";
 const FIXED_HEADERS: [(&str, &str); 4] = [
     ("cache-control", "no-store"),
     ("content-security-policy", POLICY),
@@ -44,7 +61,6 @@ pub async fn answer(
         return response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
     }
     match request.uri().path() {
-        "/" => response(StatusCode::OK, HTML, INDEX),
         "/cluster.json" => {
             let events = page.timeline.lock().events();
             match page.client(reached) {
@@ -63,7 +79,14 @@ pub async fn answer(
                 Err(error) => failed(&error),
             },
         },
-        _ => response(StatusCode::NOT_FOUND, TEXT, "the paths are /, /cluster.json and /records.json\n"),
+        path => match FILES.iter().find(|(known, ..)| *known == path) {
+            Some((_, content_type, text)) => response(StatusCode::OK, content_type, *text),
+            None => response(
+                StatusCode::NOT_FOUND,
+                TEXT,
+                "the paths are /, /cluster.json, /records.json and /v1/...\n",
+            ),
+        },
     }
 }
 

@@ -1,19 +1,20 @@
 //! A page that shows a cluster to a browser, at the address that clients use.
 //!
 //! ```text
-//!   GET /                  the page, one file
+//!   GET /  and  /page/...  the files in `web/`; their scripts look and steer through /v1, which is not served here
 //!   GET /cluster.json      brokers, topics, groups with their lag, and the newest events
 //!   GET /records.json      the newest records of a topic, then those after them as they arrive
 //! ```
 //!
-//! The page reads the cluster like any other client, over the network. Only the events come from the node itself, since no
-//! client can ask for them. Nothing here changes the cluster.
+//! The last two read the cluster like any other client, over the network, so the page falls back on them if `/v1` refuses its
+//! visitor. Only the events come from the node itself, since no client can ask for them. Nothing here changes the cluster.
 //!
 //! Invariants: a page of another site can neither load this one in a frame nor read the data. Without visitors, nothing is
 //! asked and nothing is kept but the newest events.
 
 mod cluster;
 mod http;
+mod reader;
 mod records;
 mod timeline;
 

@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use client::{Client, Consumer, OffsetAt, Received, TopicPartition};
+use client::{Client, OffsetAt, Received, TopicPartition};
 use serde::Serialize;
 
+use crate::reader::Reader;
+
 /// The number of records that a first look shows.
-const NEWEST: i64 = 25;
-/// The offsets that it takes from each partition at least. The last one may be the marker of a transaction.
-const NEWEST_OF_EACH: i64 = 2;
+const NEWEST: usize = 25;
+/// The offsets that it reads of each partition. All of the newest records may lie in one, each followed by a marker.
+const NEWEST_OF_EACH: i64 = 2 * NEWEST as i64;
 /// An answer is full with this many records. A visitor who is further behind goes on with the newest ones.
 const MOST: usize = 500;
 /// How long a browser waits for new records at most.
 const NEWS_WAIT: Duration = Duration::from_secs(20);
-/// How long a look waits for records that are there already.
-const FIRST_WAIT: Duration = Duration::from_millis(200);
 /// Longer texts are cut off.
 const TEXT_BYTES: usize = 4096;
 /// More headers of a record are only counted.
@@ -46,29 +46,26 @@ pub(crate) async fn look(
     topic: String,
     from: Option<BTreeMap<i32, i64>>,
 ) -> client::Result<RecordsView> {
-    let wait = if from.is_some() { NEWS_WAIT } else { FIRST_WAIT };
+    let (is_first, most) = (from.is_none(), if from.is_none() { NEWEST } else { MOST });
     let ranges = ranges(&client, &topic).await?;
     let mut next = from.unwrap_or_default();
     let moved = beginnings(&ranges, &next);
     next.extend(moved);
-    let mut consumer = client.consumer()?.without_sessions();
-    consumer.assign(next.keys().map(|partition| TopicPartition::new(&topic, *partition)));
-    for (partition, offset) in &next {
-        consumer.seek((topic.as_str(), *partition), *offset)?;
-    }
-    let mut records: Vec<Received> = consumer.poll(wait).await?;
-    // Each broker answers for itself.
-    while !records.is_empty() && records.len() < MOST && is_behind(&consumer, &topic, &ranges) {
-        let more = consumer.poll(FIRST_WAIT).await?;
-        if more.is_empty() {
-            break;
-        }
+    let wanted = next.iter().map(|(partition, at)| {
+        (TopicPartition::new(&topic, *partition), *at..ranges.get(partition).map_or(*at, |range| range.end))
+    });
+    let mut reader = Reader::new(&client, wanted.collect())?;
+    let mut records: Vec<Received> = Vec::new();
+    let mut keep = |records: &mut Vec<Received>, more: Vec<Received>| {
+        next.extend(more.iter().map(|record| (record.partition, record.offset + 1)));
         records.extend(more);
+        records.sort_by_key(|record| (record.timestamp, record.partition, record.offset));
+        records.drain(..records.len().saturating_sub(most));
+    };
+    reader.read(|more| keep(&mut records, more)).await?;
+    if records.is_empty() && !is_first {
+        keep(&mut records, reader.consumer.poll(NEWS_WAIT).await?);
     }
-    for record in &records {
-        next.insert(record.partition, record.offset + 1);
-    }
-    records.sort_by_key(|record| (record.timestamp, record.partition, record.offset));
     Ok(RecordsView { records: records.iter().map(record_view).collect(), next })
 }
 
@@ -99,23 +96,17 @@ async fn ranges(client: &Client, topic: &str) -> client::Result<Ranges> {
 
 /// Where a look begins in each partition: where the visitor is, or at the newest records if that is far behind or nowhere.
 fn beginnings(ranges: &Ranges, from: &BTreeMap<i32, i64>) -> BTreeMap<i32, i64> {
-    let each = (NEWEST / ranges.len().max(1) as i64).max(NEWEST_OF_EACH);
     let known = |partition: &i32, range: &Range<i64>| {
         from.get(partition).copied().filter(|at| (range.start..=range.end).contains(at))
     };
     let behind = ranges.iter().filter_map(|(partition, range)| Some(range.end - known(partition, range)?));
     let is_late = behind.fold(0, i64::saturating_add) > MOST as i64;
     let beginnings = ranges.iter().map(|(partition, range)| {
-        let newest = (range.end - each).max(range.start);
+        let newest = (range.end - NEWEST_OF_EACH).max(range.start);
         let at = known(partition, range).unwrap_or(newest);
         (*partition, if is_late { at.max(newest) } else { at })
     });
     beginnings.collect()
-}
-
-fn is_behind(consumer: &Consumer, topic: &str, ranges: &Ranges) -> bool {
-    let mut ranges = ranges.iter();
-    ranges.any(|(partition, range)| consumer.position((topic, *partition)).is_some_and(|at| at < range.end))
 }
 
 fn record_view(record: &Received) -> RecordView {
@@ -159,9 +150,9 @@ mod tests {
     }
 
     #[test]
-    fn a_first_look_reaches_behind_the_marker_of_a_transaction() {
-        assert_eq!(begin(&[100], &[]), [75]);
-        assert_eq!(begin(&[10; 30], &[]), [8; 30]);
+    fn a_first_look_reads_enough_of_each_partition() {
+        assert_eq!(begin(&[100], &[]), [50]);
+        assert_eq!(begin(&[10; 30], &[]), [0; 30]);
     }
 
     #[test]
@@ -173,7 +164,7 @@ mod tests {
     #[test]
     fn a_visitor_stays_with_the_newest_records() {
         assert_eq!(begin(&[400, 7], &[3, 7]), [3, 7]);
-        assert_eq!(begin(&[300_000, 7], &[3, 7]), [299_988, 7]);
+        assert_eq!(begin(&[300_000, 7], &[3, 7]), [299_950, 7]);
         assert_eq!(begin(&[5, 1], &[5]), [5, 0], "a new partition");
         assert_eq!(begin(&[1], &[50]), [0], "a new topic with the same name");
     }

@@ -14,6 +14,8 @@ use crate::process::dying_with_the_test;
 
 /// Time between two looks at a page.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
+/// The field in which WebDriver names an element.
+const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
 /// A browser with one page.
 pub struct Browser {
@@ -51,15 +53,48 @@ impl Browser {
 
     /// Waits until the page shows this text, and returns how long that took.
     pub fn wait_for(&self, text: &str) -> Duration {
+        self.wait(&format!("the page does not show {text:?}"), || self.text().contains(text))
+    }
+
+    /// Waits until an expression of JavaScript is true.
+    pub fn wait_until(&self, condition: &str) {
+        self.wait(&format!("{condition} is not true"), || self.run(&format!("return {condition}")) == true);
+    }
+
+    /// Clicks the first element that matches a selector of CSS, as soon as a user could.
+    pub fn click(&self, selector: &str) {
+        self.act(selector, "click", &json!({}));
+    }
+
+    /// Types into the first element that matches a selector of CSS. A line feed is the key Enter.
+    pub fn type_into(&self, selector: &str, text: &str) {
+        self.act(selector, "value", &json!({"text": text}));
+    }
+
+    /// What the browser has complained of: errors of scripts, and breaches of the content security policy. Failed requests are
+    /// left out.
+    pub fn complaints(&self) -> Vec<Value> {
+        let log = self.ask("POST", &self.path("se/log"), &json!({"type": "browser"}));
+        let entries = log.as_array().unwrap_or_else(|| panic!("no log: {log}")).iter();
+        entries.filter(|entry| entry["source"] != "network").cloned().collect()
+    }
+
+    fn act(&self, selector: &str, action: &str, body: &Value) {
+        self.wait(&format!("{selector} cannot be used"), || {
+            let found =
+                self.ask("POST", &self.path("element"), &json!({"using": "css selector", "value": selector}));
+            let path = |id| self.path(&format!("element/{id}/{action}"));
+            found[ELEMENT].as_str().is_some_and(|id| self.ask("POST", &path(id), body).is_null())
+        });
+    }
+
+    fn wait(&self, otherwise: &str, is_done: impl Fn() -> bool) -> Duration {
         let began = Instant::now();
-        loop {
-            let shown = self.text();
-            if shown.contains(text) {
-                return began.elapsed();
-            }
-            assert!(began.elapsed() < PATIENCE, "the page does not show {text:?}, but:\n{shown}");
+        while !is_done() {
+            assert!(began.elapsed() < PATIENCE, "{otherwise}. The page shows:\n{}", self.text());
             std::thread::sleep(LOOK_AGAIN);
         }
+        began.elapsed()
     }
 
     /// All text that the page shows.

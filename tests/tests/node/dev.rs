@@ -5,7 +5,6 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Instant;
 
-use minikafka_tests::browser::Browser;
 use minikafka_tests::node::{PATIENCE, Target};
 use minikafka_tests::output::Output;
 use minikafka_tests::process::dying_with_the_test;
@@ -201,36 +200,16 @@ fn three_brokers_serve_at_once() {
     dev.stop();
 }
 
-/// A browser gets a page at the address that clients use, and Kafka's clients are served there as always.
+/// A browser gets a page at the address that clients use. The tests in a real browser are among those of steering.
 #[test]
-fn a_browser_sees_the_cluster() {
+fn the_page_is_only_for_its_own_site() {
     if Target::from_env() == Target::Apache {
         return;
     }
-    let dev = Dev::start(&["--brokers", "2"], &[]);
+    let dev = Dev::start(&[], &[]);
     let brokers = dev.brokers();
-    let connect = |broker: &String| Wire::connect(broker).expect("a connection");
-    connect(&brokers[0]).create_topic("orders", 1).expect("an answer");
-    let produce = |value: &str| {
-        let accepts = |broker| connect(broker).produce("orders", 0, batch(&[value])).expect("an answer").0;
-        assert!(brokers.iter().any(|broker| accepts(broker) == ErrorCode::NONE), "one of them leads");
-    };
-    produce("the first <b>record</b>");
-    let browser = Browser::open(&format!("http://{}/#orders", brokers[1]), (1200, 900));
-    for text in [
-        "the first <b>record</b>",
-        "Topic orders was created",
-        "1 records",
-        &brokers[0].replace("127.0.0.1", "localhost"),
-    ] {
-        browser.wait_for(text);
-    }
-    browser.run("document.querySelector('button').focus()");
-    produce("the second record");
-    println!("a new record is on the page after {:?}", browser.wait_for("the second record"));
-    browser.wait_for("2 records");
-    assert_eq!(browser.run("return document.activeElement.tagName"), "BUTTON", "the focus stays");
-
+    let own = exchange(&brokers[0], b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    assert!(own.expect("an answer").body.contains("<title>minikafka</title>"));
     let foreign =
         exchange(&brokers[0], b"GET /cluster.json HTTP/1.1\r\nHost: a.example\r\nConnection: close\r\n\r\n");
     assert_eq!(foreign.expect("an answer").status, 403, "another site gets nothing");

@@ -1,1 +1,146 @@
-//! To be written.
+//! The page in a real browser, and the two paths that show what a client sees.
+
+use client::{Client, Record};
+use minikafka_tests::browser::Browser;
+use minikafka_tests::scrape::exchange;
+use minikafka_tests::steered::Steered;
+use serde_json::{Value, json};
+
+fn open(kafka: &Steered, node: i64, place: &str) -> Browser {
+    Browser::open(&format!("http://{}/#{place}", kafka.address(node)), (1200, 900))
+}
+
+/// Writes each value to partition 0 of `orders`, in a transaction of its own. That of "regretted" is aborted.
+fn transact(kafka: &Steered, values: &[&str]) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let written: client::Result<()> = runtime.block_on(Box::pin(async {
+        let client = Client::builder().bootstrap_servers(kafka.bootstrap()).client_id("till");
+        let producer = client.transactional_id("till").build()?.producer()?;
+        producer.init_transactions().await?;
+        for value in values {
+            producer.begin()?;
+            producer.send(Record::to("orders").partition(0).value(value)).await?.await?;
+            if *value == "regretted" { producer.abort().await? } else { producer.commit().await? }
+        }
+        Ok(())
+    }));
+    written.unwrap();
+}
+
+#[test]
+fn a_visitor_reads_and_writes_records() {
+    let kafka = Steered::start(&[]);
+    let browser = open(&kafka, 1, "");
+    browser.click("#new-topic");
+    browser.type_into("#new-configs", "retention.ms=soon");
+    browser.type_into("#new-name", "orders\n");
+    browser.wait_until("document.querySelector('[role=alert]').innerText.includes('soon')");
+    browser.run("document.querySelector('#new-configs').value = 'retention.ms=-1'");
+    browser.type_into("#new-name", "\n");
+    browser.wait_for("No records here.");
+    assert_eq!(kafka.get("topics/orders")["configs"], json!({"retention.ms": "-1"}));
+
+    // What is typed into a form outlives the refreshes that show other records.
+    browser.click("#produce");
+    browser.type_into("#new-value", r#"{"id":12345678901234567890,"#);
+    let mut records: Vec<Value> =
+        (0..60).map(|number| json!({"value": format!("order {number}.")})).collect();
+    records.push(json!({"key": "<b>key</b>", "valueBase64": "AP8Q"}));
+    kafka.post("topics/orders/records", records.into());
+    transact(&kafka, &["regretted"]);
+    for text in ["<b>key</b>", "00 ff 10", "50 records on this page, 1 aborted"] {
+        browser.wait_for(text);
+    }
+    assert_eq!(browser.run("return document.activeElement.id"), "new-value");
+    browser.type_into("#new-value", r#""tags":[]}"#);
+    browser.click("#record-dialog [type=submit]");
+    browser.click(".record[data-key^='0:63:'] button");
+    browser.wait_for("{\n  \"id\": 12345678901234567890,\n  \"tags\": []\n}");
+
+    // So do the focus and a selection.
+    browser.run("getSelection().selectAllChildren(document.querySelector('.json-literal'))");
+    kafka.post("topics/orders/records", json!([{"value": "the latest"}]));
+    browser.wait_for("the latest");
+    let kept = browser.run("return [getSelection().toString(), document.activeElement.ariaExpanded]");
+    assert_eq!(kept, json!(["12345678901234567890", "true"]));
+
+    browser.click("#older");
+    browser.wait_for("order 0.");
+    browser.type_into("#search", "order 5\n");
+    browser.wait_for("11 matching records");
+    browser.click("#from [value=offset]");
+    browser.type_into("#offset", "58\n");
+    browser.wait_for("2 matching records, oldest first");
+
+    browser.click("#topic-tabs a:last-child");
+    browser.wait_for("retention.ms\t-1");
+    browser.click("#views [href$=requests]");
+    browser.wait_for("till\tEndTxn");
+    assert_eq!(browser.complaints(), [Value::Null; 0]);
+}
+
+#[test]
+fn a_visitor_gives_nodes_faults_and_sees_leaders_move() {
+    let kafka = Steered::three(&[]);
+    kafka.put("topics/orders", json!({"partitions": 3, "replicas": 3}));
+    let browser = open(&kafka, 2, "orders");
+    let leads = |node, count| {
+        format!("document.querySelectorAll(\".node[data-key='{node}'] .leader\").length == {count}")
+    };
+    let press = |label: &str| browser.click(&format!("[aria-label='{label}'][aria-disabled=false]"));
+    browser.wait_until(&leads(3, 1));
+    press("Freeze node 3");
+    browser.wait_for("frozen");
+    press("Kill node 3");
+    browser.wait_until(&leads(3, 0));
+    browser.wait_until("document.querySelectorAll('.node .leader').length == 3");
+    press("Run node 3");
+    press("Cut off node 3");
+    browser.wait_for("Cut off from clients and nodes");
+    assert_eq!(kafka.get("nodes/3/link")["clients"], "drop");
+    press("Reconnect node 3");
+
+    press("Kill node 2");
+    browser.wait_for("This page came from the port of node 2, which is down.");
+    browser.click("#notices a");
+    browser
+        .wait_until(&format!("location.host.endsWith(':{}')", kafka.address(1).rsplit(':').next().unwrap()));
+    browser.click("#views [href$=events]");
+    browser.wait_for("Node 3 was killed");
+    assert_eq!(browser.complaints(), [Value::Null; 0]);
+}
+
+#[test]
+fn a_visitor_who_may_not_look_sees_what_a_client_sees() {
+    let kafka = Steered::start(&[
+        "--override",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "--override",
+        "allow.everyone.if.no.acl.found=true",
+    ]);
+    transact(&kafka, &["the <i>first</i>", "the second"]);
+    let browser = open(&kafka, 1, "");
+    for text in ["Allow it with --steer loopback", "the <i>first</i>", "orders\n2 records"] {
+        browser.wait_for(text);
+    }
+    assert!(!browser.text().contains("Kill"));
+    assert_eq!(browser.complaints(), [Value::Null; 0]);
+}
+
+#[test]
+fn the_paths_of_a_client_show_all_of_few_records_and_count_no_markers() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 12}));
+    transact(&kafka, &["order"; 10]);
+    let look = |path: &str| -> Value {
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+        serde_json::from_str(&exchange(kafka.address(1), request.as_bytes()).unwrap().body).unwrap()
+    };
+    let newest = look("/records.json?topic=orders");
+    assert_eq!(newest["records"].as_array().unwrap().len(), 10);
+    assert_eq!((&newest["next"]["0"], &newest["next"]["11"]), (&json!(19), &json!(0)));
+    let cluster = look("/cluster.json");
+    let orders =
+        cluster["topics"].as_array().unwrap().iter().find(|topic| topic["name"] == "orders").unwrap();
+    assert_eq!(orders["records"], 10);
+}

@@ -1,0 +1,82 @@
+// Calls the cluster. The types are the parts of /v1/openapi.json that the page uses.
+
+/**
+ * @typedef {{clients: string, nodes: string, to: Record<string, string>}} Link
+ * @typedef {{id: number, state: string, address: string | null, rack: string | null, failure?: string}} ClusterNode
+ * @typedef {{mode?: string, bootstrap: string, controller: number | null, nodes: ClusterNode[]}} Cluster
+ * @typedef {{partition: number, leader: number | null, leaderEpoch?: number, replicas: number[], isr: number[],
+ *   start: number | null, end: number | null}} Partition
+ * @typedef {Record<string, string | null>} Configs
+ * @typedef {{topic: string, id: string, internal: boolean, partitions: Partition[], records?: number | null,
+ *   configs?: Configs, defaults?: Configs}} Topic
+ * @typedef {{key: string, value: string | null, valueBase64?: string}} Header
+ * @typedef {{partition: number, offset: number, timestamp: number, key: string | null, keyBase64?: string,
+ *   value: string | null, valueBase64?: string, valueBytes?: number, headers: Header[], cut?: boolean,
+ *   transaction?: "committed" | "aborted" | "open"}} KafkaRecord
+ * @typedef {{records: KafkaRecord[], older: string | null, newer: string, hasNewer: boolean, stoppedEarly: boolean,
+ *   unavailable: number[]}} RecordPage
+ * @typedef {{member?: string, client: string, instance?: string | null, host: string,
+ *   assignment?: Record<string, number[]>}} Member
+ * @typedef {{topic: string, partition: number, committed: number | null, end?: number | null, lag: number | null}} Offset
+ * @typedef {{group: string, kind: string, state: string, coordinator?: number, members: Member[] | null, offsets: Offset[],
+ *   lag: number | null}} Group
+ * @typedef {{seq: number, time: number, text: string}} ClusterEvent
+ * @typedef {{seq: number, time: number, node: number, from?: number, client: string, api: string, version: number,
+ *   topics: {topic: string, partitions: number[]}[], group: string | null, state: string, requestBytes: number,
+ *   responseBytes: number | null, error: string | null, tookMs: number | null, rule: string | null}} KafkaRequest
+ * @typedef {Record<string, string | number | null | undefined>} Query
+ */
+
+/** An order has no such limit: the cluster ends each of its own waits. */
+const LOOK_MS = 10_000;
+
+/** A call that has failed. Its message is for people. */
+export class Failure extends Error {
+  /**
+   * @param {number} status that of HTTP, or 0 if nothing has answered
+   * @param {string} message
+   */
+  constructor(status, message) {
+    super(message);
+    this.status = status;
+  }
+}
+
+/**
+ * @param {string} path
+ * @param {RequestInit} options
+ */
+async function call(path, options) {
+  let answer, text;
+  try {
+    answer = await fetch(path, options);
+    text = await answer.text();
+  } catch {
+    throw new Failure(0, `Nothing answers at ${location.host}.`);
+  }
+  if (answer.ok) return JSON.parse(text);
+  const isProblem = answer.headers.get("content-type") === "application/problem+json";
+  const why = (isProblem ? JSON.parse(text).detail : text).trim().replace(/\.?$/, ".");
+  throw new Failure(answer.status, answer.status === 403 ? `This is not allowed: ${why}` : why);
+}
+
+/**
+ * @param {string} path
+ * @param {Query} query what is null or empty is left out
+ */
+export function look(path, query = {}) {
+  const given = Object.entries(query).filter(([, value]) => value != null && value !== "");
+  const search = new URLSearchParams(given.map(([name, value]) => [name, String(value)]));
+  return call(given.length ? `${path}?${search}` : path, { signal: AbortSignal.timeout(LOOK_MS) });
+}
+
+/**
+ * @param {"PUT" | "POST"} method
+ * @param {string} path
+ * @param {unknown} body
+ */
+export const order = (method, path, body) =>
+  call(path, { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
+
+/** @param {string} topic */
+export const topicPath = topic => `v1/topics/${encodeURIComponent(topic)}`;

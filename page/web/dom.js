@@ -1,0 +1,136 @@
+// Makes elements, and brings those on the page up to date. Text is only ever set as text, so no record can add elements.
+
+/** @typedef {Node | string | number | null | undefined | false} Child */
+/** @typedef {Record<string, string | number | null | undefined | (() => unknown)>} Attributes */
+
+/** @param {string} id */
+export const byId = id => /** @type {HTMLElement} */ (document.getElementById(id));
+/** @param {string} id */
+export const field = id => /** @type {HTMLInputElement} */ (byId(id));
+
+/**
+ * The one attribute that may be a function is `onclick`. `data-key` tells `update` which old element a new one stands for.
+ * @param {string} name
+ * @param {Attributes} attributes
+ * @param {(Child | Child[])[]} children
+ */
+export function make(name, attributes, ...children) {
+  const element = document.createElement(name);
+  for (const [attribute, value] of Object.entries(attributes)) {
+    if (typeof value === "function") element.onclick = value;
+    else if (value != null) element.setAttribute(attribute, String(value));
+  }
+  for (const child of children.flat()) {
+    if (child != null && child !== false) element.append(child instanceof Node ? child : String(child));
+  }
+  return element;
+}
+
+/**
+ * Changes only what differs, so that the focus, a selection and a click that has begun survive a refresh.
+ * @param {Element} parent
+ * @param {(Child | Child[])[]} children
+ */
+export const update = (parent, ...children) => merge(parent, make("div", {}, ...children));
+
+/** @param {Element} parent */
+function keyed(parent) {
+  let place = 0;
+  return new Map([...parent.childNodes].map(node => {
+    const key = node instanceof HTMLElement ? node.dataset.key : undefined;
+    return [key === undefined ? `${node.nodeName} ${place++}` : `${node.nodeName}=${key}`, node];
+  }));
+}
+
+/**
+ * @param {Element} parent
+ * @param {Element} model
+ */
+function merge(parent, model) {
+  const olds = keyed(parent), news = keyed(model);
+  // An element that is moved loses the focus. So the others go first, and new ones are put around those that stay.
+  for (const [key, old] of olds) if (!news.has(key)) old.remove();
+  let next = parent.firstChild;
+  for (const [key, node] of news) {
+    const old = olds.get(key);
+    if (old instanceof HTMLElement && node instanceof HTMLElement) {
+      for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name);
+      for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+      old.onclick = node.onclick;
+      merge(old, node);
+    } else if (old && old.nodeValue !== node.nodeValue) {
+      old.nodeValue = node.nodeValue;
+    }
+    if (old && old === next) next = old.nextSibling;
+    else parent.insertBefore(old ?? node, next);
+  }
+}
+
+/** @param {Element} element */
+export function hasSelection(element) {
+  const selection = getSelection();
+  return selection !== null && !selection.isCollapsed && selection.containsNode(element, true);
+}
+
+/** @param {Child[]} children */
+export const soft = (...children) => make("span", { class: "soft" }, children);
+/** @param {string} text */
+export const empty = text => make("p", { class: "empty" }, text);
+/**
+ * @param {string} text
+ * @param {"" | "good" | "warn" | "bad"} kind
+ */
+export const tag = (text, kind = "") => make("span", { class: `tag ${kind}` }, text);
+
+/**
+ * @param {string} href
+ * @param {boolean} isCurrent
+ * @param {Child[]} children
+ */
+export const link = (href, isCurrent, ...children) =>
+  make("a", { href, "data-key": href, "aria-current": isCurrent ? "page" : null }, children);
+
+/** A browser draws more rows than this too slowly to do it each second. */
+export const ROWS = 500;
+
+/**
+ * A head that begins with `#` stands over numbers.
+ * @template T
+ * @param {string[]} heads
+ * @param {T[]} items
+ * @param {(item: T) => string | number} key
+ * @param {(item: T) => (Child | Child[])[]} cells
+ */
+export function table(heads, items, key, cells) {
+  const kinds = heads.map(head => ({ class: head.startsWith("#") ? "number" : null }));
+  const rows = items.slice(0, ROWS).map(item =>
+    make("tr", { "data-key": key(item) }, cells(item).map((cell, at) => make("td", kinds[at], cell))));
+  const head = make("tr", {}, heads.map((text, at) => make("th", kinds[at], text.replace("#", ""))));
+  return make("div", { class: "scroll" },
+    make("table", {}, make("thead", {}, head), make("tbody", {}, rows)),
+    items.length > ROWS && empty(`${items.length - ROWS} more are not shown.`));
+}
+
+/**
+ * Makes a dialog send its form. It stays open and says why if `send` fails.
+ * @param {string} id
+ * @param {() => Promise<void>} send
+ * @returns {() => void} what opens it
+ */
+export function dialog(id, send) {
+  const box = /** @type {HTMLDialogElement} */ (byId(id));
+  const [alert, cancel] = ["[role=alert]", "[type=button]"].map(part => /** @type {Element} */ (box.querySelector(part)));
+  let isSending = false;
+  cancel.addEventListener("click", () => box.close());
+  box.addEventListener("submit", async event => {
+    event.preventDefault();
+    if (isSending) return;
+    isSending = true;
+    await send().then(() => box.close(), error => update(alert, error.message));
+    isSending = false;
+  });
+  return () => {
+    update(alert);
+    box.showModal();
+  };
+}

@@ -1,0 +1,104 @@
+// The list of topics, the partitions and the configuration of one, and the form for a new one.
+
+import { look, order, topicPath } from "./api.js";
+import { ROWS, byId, dialog, empty, field, link, make, soft, table, tag, update } from "./dom.js";
+import { count, counted, pairs } from "./format.js";
+import { drawRecords, loadRecords, produceTo } from "./records.js";
+import { href, load, place, redraw, refresh, state } from "./state.js";
+
+/** @import { Configs, Partition, Topic } from "./api.js" */
+
+/** The topic that was shown last. It stays when another one is created before it, or another view is opened. */
+let chosen = "";
+/** @type {Topic | null} the chosen topic with its configuration */
+let described = null;
+
+export function chosenTopic() {
+  const { view, name } = place(), topics = state.topics ?? [];
+  if (view === "topics" && name) chosen = name;
+  else if (!topics.some(topic => topic.topic === chosen)) chosen = topics.find(topic => !topic.internal)?.topic ?? "";
+  return chosen;
+}
+
+function current() {
+  const name = chosenTopic();
+  return state.topics?.find(topic => topic.topic === name);
+}
+
+export async function loadTopic() {
+  const topic = current(), { view, part } = place();
+  if (!topic || view !== "topics") return;
+  if (!part) await loadRecords(topic);
+  if (part === "configuration" && !state.refusal) {
+    await load("the configuration", async () => (described = await look(topicPath(topic.topic))));
+  }
+}
+
+/** @param {Topic} topic */
+function entry({ topic, partitions, records }) {
+  const trouble = partitions.some(partition => partition.leader === null) ? tag("no leader", "bad")
+    : partitions.some(partition => partition.isr.length < partition.replicas.length) && tag("out of sync", "warn");
+  // Offsets are no count of records: markers of transactions take some, and compaction leaves gaps.
+  const size = records == null ? counted(partitions.length, "partition") : counted(records, "record");
+  return link(href("topics", topic), topic === chosen, make("span", {}, topic), trouble || soft(size));
+}
+
+/** @param {Partition[]} partitions */
+function partitionTable(partitions) {
+  const heads = ["Partition", "Leader", "Replicas", "In sync", "#Leader epoch", "#Start offset", "#End offset"];
+  return table(heads, partitions, row => row.partition, ({ partition, leader, replicas, isr, leaderEpoch, start, end }) => [
+    partition, leader ?? tag("none", "bad"), replicas.join(", "),
+    [isr.join(", "), " ", isr.length < replicas.length && tag(`${replicas.length - isr.length} missing`, "warn")],
+    count(leaderEpoch), count(start), count(end)]);
+}
+
+/** @param {Topic} topic */
+function configuration({ id }) {
+  if (state.refusal) return [empty("Only a visitor who may steer sees the configuration.")];
+  if (described?.id !== id) return [];
+  /** @param {Configs} configs */
+  const list = configs => make("div", { class: "configs" }, table(["Name", "Value"], Object.entries(configs),
+    ([name]) => name, ([name, value]) => [name, value ?? soft("hidden")]));
+  const own = described.configs ?? {};
+  return [
+    make("h3", {}, "Set for this topic"), Object.keys(own).length ? list(own) : make("p", { class: "soft" }, "Nothing."),
+    make("h3", {}, "From the brokers"), list(described.defaults ?? {}),
+  ];
+}
+
+export function drawTopics() {
+  const topic = current(), { part } = place(), filter = field("topic-filter").value.toLowerCase();
+  const listed = (state.topics ?? []).filter(({ topic, internal }) =>
+    (!internal || field("internal").checked || topic === chosen) && topic.toLowerCase().includes(filter));
+  update(byId("topic-list"), listed.slice(0, ROWS).map(entry),
+    listed.length > ROWS && empty(`${listed.length - ROWS} more: use the filter.`));
+  byId("topic").hidden = !topic;
+  byId("no-topic").hidden = Boolean(topic) || !state.topics;
+  update(byId("no-topic"), chosen ? `There is no topic ${chosen}.` : "No topics yet. The first record of a client makes one.");
+  if (!topic) return;
+  update(byId("topic-name"), topic.topic);
+  update(byId("topic-tabs"), [["", "Records"], ["partitions", "Partitions"], ["configuration", "Configuration"]]
+    .map(([name, text]) => link(href("topics", topic.topic, name), name === part, text)));
+  byId("produce").hidden = topic.internal;
+  byId("records").hidden = Boolean(part);
+  if (!part) drawRecords(topic);
+  update(byId("topic-part"), part === "partitions" ? partitionTable(topic.partitions) : part ? configuration(topic) : null);
+}
+
+byId("topic-filter").oninput = byId("internal").oninput = redraw;
+byId("produce").onclick = () => produceTo(chosen);
+byId("new-topic").onclick = dialog("topic-dialog", async () => {
+  const name = field("new-name").value.trim();
+  // A browser would take these for steps in the path.
+  if (["", ".", ".."].includes(name)) throw new Error(`"${name}" cannot be the name of a topic.`);
+  // The same order would replace the configuration of a topic that exists.
+  /** @type {Topic[]} */
+  const topics = (await look("v1/topics")).topics;
+  if (topics.some(topic => topic.topic === name)) throw new Error(`The topic ${name} exists already.`);
+  const [partitions, replicas] = ["new-partitions", "new-replicas"].map(id => field(id).valueAsNumber || undefined);
+  const configs = Object.fromEntries(pairs(field("new-configs").value));
+  state.topics = [...topics, await order("PUT", topicPath(name), { partitions, replicas, configs })];
+  field("new-name").value = "";
+  location.hash = href("topics", name);
+  refresh();
+});
