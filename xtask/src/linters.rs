@@ -1,7 +1,8 @@
-//! Runs the linters of other languages than Rust: shellcheck, and `javac -Xlint`.
+//! Runs the linters of other languages than Rust: shellcheck, eslint, `tsc` and `javac -Xlint`.
 
 use std::fs;
 
+use crate::needs::Need;
 use crate::setup;
 use crate::shell::{Failed, Shell, has};
 use crate::tidy::files;
@@ -28,8 +29,17 @@ const JAVA: &[&str] = &[
     "tests/clients/java/WarmUp.java",
 ];
 
-/// Runs both, after the set-up. If this machine cannot, returns the reason.
+/// The JavaScript of the page.
+const PAGE: &str = "page/web";
+
+/// Runs all, after the set-up. If this machine cannot run some, returns the reasons.
 pub(crate) fn run(shell: &Shell) -> Result<Option<String>, Failed> {
+    let reasons: Vec<String> =
+        [bash(shell)?, javascript(shell)?, java(shell)?].into_iter().flatten().collect();
+    Ok((!reasons.is_empty()).then(|| reasons.join("; ")))
+}
+
+fn bash(shell: &Shell) -> Result<Option<String>, Failed> {
     if !has("shellcheck")
         && let Err(Failed(why)) = setup::install(shell, &["shellcheck"])
     {
@@ -39,8 +49,23 @@ pub(crate) fn run(shell: &Shell) -> Result<Option<String>, Failed> {
     // The scripts read each other by their paths in the image.
     let mut words = vec!["--shell=bash", "--exclude=SC1090,SC1091"];
     words.extend(scripts.iter().map(String::as_str));
-    shell.run("shellcheck", &words)?;
+    shell.run("shellcheck", &words).map(|()| None)
+}
 
+fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {
+    if let Err(Failed(why)) = setup::programs(shell, &[Need::Node]) {
+        return Ok(Some(why));
+    }
+    let dir = shell.setup_dir().join("eslint");
+    // The rules of eslint import modules, so they must lie beside them.
+    setup::node_modules(shell, &dir, &["page/lint/package.json", "page/lint/eslint.config.js"])?;
+    let path = |name: &str| dir.join(name).display().to_string();
+    let words = ["--max-warnings=0", "--config", &path("eslint.config.js"), PAGE];
+    shell.run(&path("node_modules/.bin/eslint"), &words)?;
+    shell.run(&path("node_modules/.bin/tsc"), &["--checkJs", "--noEmit", "--project", PAGE]).map(|()| None)
+}
+
+fn java(shell: &Shell) -> Result<Option<String>, Failed> {
     let kafka = shell.setup_dir().join("kafka-4.1.2/libs");
     if !has("javac") || !kafka.is_dir() {
         return Ok(Some("Java is not set up".to_owned()));

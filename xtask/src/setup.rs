@@ -189,12 +189,17 @@ pub(crate) fn virtual_environment(shell: &Shell, dir: &Path, requirements: &str)
 
 /// Installs the Node.js modules. The test program stays where it is; `NODE_PATH` tells it where the modules are.
 fn node(shell: &Shell) -> Result<(), Failed> {
-    let dir = shell.setup_dir().join("node");
-    let package = shell.root().join("tests/clients/kafkajs/package.json");
-    unless_stamped(&dir, &[&package], "", || {
-        copy(&package, &dir.join("package.json"))?;
+    node_modules(shell, &shell.setup_dir().join("node"), &["tests/clients/kafkajs/package.json"])
+}
+
+/// Copies `files` to `dir`, and installs there what the `package.json` among them names.
+pub(crate) fn node_modules(shell: &Shell, dir: &Path, files: &[&str]) -> Result<(), Failed> {
+    let paths: Vec<_> = files.iter().map(|file| shell.root().join(file)).collect();
+    let files: Vec<&Path> = paths.iter().map(|path| path.as_path()).collect();
+    unless_stamped(dir, &files, "", || {
+        files.iter().try_for_each(|file| copy(file, &dir.join(file.file_name().unwrap_or_default())))?;
         let words = ["install", "--no-audit", "--no-fund", "--no-package-lock", "--ignore-scripts"];
-        shell.run_in(&dir, &[], "npm", &words)
+        shell.run_in(dir, &[], "npm", &words)
     })
 }
 

@@ -129,7 +129,8 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     let doc_tests = |shell: &Shell| Builder::new(shell).cargo_test(&[], &["-q", "--doc"]);
     let mut steps = vec![("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None))];
     if scope == Scope::Test {
-        steps.push(("shellcheck and javac -Xlint", shell.in_background("linters", linters::run)));
+        steps
+            .push(("shellcheck, eslint, tsc and javac -Xlint", shell.in_background("linters", linters::run)));
         let types = shell.in_background("cross", |shell| match cross::setup(shell) {
             Ok(()) => cross::run(shell).map(|()| None),
             Err(Failed(why)) => Ok(Some(why)),
