@@ -11,6 +11,8 @@ import { redraw, refresh, state } from "./state.js";
 const PAGE = 50;
 /** The cluster reads only so much for one request. A search asks this often, and then leaves it to the visitor to go on. */
 const ROUNDS = 20;
+/** A page is read again only after so many times as long as it took. Or a search would keep a busy cluster busier. */
+const REST = 4;
 /** The most bytes of a key or value that the cluster gives. */
 const MOST_BYTES = 1024 * 1024;
 
@@ -26,6 +28,7 @@ const wish = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   page: /** @type {RecordPage | null} */ (null),
   /** The partitions as they were when the page was read. While they stay so, it is not read again. */
   readAt: "",
+  restsUntil: 0,
   isLoading: false,
   isHeld: false,
   isDrawn: false,
@@ -84,14 +87,16 @@ function wouldDisturb(page) {
 export async function loadRecords(topic) {
   choose(topic);
   const mine = shown, now = JSON.stringify(topic.partitions);
-  // A search that has not got through the topic is too costly to repeat each second.
-  const isLive = field("records-live").checked && !(mine.filter.search && mine.page?.stoppedEarly);
-  if (mine.isLoading || mine.readAt === now || (mine.page && !isLive)) return;
+  const began = performance.now(), isDue = field("records-live").checked && began >= mine.restsUntil;
+  if (mine.isLoading || mine.readAt === now || (mine.page && !isDue)) return;
   mine.isLoading = true;
   try {
     const page = await (state.refusal ? newestAsClient(topic.topic) : read(topic.topic, mine.filter, mine.from));
     mine.isHeld = mine.page !== null && wouldDisturb(page);
     if (!mine.isHeld) Object.assign(mine, { page, readAt: page.unavailable.length ? "" : now, isDrawn: false });
+    // Whoever has paged up to the newest records follows them again.
+    if (!mine.isOldestFirst && !page.hasNewer) mine.from = {};
+    mine.restsUntil = performance.now() + REST * (performance.now() - began);
     mine.failure = "";
   } catch (error) {
     mine.failure = /** @type {Error} */ (error).message;
