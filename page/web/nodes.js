@@ -63,14 +63,13 @@ function button({ id }, text, isPossible, path, wish) {
 /** @param {ClusterNode} node */
 function buttons(node) {
   const link = state.links.get(node.id);
-  const to = Object.fromEntries(Object.keys(link?.to ?? {}).map(other => [other, "up"]));
   return make("div", { class: "bar steers" },
     make("span", { class: "joined" },
       button(node, "Run", node.state !== "running" && node.state !== "starting", "", { state: "running" }),
       button(node, "Freeze", node.state === "running", "", { state: "frozen" }),
       button(node, "Kill", !isDown(node), "", { state: "killed" })),
     cuts(link).length
-      ? button(node, "Reconnect", true, "/link", { clients: "up", nodes: "up", to })
+      ? button(node, "Reconnect", true, "/link", { clients: "up", nodes: "up", to: {} })
       : button(node, "Cut off", true, "/link", { clients: "drop", nodes: "drop" }));
 }
 
