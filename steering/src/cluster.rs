@@ -125,6 +125,7 @@ pub struct Cluster {
     events: events::Events,
 
     links: links::Links,
+    zookeeper: zookeeper_server::BuiltInServer,
 
     clock: clock::Clock,
 
@@ -160,6 +161,7 @@ impl Cluster {
             journal: broker::journal::Journal::new(changed),
             events: events::Events::default(),
             links: links::Links::default(),
+            zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),
             snapshots: snapshots::Snapshots::default(),
         })
