@@ -91,7 +91,8 @@ function replica(node, topic, { partition, leader, isr }) {
 function card(node, topics) {
   const cut = cuts(state.links.get(node.id));
   const mood = isDown(node) ? "bad" : node.state === "running" ? "good" : "warn";
-  const all = (state.topics ?? []).flatMap(topic => topic.partitions);
+  const own = (state.topics ?? []).filter(topic => !topic.internal || topics.includes(topic));
+  const all = own.flatMap(topic => topic.partitions);
   const rows = topics.map(({ topic, partitions }) => {
     const here = partitions.filter(partition => partition.replicas.includes(node.id));
     return make("div", { class: "replicas", "data-key": topic },

@@ -200,7 +200,7 @@ function seek() {
   const starts = {
     newest: {},
     oldest: { offset: 0 },
-    offset: { offset: field("offset").value },
+    offset: { offset: field("offset").valueAsNumber || 0 },
     time: { time: new Date(field("time").value).getTime() },
   };
   const filter = { search: field("search").value, partition: field("partition").value };
