@@ -70,7 +70,7 @@ fn a_visitor_reads_and_writes_records() {
     browser.wait_for("11 matching records");
     browser.click("#from [value=offset]");
     browser.type_into("#offset", "58\n");
-    browser.wait_for("2 matching records, oldest first");
+    browser.wait_for("2 matching records on this page, oldest first");
 
     browser.click("#topic-tabs a:last-child");
     browser.wait_for("retention.ms\t-1");
