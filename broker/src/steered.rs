@@ -2,13 +2,13 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+mod clock;
 pub mod erased;
 pub mod journal;
 pub mod reads;
 pub mod refusals;
-pub mod selector;
 mod replicas;
-mod clock;
+pub mod selector;
 
 use std::sync::Arc;
 
@@ -16,9 +16,9 @@ use metadata::MetadataImage;
 use net::tasks::Tasks;
 use net::{Bounds, Listener};
 
-use crate::faults::Faults;
 pub use self::clock::{AgeJob, AgeReport, ClusterClock};
 pub use crate::clock::ages::SavedAges;
+use crate::faults::Faults;
 use crate::metadata_cache::MetadataCache;
 use crate::server::BrokerService;
 
