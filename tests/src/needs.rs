@@ -43,6 +43,8 @@ needs! {
     Strace = "strace",
     /// `kcat`.
     Kcat = "kcat",
+    /// `curl`.
+    Curl = "curl",
     /// The command `openssl`.
     Openssl = "openssl",
     /// Chromium and its driver.

@@ -18,6 +18,7 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
         Need::Root => &[("ip", "iproute2"), ("mkfs.ext4", "e2fsprogs")],
         Need::Strace => &[("strace", "strace")],
         Need::Kcat => &[("kcat", "kcat")],
+        Need::Curl => &[("curl", "curl")],
         Need::Openssl => &[("openssl", "openssl")],
         Need::Chromium => &[("chromedriver", "chromium-driver")],
         Need::ZooKeeper => {
@@ -137,7 +138,7 @@ fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         Need::Node => node(shell),
         Need::Go => go(shell),
         Need::Rdkafka => rust(shell),
-        Need::Linux | Need::Kcat | Need::Openssl | Need::Chromium | Need::ZooKeeper | Need::ApacheNode => {
+        Need::Linux | Need::Curl | Need::Kcat | Need::Openssl | Need::Chromium | Need::ZooKeeper | Need::ApacheNode => {
             Ok(())
         }
     }

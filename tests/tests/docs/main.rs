@@ -43,6 +43,7 @@ parts! {
     security: "docs/security.md" from TOP, needs [Need::Openssl], prints ["Created topic orders.", "hello"];
     standard_clients: "docs/clients.md" from TOP, needs [Need::Kcat], prints ["hello"];
     rust_client: "docs/clients.md" from "## The Rust library", needs [], prints [];
+    steering: "docs/testing-your-application.md" from TOP, needs [Need::Curl], prints [];
     tools: "docs/tools.md" from TOP, needs [], prints ["Topic: orders"];
 }
 
