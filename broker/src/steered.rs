@@ -2,6 +2,8 @@
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
+mod snapshots;
+
 use std::sync::Arc;
 
 use metadata::MetadataImage;

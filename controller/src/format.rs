@@ -12,6 +12,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use metadata::{MetadataDelta, MetadataImage};
 use protocol::features::{FEATURES, KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 use protocol::records::{FeatureLevelRecord, Record};
 use raft::{OffsetAndEpoch, VoterSet};
@@ -19,7 +20,7 @@ use storage::dirs::{CLUSTER_METADATA_DIR, MetaProperties};
 use storage::{StorageError, durable};
 use uuid::Uuid;
 
-use crate::store::kraft::snapshot_file::{self, Header};
+use crate::store::kraft::snapshot_file::{self, Header, SnapshotError};
 
 /// Name of the file with the first records of an empty log.
 pub const BOOTSTRAP_FILE: &str = "bootstrap.checkpoint";
@@ -130,6 +131,38 @@ pub fn format_with_metadata(
     let (path, bytes) = snapshot(args, id, records, version)?;
     write(args, &path, &bytes)?;
     format(&FormatArgs { voters: None, ..args.clone() })
+}
+
+/// The name and the bytes of a snapshot file, after which a log of a static quorum goes on at `offset`, above `epoch`.
+///
+/// # Errors
+/// A record does not fit `version`.
+pub fn encode_snapshot(
+    records: &[Record],
+    version: MetadataVersion,
+    (offset, epoch): (i64, i32),
+    now_ms: i64,
+) -> io::Result<(String, Vec<u8>)> {
+    let id = OffsetAndEpoch { offset: offset.max(records.len() as i64), epoch: epoch.max(FIRST_EPOCH) };
+    let header = Header {
+        epoch: id.epoch,
+        timestamp_ms: now_ms,
+        last_contained_log_timestamp_ms: now_ms,
+        kraft_version: 0,
+        voters: None,
+    };
+    let bytes = snapshot_file::encode(header, records, version.0).map_err(io::Error::other)?;
+    Ok((raft::snapshot::file_name(id), bytes))
+}
+
+/// The metadata in a snapshot file.
+///
+/// # Errors
+/// The bytes are no whole snapshot, or its records contradict each other.
+pub fn decode_snapshot(bytes: &[u8]) -> Result<MetadataImage, SnapshotError> {
+    let mut delta = MetadataDelta::new(MetadataImage::empty());
+    snapshot_file::decode_each(bytes, |records| Ok(delta.replay_all(&records)?))?;
+    Ok(delta.after().clone())
 }
 
 /// The path and the bytes of a snapshot. Creates the folder of the metadata log.

@@ -32,6 +32,7 @@ use crate::closer_look::BrokerConnections;
 use crate::controller::{Periods, Setup, run};
 use crate::decide::Rules;
 use crate::entropy::Entropy;
+use crate::floors::Floors;
 use crate::format::bootstrap_records;
 use crate::handle::{ControllerHandle, Leaving, Shared};
 use crate::metrics::Metrics;
@@ -72,6 +73,8 @@ pub struct StartArgs<'a> {
     pub listeners: &'a [Endpoint],
     /// How this node connects to controllers.
     pub security: ClientSecurity,
+    /// What clients remember from before a reset of the cluster.
+    pub floors: Floors,
 }
 
 /// Why a controller does not start.
@@ -109,7 +112,9 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let (publisher, metrics) = (Arc::new(Publisher::new()), Arc::<Metrics>::default());
     let registration = registration(&args, entropy.id());
     let setup = Setup {
-        rules: rules(node, args.cluster_id, &config).with_incarnation(args.broker_incarnation_id),
+        rules: rules(node, args.cluster_id, &config)
+            .with_incarnation(args.broker_incarnation_id)
+            .with_floors(&args.floors),
         periods: periods(node, &config),
         registration: registration.clone(),
         entropy,

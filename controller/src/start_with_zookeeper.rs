@@ -25,6 +25,7 @@ use crate::closer_look::BrokerConnections;
 use crate::control_requests::{self, Brokers};
 use crate::controller::{Setup, run};
 use crate::ensemble::Ensemble;
+use crate::floors::Floors;
 use crate::handle::{ControllerHandle, Leaving, Shared};
 use crate::member::{Member, RegistrationError, Unreachable};
 use crate::metrics::Metrics;
@@ -50,6 +51,8 @@ pub struct ZooKeeperArgs<'a> {
     pub leader: watch::Receiver<LeaderAndEpoch>,
     /// How this node connects to brokers.
     pub security: ClientSecurity,
+    /// What clients remember from before a reset of the cluster.
+    pub floors: Floors,
 }
 
 /// A node that has a session with ZooKeeper and no controller yet. Its runtime is the one of [`crate::start()`]: nothing that
@@ -107,7 +110,7 @@ impl Joining {
             (Arc::new(Publisher::new()), Arc::new(Metrics::with_session(member.standing())));
         let (leaving, node_id) = (Leaving::default(), args.node.node_id);
         let setup = Setup {
-            rules: rules(args.node, args.cluster_id, &config).in_zookeeper_mode(),
+            rules: rules(args.node, args.cluster_id, &config).in_zookeeper_mode().with_floors(&args.floors),
             periods: periods(args.node, &config),
             registration: ControllerRegistrationRequest::default(),
             entropy: entropy()?,
@@ -158,7 +161,7 @@ impl Joining {
             ended: ended_receiver,
         });
         let control = runtime.handle();
-        run_on_own_thread(runtime, setup, settings, brokers, ended)?;
+        run_on_own_thread(runtime, setup, (settings, member.epoch()), brokers, ended)?;
         Ok((handle, member, control))
     }
 }
@@ -167,13 +170,14 @@ impl Joining {
 fn run_on_own_thread(
     runtime: OwnRuntime,
     setup: Setup,
-    settings: Settings,
+    (settings, broker_epoch): (Settings, watch::Receiver<i64>),
     brokers: Brokers,
     ended: watch::Sender<Option<Result<(), String>>>,
 ) -> Result<(), StartError> {
     let entropy = entropy()?;
     let work = async move {
         let _telling = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
+        setup.rules.floors.wait_for_all_brokers(broker_epoch).await;
         run(setup, ZooKeeperStore::start(settings, entropy)).await
     };
     process::thread("controller", move || {

@@ -1,24 +1,49 @@
 //! Connections that somebody else has accepted for a listener. With it, a port can outlive the node that serves it.
+//!
+//! So can the connections of clients: they are recalled from one run of the node, and resumed by the next one.
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use tokio::sync::{Mutex, mpsc};
 
+use crate::tasks::Tasks;
+
 /// A connection that belongs to no runtime, and the address of its peer.
 pub type Accepted = (TcpStream, SocketAddr);
+
+/// A connection that waits for the next run of its node. Each request that was handled has its response.
+pub struct Recalled {
+    /// The address of the client.
+    pub peer: SocketAddr,
+    pub(crate) socket: TcpStream,
+    /// The bytes that were read, and not handled.
+    pub(crate) unread: Vec<u8>,
+}
+
+/// What one run of a node leaves to the next one.
+#[derive(Default)]
+struct Between {
+    /// The tasks of the listener that has served last.
+    serving: Option<Tasks>,
+    /// `Some` during a recall.
+    recalled: Option<Vec<Recalled>>,
+    resumed: Vec<Recalled>,
+}
 
 /// Passes connections to one [`Listener`](crate::Listener) at a time. It holds one, so that a listener at its limit leaves the
 /// others to the system.
 pub struct Backlog {
     sender: mpsc::Sender<Accepted>,
     receiver: Mutex<mpsc::Receiver<Accepted>>,
+    between: parking_lot::Mutex<Between>,
 }
 
 impl Default for Backlog {
     fn default() -> Self {
         let (sender, receiver) = mpsc::channel(1);
-        Self { sender, receiver: Mutex::new(receiver) }
+        Self { sender, receiver: Mutex::new(receiver), between: parking_lot::Mutex::default() }
     }
 }
 
@@ -32,6 +57,42 @@ impl Backlog {
     pub fn clear(&self) {
         if let Ok(mut receiver) = self.receiver.try_lock() {
             while receiver.try_recv().is_ok() {}
+        }
+    }
+
+    /// Stops the tasks of the listener, and returns its plain connections with clients. Those whose parked requests do not end
+    /// within `grace` are lost. Listeners that share their tasks must all have this call before one of the futures is polled.
+    pub fn recall(&self, grace: Duration) -> impl Future<Output = Vec<Recalled>> + '_ {
+        let mut between = self.between.lock();
+        between.recalled = Some(Vec::new());
+        let serving = between.serving.take();
+        async move {
+            if let Some(tasks) = serving {
+                tasks.stop(grace).await;
+            }
+            self.between.lock().recalled.take().unwrap_or_default()
+        }
+    }
+
+    /// The next listener that begins to serve takes these connections first.
+    pub fn resume(&self, connections: Vec<Recalled>) {
+        self.between.lock().resumed = connections;
+    }
+
+    /// A listener begins to serve. Returns the connections that it resumes.
+    pub(crate) fn served_by(&self, tasks: &Tasks) -> Vec<Recalled> {
+        let mut between = self.between.lock();
+        between.serving = Some(tasks.clone());
+        std::mem::take(&mut between.resumed)
+    }
+
+    pub(crate) fn is_recalling(&self) -> bool {
+        self.between.lock().recalled.is_some()
+    }
+
+    pub(crate) fn keep(&self, connection: Recalled) {
+        if let Some(recalled) = &mut self.between.lock().recalled {
+            recalled.push(connection);
         }
     }
 

@@ -17,6 +17,7 @@
 
 mod link;
 mod patience;
+mod recall;
 
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -32,6 +33,7 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use self::patience::{Held, Missing, Patience};
+use crate::backlog::Backlog;
 use crate::budget::{Account, MemoryBudget, OWN_BYTES, Pressure};
 use crate::cancellation::Cancellation;
 use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
@@ -102,11 +104,14 @@ pub(crate) struct Hall<S> {
     /// Serves browsers. `None`: their connections are closed.
     pub(crate) site: Option<Arc<dyn Site>>,
     pub(crate) cancel: CancellationToken,
+    /// Keeps connections for the next run of the node, if they are recalled.
+    pub(crate) backlog: Option<Arc<Backlog>>,
 }
 
 /// Serves one connection until it ends. Errors are logged here, once.
 pub(crate) async fn run<S: Reception>(
     socket: TcpStream,
+    unread: Vec<u8>,
     info: ConnectionInfo,
     admission: Admission,
     hall: Arc<Hall<S>>,
@@ -114,7 +119,8 @@ pub(crate) async fn run<S: Reception>(
     let ended = match &hall.protection {
         Protection { tls: None, sasl: None } => {
             let state = hall.service.open(&info);
-            serve(Transport::Plain(socket), &info, state, hall.service.clone(), admission, &hall).await
+            serve((Transport::Plain(socket), unread), &info, state, hall.service.clone(), admission, &hall)
+                .await
         }
         // Boxed, because it is larger than a plain connection.
         _ => Box::pin(serve_protected(socket, info.clone(), admission, &hall)).await,
@@ -173,14 +179,14 @@ async fn serve_protected<S: Reception>(
         (Some(session), Some(sasl)) if session.ends_ms.is_some() => {
             let expiring = Arc::new(Expiring { service: service.clone(), sasl: sasl.clone() });
             let state = ExpiringState { state, session, login: None };
-            serve(transport, &info, state, expiring, admission, hall).await
+            serve((transport, Vec::new()), &info, state, expiring, admission, hall).await
         }
-        _ => serve(transport, &info, state, service.clone(), admission, hall).await,
+        _ => serve((transport, Vec::new()), &info, state, service.clone(), admission, hall).await,
     }
 }
 
 async fn serve<S: Service, R>(
-    stream: Transport,
+    (stream, unread): (Transport, Vec<u8>),
     info: &ConnectionInfo,
     session: S::ConnectionState,
     service: Arc<S>,
@@ -193,11 +199,12 @@ async fn serve<S: Service, R>(
         stream,
         service,
         session,
-        read: ReadBuffer::default(),
+        read: ReadBuffer::of(unread),
         out: Outbox::new(),
         parked: VecDeque::new(),
         parked_bytes: 0,
         is_held: false,
+        holds: 0,
         is_half_closed: false,
         last_active: Instant::now(),
         admission,
@@ -209,6 +216,7 @@ async fn serve<S: Service, R>(
         patience: Patience::new(bounds.limits.frame),
         period: None,
         takes_http: hall.site.is_some(),
+        backlog: hall.backlog.clone(),
         bounds,
     };
     connection.serve(Cancellation::of(hall.cancel.clone())).await
@@ -243,6 +251,8 @@ struct Connection<S: Service> {
     parked: VecDeque<Parked>,
     /// The last parked request is an exclusive one, so no other request may be handled.
     is_held: bool,
+    /// How many of the last parked entries are mere waits, which stand for no request.
+    holds: usize,
     /// The peer has closed its sending side.
     is_half_closed: bool,
     last_active: Instant,
@@ -263,6 +273,7 @@ struct Connection<S: Service> {
     period: Option<Duration>,
     /// Whether there is a page for browsers.
     takes_http: bool,
+    backlog: Option<Arc<Backlog>>,
     bounds: Arc<Bounds>,
 }
 
@@ -330,7 +341,7 @@ impl<S: Service> Connection<S> {
             let wake = tokio::select! {
                 biased;
                 wake = self.wait(idle.as_mut()) => wake?,
-                () = &mut cancelled => return Ok(()),
+                () = &mut cancelled => return Box::pin(self.leave()).await,
             };
             match wake {
                 Wake::Read => self.is_active(),
@@ -572,6 +583,7 @@ impl<S: Service> Connection<S> {
         });
         self.parked.push_back(Parked::Pending(nothing, Kept::default()));
         self.is_held = true;
+        self.holds += 1;
     }
 
     /// A muted connection gives its spare memory back, and leaves the rest of its next request in the socket. Until
@@ -700,6 +712,7 @@ impl<S: Service> Connection<S> {
                     self.is_held &= !self.parked.is_empty();
                     self.out.append(out);
                     self.take_ready();
+                    self.holds = self.holds.min(self.parked.len());
                     wake = Poll::Ready(Ok(Wake::Ready));
                 }
                 Poll::Ready(None) => self.parked[0] = Parked::End(UNANSWERED.to_owned()),

@@ -30,7 +30,7 @@ pub mod tasks;
 pub mod tls;
 mod transport;
 
-pub use backlog::{Accepted, Backlog};
+pub use backlog::{Accepted, Backlog, Recalled};
 pub use budget::{MemoryBudget, Reservation};
 pub use clock::{Clock, steady_ms, wall_ms};
 pub use connection::{Bounds, ConnectionLimits};

@@ -9,7 +9,7 @@ use protocol::Principal;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 
-use crate::backlog::Backlog;
+use crate::backlog::{Backlog, Recalled};
 use crate::connection::{self, Bounds, Hall};
 use crate::login::Protection;
 use crate::names::{addresses_to_bind, bind_first, resolve};
@@ -80,6 +80,14 @@ impl Listener {
         Self { site, ..self }
     }
 
+    /// Where its connections come from, if somebody else accepts them.
+    pub fn backlog(&self) -> Option<Arc<Backlog>> {
+        match &self.source {
+            Source::Socket(_) => None,
+            Source::Backlog(backlog) => Some(backlog.clone()),
+        }
+    }
+
     /// The address of the socket.
     pub fn address(&self) -> SocketAddr {
         self.address
@@ -93,6 +101,17 @@ impl Listener {
         }
     }
 
+    /// The next connection, and the bytes that were read from it already.
+    async fn next(&self, name: &str, resumed: &mut Vec<Recalled>) -> ((TcpStream, Vec<u8>), SocketAddr) {
+        while let Some(Recalled { peer, socket, unread }) = resumed.pop() {
+            if let Ok(socket) = TcpStream::from_std(socket) {
+                return ((socket, unread), peer);
+            }
+        }
+        let (socket, peer) = self.accept(name).await;
+        ((socket, Vec::new()), peer)
+    }
+
     /// Accepts connections until `tasks` is cancelled. Each connection has its own task, which
     /// passes requests to `service`.
     pub async fn serve<S: Reception>(
@@ -104,14 +123,17 @@ impl Listener {
     ) {
         let cancelled = tasks.cancelled();
         let (protection, site, cancel) = (self.protection.clone(), self.site.clone(), cancelled.clone());
-        let hall = Arc::new(Hall { service, bounds: bounds.clone(), protection, site, cancel });
+        let mut resumed = self.backlog().map(|backlog| backlog.served_by(&tasks)).unwrap_or_default();
+        // The state of a login cannot be handed on.
+        let backlog = self.backlog().filter(|_| protection.tls.is_none() && protection.sasl.is_none());
+        let hall = Arc::new(Hall { service, bounds: bounds.clone(), protection, site, cancel, backlog });
         let nobody = Arc::new(Principal::anonymous());
         let delayed = Arc::new(Semaphore::new(DELAYED));
         loop {
             let (stream, peer) = tokio::select! {
                 biased;
                 () = cancelled.cancelled() => return,
-                accepted = self.accept(&name) => accepted,
+                accepted = self.next(&name, &mut resumed) => accepted,
             };
             let admitted = tokio::select! {
                 biased;
@@ -135,7 +157,7 @@ impl Listener {
                     continue;
                 }
             };
-            let started = stream.local_addr().and_then(|local| {
+            let started = stream.0.local_addr().and_then(|local| {
                 let info = ConnectionInfo { listener: name.clone(), peer, local, principal: nobody.clone() };
                 start(stream, info, admission, &hall, &tasks)
             });
@@ -207,7 +229,7 @@ impl Reserved {
 }
 
 fn start<S: Reception>(
-    stream: TcpStream,
+    (stream, unread): (TcpStream, Vec<u8>),
     info: ConnectionInfo,
     admission: Admission,
     hall: &Arc<Hall<S>>,
@@ -216,7 +238,7 @@ fn start<S: Reception>(
     stream.set_nodelay(true)?;
     let (id, hall) = (admission.id(), hall.clone());
     let quotas = hall.bounds.quotas.clone();
-    let task = tasks.spawn(contained(connection::run(stream, info, admission, hall)));
+    let task = tasks.spawn(contained(connection::run(stream, unread, info, admission, hall)));
     Admission::served_by(&quotas, id, task.abort_handle());
     Ok(())
 }

@@ -32,6 +32,11 @@ pub(crate) struct ReadBuffer {
 }
 
 impl ReadBuffer {
+    /// A buffer with bytes that were read before.
+    pub(crate) fn of(unread: Vec<u8>) -> Self {
+        Self { start: 0, end: unread.len(), data: unread }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.start == self.end
     }

@@ -169,6 +169,9 @@ pub(crate) struct DevOptions {
     /// Keep the data in this directory; without it the data is deleted at the end
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
+    /// Start with the data, the brokers and the mode of a snapshot, as GET /v1/snapshots/NAME.tar gives it
+    #[arg(long, value_name = "FILE.tar", conflicts_with = "data")]
+    pub(crate) from: Option<PathBuf>,
     /// Number of brokers; default: as many as DIR has, or one
     #[arg(long, value_name = "N")]
     pub(crate) brokers: Option<u32>,

@@ -22,7 +22,7 @@ use broker::RACK_AWARE_SELECTOR;
 use metadata::config::StaticConfig;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
-use steering::{NodeState, Setup, Slot, Steer};
+use steering::{NodeState, Setup, Slot, Snapshot, Steer};
 use storage::dirs::{DirError, LogDir, MetaProperties};
 use tokio::runtime::{Builder, Runtime};
 
@@ -48,6 +48,7 @@ pub(crate) struct Plan {
     pub(crate) host: Option<String>,
     pub(crate) port: u16,
     pub(crate) data: Option<PathBuf>,
+    pub(crate) from: Option<PathBuf>,
     pub(crate) brokers: Option<u32>,
     pub(crate) controllers: u32,
     pub(crate) racks: Vec<String>,
@@ -61,8 +62,8 @@ pub(crate) struct Plan {
 impl Default for Plan {
     fn default() -> Self {
         let (host, data, brokers, zookeeper, metrics, steer) = Default::default();
-        let (racks, given) = Default::default();
-        Self { host, port: 0, data, brokers, controllers: 1, racks, zookeeper, metrics, steer, given }
+        let (racks, given, from) = Default::default();
+        Self { host, port: 0, data, from, brokers, controllers: 1, racks, zookeeper, metrics, steer, given }
     }
 }
 
@@ -73,6 +74,8 @@ pub(crate) struct DevCluster {
     first: Member,
     plan: Arc<Plan>,
     place: Arc<Place>,
+    /// The snapshot of `--from`.
+    from: Option<Snapshot>,
     /// A line that goes before the bootstrap address.
     notice: Option<&'static str>,
     /// Whether the nodes stop in order at the end. Otherwise they are killed, which is faster.
@@ -84,7 +87,8 @@ pub(crate) struct DevCluster {
 
 impl DevCluster {
     /// Checks the plan, and prepares the directory. No node runs yet.
-    pub(crate) fn new(plan: Plan) -> Result<Self, StartError> {
+    pub(crate) fn new(mut plan: Plan) -> Result<Self, StartError> {
+        let from = read_snapshot(&mut plan)?;
         let listeners = plan.given.get("listeners").map(String::as_str);
         let host = host_of(&plan, listeners)?;
         let temporary = plan.data.is_none().then(|| TemporaryDir::create(node::random_id));
@@ -115,6 +119,7 @@ impl DevCluster {
             first,
             plan: Arc::new(plan),
             place: Arc::new(place),
+            from,
             notice,
             runtime,
             _zookeeper: zookeeper,
@@ -147,7 +152,7 @@ impl DevCluster {
             let port = if plan.port == 0 { 0 } else { plan.port + (id - 1) as u16 };
             run_node(&plan, &place, &Member { id, port, ..first.clone() }, slot).map_err(|e| e.to_string())
         };
-        self.steering.start(Arc::new(launch)).await
+        self.steering.start_from(self.from.clone(), Arc::new(launch)).await
     }
 
     fn stop_in_order(&mut self) {
@@ -163,6 +168,20 @@ impl Drop for DevCluster {
             NodeState::Killed
         }));
     }
+}
+
+/// Reads the snapshot of `--from`, which decides the mode and the number of brokers.
+fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
+    let Some(path) = &plan.from else { return Ok(None) };
+    let refuse = |why: &str| StartError::Unsupported(format!("--from {}: {why}", path.display()));
+    let snapshot = Snapshot::read(path).map_err(|why| refuse(&why))?;
+    if snapshot.has_zookeeper() {
+        plan.zookeeper.get_or_insert_default();
+    } else if plan.zookeeper.is_some() {
+        return Err(refuse("it is from a cluster in KRaft mode. Remove --zookeeper"));
+    }
+    plan.brokers.get_or_insert(u32::try_from(snapshot.brokers()).unwrap_or(u32::MAX));
+    Ok(Some(snapshot))
 }
 
 /// Where the metadata is, and the server if it runs in this process.
@@ -212,6 +231,7 @@ fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, bool), St
         is_protected: !is_plain || config.authorizer.is_some(),
         controllers: plan.controllers as usize,
         has_zookeeper: plan.zookeeper.is_some(),
+        is_throw_away: !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty),
     };
     Ok((setup, place.is_kept(&config)))
 }

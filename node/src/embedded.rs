@@ -49,6 +49,12 @@ impl Builder {
         self
     }
 
+    /// Starts with the data, the brokers and the mode of the snapshot in this archive.
+    pub fn from_snapshot(mut self, archive: impl Into<PathBuf>) -> Self {
+        self.0.from = Some(archive.into());
+        self
+    }
+
     /// Sets a key of the broker configuration.
     pub fn set(mut self, key: &str, value: &str) -> Self {
         self.0.given.insert(key.to_owned(), value.to_owned());

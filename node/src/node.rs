@@ -197,7 +197,9 @@ async fn serve(
         Cluster::ZooKeeper(cluster) => {
             let (joining, zookeeper) = *cluster;
             let to_brokers = security.to_brokers.clone();
-            let joined = zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers);
+            let floors = slot.map(|slot| slot.floors()).unwrap_or_default();
+            let joined =
+                zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers, floors);
             let Joined { handle, member, channel, told } = joined.await?;
             let (metadata, tasks) = (told.source(), Tasks::new());
             Controlling { handle, channel, metadata, tasks, member: Some((member, told)) }
@@ -287,6 +289,7 @@ async fn control_with_raft(
         broker_incarnation_id: config.is_broker.then_some(incarnation_id),
         listeners: &endpoints,
         security: security.to_controllers.clone(),
+        floors: slot.map(|slot| slot.floors()).unwrap_or_default(),
     })?;
     drop(wait);
     let tasks = serve_controller(&handle, controller_listeners, &controller_bounds, control);

@@ -94,10 +94,11 @@ pub(crate) async fn start(
     zookeeper: &ZooKeeperConfig,
     cluster_id: &str,
     security: ClientSecurity,
+    floors: controller::Floors,
 ) -> Result<Joined, StartError> {
     let (leader_sender, leader) = watch::channel(LeaderAndEpoch::default());
     let (handle, member, control) =
-        joining.start(&ZooKeeperArgs { node: config, zookeeper, cluster_id, leader, security })?;
+        joining.start(&ZooKeeperArgs { node: config, zookeeper, cluster_id, leader, security, floors })?;
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let told = ToldMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
     let (follower, observed) = (member.clone(), told.clone());

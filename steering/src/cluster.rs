@@ -89,6 +89,8 @@ pub struct Setup {
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.
     pub has_zookeeper: bool,
+    /// Whether all data and metadata is deleted at the end. Only then may a reset delete it.
+    pub is_throw_away: bool,
 }
 
 /// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. The text says why

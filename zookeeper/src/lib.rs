@@ -22,7 +22,9 @@ mod snapshot;
 mod transaction;
 mod tree;
 mod watches;
+mod znodes;
 
 pub use config::{Config, ConfigError, KEYS};
 pub use data_dir::DataError;
 pub use service::{Control, Service, StartError};
+pub use znodes::Znodes;

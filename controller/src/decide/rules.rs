@@ -8,6 +8,7 @@ use metadata::tokens::TokenSettings;
 use uuid::Uuid;
 
 use super::client_quotas::{self, AcceptedQuotas};
+use crate::floors::Floors;
 use crate::store::MAX_RECORDS_PER_BATCH;
 
 /// The most partitions of one step. The changes of a step, and the record that completes them, fit one atomic batch.
@@ -76,12 +77,19 @@ pub struct Rules {
     pub partitions_per_step: usize,
     /// The most records that are written together or not at all. So one request cannot create more partitions.
     pub atomic_records: usize,
+    /// What clients remember from before a reset of the cluster.
+    pub floors: Floors,
 }
 
 impl Rules {
     /// The same rules for a node that hosts a broker with this incarnation.
     pub(crate) fn with_incarnation(self, incarnation: Option<Uuid>) -> Self {
         Self { local_incarnation: incarnation, ..self }
+    }
+
+    /// The same rules for a cluster that was reset beneath its clients.
+    pub(crate) fn with_floors(self, floors: &Floors) -> Self {
+        Self { floors: floors.clone(), ..self }
     }
 
     /// The same rules for ZooKeeper mode.
@@ -130,6 +138,7 @@ impl Default for Rules {
             has_features: true,
             partitions_per_step: PARTITIONS_PER_STEP,
             atomic_records: MAX_RECORDS_PER_BATCH,
+            floors: Floors::default(),
         }
     }
 }

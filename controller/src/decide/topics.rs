@@ -117,7 +117,8 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
     let config_records = configs::new_topic_records(view, name, &values)?;
     let partitions =
         if topic.assignments.is_empty() { placed(view, entropy, topic)? } else { assigned(view, topic)? };
-    let id = entropy.id();
+    let former = view.rules.floors.topic_id(name).filter(|id| view.image.topics.by_id(*id).is_none());
+    let id = former.unwrap_or_else(|| entropy.id());
     let version = partition_record_version(view.image.features.metadata_version());
     let mut records = vec![Record::Topic(TopicRecord { name: name.to_owned(), topic_id: id })];
     records.extend(config_records);
@@ -225,8 +226,8 @@ pub(super) fn all_fenced(partition: i32) -> ApiError {
 pub(super) fn new_partition(view: View<'_>, replicas: Vec<i32>) -> Option<PartitionRegistration> {
     let isr: Vec<i32> = replicas.iter().copied().filter(|id| view.image.cluster.is_active(*id)).collect();
     let directories = replicas.iter().map(|id| partition_change::default_directory(view, *id)).collect();
-    let leader = *isr.first()?;
-    Some(PartitionRegistration { replicas, directories, isr, leader, ..PartitionRegistration::default() })
+    let (leader, leader_epoch) = (*isr.first()?, view.rules.floors.leader_epoch);
+    Some(PartitionRegistration { replicas, directories, isr, leader, leader_epoch, ..Default::default() })
 }
 
 /// Checks a manual assignment of one partition. `absent`: it may name brokers that are not registered.

@@ -59,6 +59,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         host: options.host.clone(),
         port: options.port,
         data: options.data.clone(),
+        from: options.from.clone(),
         brokers: options.brokers,
         controllers: options.controllers,
         racks: options.racks.clone(),

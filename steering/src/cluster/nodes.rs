@@ -335,7 +335,7 @@ fn process_of(slot: &Slot) -> Option<Arc<Process>> {
     slot.life.lock().process.clone()
 }
 
-fn thaw(slot: &Slot) {
+pub(super) fn thaw(slot: &Slot) {
     if slot.state() == NodeState::Frozen {
         process_of(slot).inspect(|process| process.thaw());
         slot.enter(NodeState::Running);
@@ -352,7 +352,7 @@ pub(super) fn signal_kill(slot: &Slot) {
     }
 }
 
-async fn wait_for_threads(slot: &Slot) -> Result<(), Problem> {
+pub(super) async fn wait_for_threads(slot: &Slot) -> Result<(), Problem> {
     let Some(process) = process_of(slot) else { return Ok(()) };
     match spawn_blocking(move || process.wait_for_end(END_PATIENCE)).await {
         Ok(true) => Ok(()),

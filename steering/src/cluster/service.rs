@@ -52,6 +52,11 @@ impl Service for SteeredService {
 
     fn call(&self, connection: &mut SteeredConnection, frame: &mut [u8], out: &mut Outbox) -> RequestOutcome {
         let from = connection.from();
+        if from.is_none()
+            && let Some(outcome) = self.cluster.snapshots.intercept(connection.ends.0, frame, out)
+        {
+            return outcome;
+        }
 
         let _ = (&self.cluster, self.node, from);
 

@@ -130,8 +130,14 @@ impl Slot {
     /// The node tells each change of its metadata, before it applies it.
     pub fn hear(&self, delta: &MetadataDelta) {
         if let Some(cluster) = self.cluster.upgrade() {
+            cluster.snapshots.heard.note(delta);
             cluster.hear(self.id, delta);
         }
+    }
+
+    /// What clients remember from before the last reset.
+    pub fn floors(&self) -> controller::Floors {
+        self.cluster.upgrade().map(|cluster| cluster.snapshots.heard.floors()).unwrap_or_default()
     }
 
     /// The node is ready for clients.

@@ -1,10 +1,270 @@
-//! To be written.
+//! Snapshots, and the reset to one of them beneath living clients.
+//!
+//! ```text
+//!   take:   clients pause ─▶ the metadata, and the log of each leader, go into memory ─▶ clients go on
+//!   reset:  clients pause ─▶ their connections are recalled ─▶ nodes die ─▶ each replica gets the files, and all epochs rise
+//!           ─▶ nodes start and resume the connections ─▶ clients go on ─▶ members are told, and join again
+//! ```
+//!
+//! Invariants: a name never becomes a path. A reset deletes only directories that `dev` would delete at its end.
 
-use super::route::Route;
+mod archive;
+mod heard;
+mod layout;
+mod members;
+mod pause;
+mod reset;
+mod saved_log;
+mod snapshot;
+mod stored_members;
 
-pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use hyper::Method;
+use net::{Outbox, RequestOutcome};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+use utoipa::{IntoParams, ToSchema};
+use zookeeper::Znodes;
+
+pub use self::snapshot::Snapshot;
+use self::snapshot::{BYTES_MAX, Setback};
+use super::Cluster;
+use super::route::{NoParameters, Route, parse_query};
+use crate::problem::{Problem, unknown};
+
+/// The most snapshots of a cluster.
+const SNAPSHOTS_MAX: usize = 64;
+/// The most characters of a name.
+const NAME_MAX: usize = 128;
+/// How long a snapshot waits for open transactions to end, and for partitions to have leaders.
+const QUIET_PATIENCE: Duration = Duration::from_secs(2);
+/// How long clients go on between two attempts.
+const QUIET_PAUSE: Duration = Duration::from_millis(20);
+/// How long the logs may take to be read.
+const COPY_PATIENCE: Duration = Duration::from_secs(20);
+
+/// A snapshot.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SnapshotView {
+    /// Its name.
+    pub name: String,
+    /// When it was taken, in ms since 1970.
+    pub time: i64,
+    /// The number of its topics, the internal ones included.
+    pub topics: usize,
+    /// The size of its logs, with one replica of each.
+    pub bytes: u64,
+}
+
+/// Snapshots, sorted by name.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct SnapshotList {
+    /// The snapshots.
+    pub snapshots: Vec<SnapshotView>,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct NewSnapshot {
+    /// Any text that does not end in `.tar`. An earlier snapshot of this name is replaced.
+    #[schema(min_length = 1, max_length = 128)]
+    name: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+struct SnapshotPath {
+    /// The name of the snapshot.
+    name: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Reset {
+    /// The name of a snapshot. Without it, the cluster is as it was when it became ready.
+    to: Option<String>,
 }
 
 #[derive(Default)]
-pub(super) struct Snapshots {}
+pub(super) struct Snapshots {
+    named: Mutex<BTreeMap<String, Arc<Snapshot>>>,
+    /// The cluster when it became ready. Only one that can be reset has it.
+    first: OnceLock<Arc<Snapshot>>,
+    pause: pause::Pause,
+    pub(super) heard: heard::Heard,
+    members: members::Members,
+}
+
+pub(super) fn routes() -> Vec<Route> {
+    let mut tar = Route::new(
+        (Method::GET, "/v1/snapshots/{name}.tar"),
+        "The files of a snapshot, for `dev --from`",
+        |cluster, path: SnapshotPath| async move { cluster.snapshot(&path.name) },
+    );
+    tar.answer = ("application/x-tar", None);
+    tar.call = Box::new(|cluster, query, _| {
+        let SnapshotPath { name } = parse_query(query)?;
+        Ok(async move { cluster.snapshot_tar(&name).await }.boxed())
+    });
+    let (all, one) = ("/v1/snapshots", "/v1/snapshots/{name}");
+    vec![
+        Route::new((Method::GET, all), "The snapshots", |cluster, _: NoParameters| async move {
+            Ok(cluster.snapshots())
+        }),
+        Route::with_body(
+            (Method::POST, all),
+            "Take a snapshot",
+            |cluster, _: NoParameters, new: NewSnapshot| async move { cluster.take_snapshot(&new.name).await },
+        ),
+        Route::new((Method::DELETE, all), "Delete all snapshots", |cluster, _: NoParameters| async move {
+            Ok(cluster.delete_snapshots())
+        }),
+        tar,
+        Route::new((Method::GET, one), "A snapshot", |cluster, path: SnapshotPath| async move {
+            cluster.snapshot(&path.name)
+        }),
+        Route::new((Method::DELETE, one), "Delete a snapshot", |cluster, path: SnapshotPath| async move {
+            cluster.delete_snapshot(&path.name)
+        }),
+        Route::with_body(
+            (Method::POST, "/v1/reset"),
+            "Take the cluster back to a snapshot, or to its start, while its clients live on",
+            |cluster, _: NoParameters, reset: Reset| async move { cluster.reset(reset.to.as_deref()).await },
+        ),
+    ]
+}
+
+impl Snapshots {
+    /// Holds the request of a client during a pause, and answers the heartbeat of a member that a reset has removed. `None`
+    /// for all other requests.
+    pub(super) fn intercept(
+        &self,
+        peer: SocketAddr,
+        frame: &[u8],
+        out: &mut Outbox,
+    ) -> Option<RequestOutcome> {
+        self.pause.hold(frame).or_else(|| self.members.hear(peer, frame, out))
+    }
+
+    fn find(&self, field: &str, name: &str) -> Result<Arc<Snapshot>, Problem> {
+        let named = self.named.lock();
+        named
+            .get(name)
+            .cloned()
+            .ok_or_else(|| Problem::not_found(field, unknown(name, "no snapshot", named.keys())))
+    }
+}
+
+impl Cluster {
+    /// The snapshots.
+    pub fn snapshots(&self) -> SnapshotList {
+        list(&self.snapshots.named.lock())
+    }
+
+    /// A snapshot.
+    pub fn snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
+        Ok(view(name, &*self.snapshots.find("name", name)?))
+    }
+
+    /// Deletes a snapshot, and tells what it was.
+    pub fn delete_snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
+        self.snapshot(name).inspect(|_| drop(self.snapshots.named.lock().remove(name)))
+    }
+
+    /// Deletes all snapshots, and tells what they were.
+    pub fn delete_snapshots(&self) -> SnapshotList {
+        list(&std::mem::take(&mut self.snapshots.named.lock()))
+    }
+
+    /// The files of a snapshot, as an archive for `dev --from`.
+    pub async fn snapshot_tar(&self, name: &str) -> Result<Bytes, Problem> {
+        let snapshot = self.snapshots.find("name", name)?;
+        let packed =
+            spawn_blocking(move || snapshot.tar()).await.unwrap_or_else(|error| Err(error.to_string()));
+        packed.map_err(|why| Problem::conflict(format!("the snapshot cannot be packed: {why}")))
+    }
+
+    /// Takes a snapshot, which replaces any other of this name. Clients wait meanwhile.
+    pub async fn take_snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
+        if !(1..=NAME_MAX).contains(&name.chars().count()) || name.ends_with(".tar") {
+            let detail = format!("a name has 1 to {NAME_MAX} characters, and does not end in .tar");
+            return Err(Problem::invalid("name", detail));
+        }
+        let _turn = self.turn.lock().await;
+        let others: Vec<u64> = self
+            .snapshots()
+            .snapshots
+            .iter()
+            .filter(|other| other.name != name)
+            .map(|other| other.bytes)
+            .collect();
+        if others.len() >= SNAPSHOTS_MAX {
+            return Err(Problem::conflict(format!(
+                "there are {SNAPSHOTS_MAX} snapshots already. Delete one"
+            )));
+        }
+        let (room, deadline) =
+            (BYTES_MAX.saturating_sub(others.iter().sum()), Instant::now() + QUIET_PATIENCE);
+        let snapshot = loop {
+            let paused = self.snapshots.pause.begin();
+            match self.capture(room).await {
+                Ok(snapshot) => break Arc::new(snapshot),
+                Err(Setback::Passing(_)) if Instant::now() < deadline => drop(paused),
+                Err(setback) => return Err(setback.into()),
+            }
+            sleep(QUIET_PAUSE).await;
+        };
+        self.snapshots.named.lock().insert(name.to_owned(), snapshot.clone());
+        self.changed.notify_waiters();
+        Ok(view(name, &snapshot))
+    }
+
+    /// The cluster as it is now, if its logs have at most `room` bytes.
+    async fn capture(&self, room: u64) -> Result<Snapshot, Setback> {
+        let brokers: BTreeMap<_, _> = self.brokers().map(|(slot, broker)| (slot.id(), broker)).collect();
+        let (nodes, clock) = (self.slots.iter().map(|slot| slot.id()).collect(), self.saved_areas());
+        let znodes = self.znodes().await.map_err(|problem| Setback::Lasting(problem.detail))?;
+        let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
+        let take = move || Snapshot::of(&brokers, nodes, znodes, clock, room);
+        if is_empty {
+            // The start of a cluster needs no further thread.
+            return take();
+        }
+        match timeout(COPY_PATIENCE, spawn_blocking(take)).await {
+            Ok(Ok(taken)) => taken,
+            _ => Err(Setback::Lasting(format!(
+                "the logs were not read within {COPY_PATIENCE:?}. Mend the disks"
+            ))),
+        }
+    }
+
+    /// What ZooKeeper has now. `None` in KRaft mode.
+    async fn znodes(&self) -> Result<Option<Znodes>, Problem> {
+        if !self.setup.has_zookeeper {
+            return Ok(None);
+        }
+        let saved = self.saved_zookeeper().await.and_then(|file| Znodes::decode(file.into()));
+        saved.map(Some).ok_or_else(|| {
+            Problem::conflict(
+                "the metadata is in a ZooKeeper of your own. Use --zookeeper without an address",
+            )
+        })
+    }
+}
+
+fn view(name: &str, snapshot: &Snapshot) -> SnapshotView {
+    let (time, topics) = (snapshot.manifest.time, snapshot.image.topics.len());
+    SnapshotView { name: name.to_owned(), time, topics, bytes: snapshot.bytes() }
+}
+
+fn list(named: &BTreeMap<String, Arc<Snapshot>>) -> SnapshotList {
+    SnapshotList { snapshots: named.iter().map(|(name, snapshot)| view(name, snapshot)).collect() }
+}

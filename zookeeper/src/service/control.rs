@@ -63,6 +63,8 @@ impl Control {
         let invalid = || io::Error::new(io::ErrorKind::InvalidData, "this is no whole snapshot of ZooKeeper");
         let mut database = snapshot::decode(Bytes::copy_from_slice(file), 0).map_err(|_| invalid())?;
         let zxids = database.tree.nodes().flat_map(|(_, node)| [node.czxid, node.mzxid, node.pzxid]);
+        // This is no transaction: see `Znodes::renew`.
+        let zxids = zxids.filter(|zxid| *zxid != i64::MAX);
         // There must be room for the transactions to come.
         database.last_zxid = zxids.max().filter(|zxid| *zxid < i64::MAX - (1 << 48)).ok_or_else(invalid)?;
         self.order(Order::Restore(database.without_sessions())).await.map(drop)

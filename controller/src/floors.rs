@@ -1,0 +1,43 @@
+//! What a controller must know if its cluster was reset beneath living clients. For any other cluster all is at its default.
+//!
+//! Clients ignore metadata whose leader epoch has gone back, and some never take another id for a topic that they know.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::sync::{Barrier, watch};
+use uuid::Uuid;
+
+/// How long a candidate waits for the other brokers.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// What clients remember from before a reset.
+#[derive(Clone, Debug, Default)]
+pub struct Floors {
+    /// The leader epoch of new partitions.
+    pub leader_epoch: i32,
+    /// The ids of topics that the reset has removed, by name. The next topic of such a name gets the same id. Whoever has
+    /// reset the cluster removes the name then, so that a topic that is deleted and created again gets a new one.
+    pub topic_ids: Arc<Mutex<BTreeMap<String, Uuid>>>,
+    /// Set while all brokers of a cluster with ZooKeeper start together, with a place for each.
+    pub together: Option<Arc<Barrier>>,
+}
+
+impl Floors {
+    pub(crate) fn topic_id(&self, name: &str) -> Option<Uuid> {
+        self.topic_ids.lock().get(name).copied()
+    }
+
+    /// Waits until all brokers are registered. A controller that is elected before would move the leaderships of the others.
+    pub(crate) async fn wait_for_all_brokers(&self, mut own_epoch: watch::Receiver<i64>) {
+        let Some(together) = &self.together else { return };
+        let registered = async {
+            let _ = own_epoch.wait_for(|epoch| *epoch >= 0).await;
+            together.wait().await;
+        };
+        // A broker that does not come is treated as any other that is down.
+        let _ = tokio::time::timeout(PATIENCE, registered).await;
+    }
+}

@@ -1,0 +1,39 @@
+//! The end of a connection whose listener stops. If it is recalled, the next run of the node goes on with it.
+//!
+//! Invariant: a connection is handed on only between two requests. Each request is either answered, or not handled at all.
+
+use std::future::poll_fn;
+
+use tokio_util::sync::CancellationToken;
+
+use super::{Connection, End};
+use crate::backlog::Recalled;
+use crate::cancellation::Cancellation;
+use crate::links;
+use crate::service::Service;
+use crate::transport::Transport;
+
+impl<S: Service> Connection<S> {
+    pub(super) async fn leave(mut self) -> Result<(), End> {
+        let Some(backlog) = self.backlog.take().filter(|backlog| backlog.is_recalling()) else {
+            return Ok(());
+        };
+        let (peer, local) = (self.stream.socket().peer_addr()?, self.stream.socket().local_addr()?);
+        // Other nodes end too, and their requests must not reach the next run.
+        if links::node_at(peer, local).is_some() || self.stream.has_peer_closed() {
+            return Ok(());
+        }
+        self.parked.truncate(self.parked.len() - self.holds);
+        self.pending().filter_map(|kept| kept.wait.as_ref()).for_each(|wait| wait.answer_now());
+        // Whoever recalls has a time limit.
+        let mut never = Cancellation::of(CancellationToken::new());
+        while !self.parked.is_empty() {
+            poll_fn(|cx| self.poll_parked(cx)).await?;
+            self.flush(&mut never).await?;
+        }
+        if let Transport::Plain(socket) = self.stream {
+            backlog.keep(Recalled { peer, socket: socket.into_std()?, unread: self.read.unread() });
+        }
+        Ok(())
+    }
+}

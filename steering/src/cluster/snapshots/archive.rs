@@ -1,0 +1,296 @@
+//! A snapshot as a tar file. Apart from the first two entries, it is a log directory of Kafka with one replica of each partition.
+//!
+//! ```text
+//!   minikafka-snapshot.json, clock
+//!   __cluster_metadata-0/….checkpoint   or   zookeeper/version-2/snapshot.0
+//!   orders-0/00000000000000000000.log …
+//!   replication-offset-checkpoint …
+//! ```
+//!
+//! An archive is read into memory, never unpacked. Each entry must be a plain file with one of these names.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::Path;
+use std::sync::OnceLock;
+use std::time::{Duration, UNIX_EPOCH};
+
+use bytes::Bytes;
+use metadata::MetadataImage;
+use metadata::config::alter::validate_topic_name;
+use metadata::zookeeper::{Tree, Znode, load};
+use storage::TopicPartition;
+use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint};
+use storage::names::PartitionDir;
+use tar::{Archive, Builder, Header};
+use uuid::Uuid;
+use zookeeper::Znodes;
+
+use super::layout::checkpoint;
+use super::saved_log::{SavedFile, SavedLog, is_file_of_log};
+use super::snapshot::{BYTES_MAX, Manifest, Snapshot, VERSION};
+
+const MANIFEST: &str = "minikafka-snapshot.json";
+const CLOCK: &str = "clock";
+const ZNODES: &str = "zookeeper/version-2/snapshot.0";
+/// The most bytes of an archive: the logs, and as much again for the metadata and the headers.
+const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
+
+type Refusal = Box<dyn Error>;
+
+impl Snapshot {
+    /// The archive. This blocks.
+    pub(super) fn tar(&self) -> Result<Bytes, String> {
+        self.tar.get_or_init(|| self.pack().map(Bytes::from).map_err(|error| error.to_string())).clone()
+    }
+
+    fn pack(&self) -> io::Result<Vec<u8>> {
+        let mut archive = Builder::new(Vec::new());
+        let mut add = |path: &str, file: &SavedFile| {
+            let mut header = Header::new_gnu();
+            header.set_size(file.bytes.len() as u64);
+            header.set_mode(0o644);
+            header.set_mtime(file.modified.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs());
+            archive.append_data(&mut header, path, &file.bytes[..])
+        };
+        add(MANIFEST, &SavedFile::new(serde_json::to_vec(&self.manifest)?))?;
+        add(CLOCK, &SavedFile::new(self.clock.clone()))?;
+        if let Some(znodes) = &self.znodes {
+            add(ZNODES, &SavedFile::new(znodes.encode()))?;
+        } else {
+            let (records, version) =
+                (metadata::snapshot::records(&self.image), self.image.features.metadata_version());
+            let after = (self.image.next_offset(), self.image.provenance.last_epoch);
+            let (name, bytes) =
+                controller::format::encode_snapshot(&records, version, after, self.manifest.time)?;
+            add(&format!("{CLUSTER_METADATA_DIR}/{name}"), &SavedFile::new(bytes))?;
+        }
+        for (folder, log) in &self.logs {
+            log.files.iter().try_for_each(|(name, file)| add(&format!("{folder}/{name}"), file))?;
+        }
+        for kind in Checkpoint::ALL {
+            add(kind.file_name(), &SavedFile::new(checkpoint(kind, self.logs.iter())))?;
+        }
+        archive.into_inner()
+    }
+
+    /// Reads the archive that `GET /v1/snapshots/S.tar` has given.
+    ///
+    /// # Errors
+    ///
+    /// The file cannot be read, or is no such archive. The text says why.
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let file = File::open(path).map_err(|error| error.to_string())?;
+        Self::unpack(BufReader::new(file)).map_err(|error| error.to_string())
+    }
+
+    fn unpack(archive: impl Read) -> Result<Self, Refusal> {
+        let mut files = files_of(archive)?;
+        let mut take = |path: &str| {
+            files
+                .remove(path)
+                .map(|file| file.bytes)
+                .ok_or_else(|| format!("the archive lacks {path}. Is it cut?"))
+        };
+        let manifest: Manifest =
+            serde_json::from_slice(&take(MANIFEST)?).map_err(|e| format!("{MANIFEST}: {e}"))?;
+        let clock = take(CLOCK)?.to_vec();
+        let checkpoints = Checkpoint::ALL.map(|kind| take(kind.file_name()).map(|text| (kind, text)));
+        let znodes = take(ZNODES).ok().map(|file| Znodes::decode(file).ok_or(format!("{ZNODES} is damaged")));
+        let znodes = znodes.transpose()?;
+        let (mut image, mut logs) = (znodes.as_ref().map(topics_of), BTreeMap::<_, SavedLog>::new());
+        for (path, file) in files {
+            let (folder, name) = path.split_once('/').unwrap_or_default();
+            match PartitionDir::parse(folder) {
+                _ if folder == CLUSTER_METADATA_DIR && image.is_none() => {
+                    let decoded = controller::format::decode_snapshot(&file.bytes);
+                    image = Some(decoded.map_err(|error| format!("{path}: {error}"))?);
+                }
+                Some(PartitionDir::Current(partition)) if is_file_of_log(name) => {
+                    logs.entry(partition).or_default().files.insert(name.to_owned(), file);
+                }
+                _ => return Err(format!("{path} is no file of a snapshot").into()),
+            }
+        }
+        for checkpoint in checkpoints {
+            let (kind, text) = checkpoint?;
+            set_offsets(&mut logs, kind, &text).ok_or_else(|| format!("{} is damaged", kind.file_name()))?;
+        }
+        let image = image.ok_or("the archive has no metadata")?;
+        check(&manifest, &image, &logs)?;
+        Ok(Self { manifest, image, znodes, clock, logs, tar: OnceLock::new() })
+    }
+}
+
+/// All files of an archive that begins as ours do, by their paths.
+fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, Refusal> {
+    let foreign = || format!("this is no snapshot of minikafka: it does not begin with {MANIFEST}");
+    let (mut archive, mut files) = (Archive::new(archive.take(ARCHIVE_MAX)), BTreeMap::new());
+    for entry in archive.entries()? {
+        let mut entry = entry.map_err(|error| match files.is_empty() {
+            true => foreign(),
+            false => format!("the archive is damaged, or has more than {} MiB: {error}", ARCHIVE_MAX >> 20),
+        })?;
+        let path: String = String::from_utf8_lossy(&entry.path_bytes()).chars().take(1000).collect();
+        if files.is_empty() && path != MANIFEST {
+            return Err(foreign().into());
+        }
+        if !entry.header().entry_type().is_file() {
+            return Err(format!("{path} is no plain file").into());
+        }
+        let (modified, mut bytes) = (Duration::from_secs(entry.header().mtime()?), Vec::new());
+        if entry.read_to_end(&mut bytes)? as u64 != entry.size() {
+            return Err(
+                format!("the archive ends in {path}, or has more than {} MiB", ARCHIVE_MAX >> 20).into()
+            );
+        }
+        if files.is_empty() {
+            check_version(&bytes)?;
+        }
+        let modified = UNIX_EPOCH.checked_add(modified).unwrap_or(UNIX_EPOCH);
+        files.insert(path, SavedFile { bytes: bytes.into(), modified });
+    }
+    if files.is_empty() { Err(foreign().into()) } else { Ok(files) }
+}
+
+fn check_version(manifest: &[u8]) -> Result<(), Refusal> {
+    #[derive(serde::Deserialize)]
+    struct Versioned {
+        version: u32,
+    }
+    match serde_json::from_slice(manifest).map_err(|error| format!("{MANIFEST}: {error}"))? {
+        Versioned { version: VERSION } => Ok(()),
+        Versioned { version } => Err(format!(
+            "the archive has version {version}, and this release reads {VERSION}. Use a newer one"
+        )
+        .into()),
+    }
+}
+
+/// Refuses what would become a path outside of a node's directory, or a log without its partition.
+fn check(
+    manifest: &Manifest,
+    image: &MetadataImage,
+    logs: &BTreeMap<TopicPartition, SavedLog>,
+) -> Result<(), Refusal> {
+    if protocol::parse_base64_id(&manifest.cluster_id).is_none() {
+        return Err(format!("{MANIFEST} has no id of a cluster").into());
+    }
+    image.topics.iter().try_for_each(|topic| validate_topic_name(&topic.name))?;
+    let is_known = |name: &TopicPartition| {
+        image.topics.by_name(&name.topic).is_some_and(|topic| topic.partition(name.partition).is_some())
+    };
+    match logs.keys().find(|name| !is_known(name)) {
+        Some(name) => Err(format!("the metadata of the archive has no partition {name}").into()),
+        None => Ok(()),
+    }
+}
+
+fn set_offsets(logs: &mut BTreeMap<TopicPartition, SavedLog>, kind: Checkpoint, text: &[u8]) -> Option<()> {
+    for line in std::str::from_utf8(text).ok()?.lines().skip(2) {
+        let mut words = line.split(' ');
+        let log = logs.get_mut(&TopicPartition::new(words.next()?, words.next()?.parse().ok()?))?;
+        let offset = words.next()?.parse().ok()?;
+        match kind {
+            Checkpoint::RecoveryPoint | Checkpoint::HighWatermark => log.end = offset,
+            Checkpoint::LogStart => log.start = offset,
+            Checkpoint::Cleaner => log.cleaned = offset,
+        }
+    }
+    Some(())
+}
+
+fn topics_of(znodes: &Znodes) -> MetadataImage {
+    let mut tree = Tree::default();
+    znodes.iter().for_each(|(path, data)| tree.put(path, Znode { data, ..Znode::default() }));
+    load::load(&tree, &mut |name| Uuid::new_v5(&Uuid::NAMESPACE_OID, name.as_bytes())).image
+}
+
+#[cfg(test)]
+mod tests {
+    use metadata::{MetadataDelta, PartitionRegistration};
+    use protocol::features::{METADATA_VERSION, MetadataVersion};
+    use protocol::records::{FeatureLevelRecord, Record, TopicRecord};
+    use tar::EntryType;
+
+    use super::*;
+
+    fn archive_with(topic: &str) -> Vec<u8> {
+        let (topic_id, feature_level) = (Uuid::from_u128(7 << 64), MetadataVersion::LATEST_PRODUCTION.0);
+        let partition =
+            PartitionRegistration { replicas: vec![1], isr: vec![1], leader: 1, ..Default::default() };
+        let mut delta = MetadataDelta::new(MetadataImage::empty());
+        let records = [
+            Record::FeatureLevel(FeatureLevelRecord { name: METADATA_VERSION.to_owned(), feature_level }),
+            Record::Topic(TopicRecord { name: topic.to_owned(), topic_id }),
+            Record::Partition(partition.to_record(topic_id, 0, 0)),
+        ];
+        delta.replay_all(&records).unwrap();
+        let files = BTreeMap::from([("00000000000000000000.log".to_owned(), SavedFile::new("batches"))]);
+        let log = (TopicPartition::new("orders", 0), SavedLog { files, start: 1, end: 3, cleaned: 2 });
+        let manifest =
+            Manifest { version: VERSION, time: 5, cluster_id: protocol::base64_id(topic_id), nodes: vec![1] };
+        let (image, logs) = (delta.after().clone(), BTreeMap::from([log]));
+        Snapshot { manifest, image, znodes: None, clock: vec![9], logs, tar: OnceLock::new() }.pack().unwrap()
+    }
+
+    /// A good archive with one more entry.
+    fn with_entry(path: &str, kind: EntryType, size: u64) -> Vec<u8> {
+        let (mut bytes, mut header) = (archive_with("orders"), Header::new_gnu());
+        header.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
+        header.set_entry_type(kind);
+        header.set_size(size);
+        header.set_mtime(0);
+        header.set_cksum();
+        bytes.truncate(bytes.len() - 1024);
+        [&bytes, &header.as_bytes()[..]].concat()
+    }
+
+    fn refusal(archive: &[u8]) -> String {
+        Snapshot::unpack(archive).err().expect("it is refused").to_string()
+    }
+
+    #[test]
+    fn an_archive_gives_back_its_snapshot() {
+        let read = Snapshot::unpack(&archive_with("orders")[..]).unwrap();
+        let log = &read.logs[&TopicPartition::new("orders", 0)];
+        assert_eq!((log.start, log.end, log.cleaned, log.bytes()), (1, 3, 2, 7));
+        assert_eq!((read.clock, read.image.topics.len()), (vec![9], 1));
+    }
+
+    #[test]
+    fn only_plain_files_of_a_snapshot_are_taken() {
+        for path in
+            ["../x", "/etc/x", "orders-0/../../x", "../orders-0/00000000000000000000.log", "orders-0/x"]
+        {
+            assert_eq!(
+                refusal(&with_entry(path, EntryType::Regular, 0)),
+                format!("{path} is no file of a snapshot")
+            );
+        }
+        for kind in [EntryType::Symlink, EntryType::Link, EntryType::Directory, EntryType::Fifo] {
+            assert!(
+                refusal(&with_entry("orders-0/00000000000000000003.log", kind, 0)).contains("no plain file")
+            );
+        }
+        let other = with_entry("other-0/00000000000000000000.log", EntryType::Regular, 0);
+        assert!(refusal(&other).contains("no partition other-0"));
+        assert!(refusal(&archive_with("../up")).contains("Topic name is invalid"));
+    }
+
+    #[test]
+    fn a_foreign_or_cut_archive_is_refused() {
+        let whole = archive_with("orders");
+        for foreign in [&b""[..], &[7; 4096], &whole[1024..]] {
+            assert!(refusal(foreign).contains("no snapshot of minikafka"));
+        }
+        for cut in (256..whole.len() - 1536).step_by(256) {
+            assert!(Snapshot::unpack(&whole[..cut]).is_err(), "{cut}");
+        }
+        let huge = with_entry("orders-0/00000000000000000003.log", EntryType::Regular, 1 << 50);
+        assert!(refusal(&huge).contains("more than 512 MiB"));
+        assert!(check_version(br#"{"version":2}"#).unwrap_err().to_string().contains("version 2"));
+    }
+}

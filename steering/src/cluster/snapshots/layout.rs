@@ -1,0 +1,196 @@
+//! Makes the directories of nodes from a snapshot, as if all had stopped in order a moment ago.
+//!
+//! The metadata has no broker, so that the start of a node changes no partition: each has the leader of the snapshot, all its
+//! replicas in sync, and a leader epoch above all earlier ones. Its partition epoch is 0, so a replica without a folder has lost
+//! nothing.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use metadata::image::{ConfigResource, TopicImage};
+use metadata::partition::NO_LEADER;
+use metadata::snapshot::partition_record_version;
+use metadata::zookeeper::znode::{
+    ConfigEntity, ControllerEpochZnode, PartitionStateZnode, ProducerIdBlockZnode, TopicZnode,
+};
+use metadata::{MetadataDelta, MetadataImage, PartitionRegistration};
+use protocol::records::{ConfigRecord, Record, RemoveTopicRecord, TopicRecord};
+use storage::TopicPartition;
+use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint, MetaProperties};
+use uuid::Uuid;
+use zookeeper::Znodes;
+
+use super::heard::{Highest, TRANSACTIONS_TOPIC};
+use super::saved_log::SavedLog;
+use super::snapshot::Snapshot;
+
+/// The mark of a clean stop. An empty one counts too.
+const CLEAN_FILE: &str = ".kafka_cleanshutdown";
+
+/// The text of a checkpoint file.
+pub(super) fn checkpoint<'a>(
+    kind: Checkpoint,
+    logs: impl Iterator<Item = (&'a TopicPartition, &'a SavedLog)>,
+) -> String {
+    let (mut count, mut lines) = (0, String::new());
+    for (name, log) in logs.filter(|(_, log)| log.offset(kind) > 0) {
+        let _ = writeln!(lines, "{} {} {}", name.topic, name.partition, log.offset(kind));
+        count += 1;
+    }
+    format!("0\n{count}\n{lines}")
+}
+
+impl Snapshot {
+    /// Replaces the transactional ids by those in the directories of the nodes, which are down. A producer whose id had gone
+    /// back to an earlier epoch would be fenced for good.
+    pub(super) fn keep_transactional_ids(
+        &mut self,
+        last: &MetadataImage,
+        dirs: &BTreeMap<i32, PathBuf>,
+    ) -> io::Result<()> {
+        let Some(topic) = last.topics.by_name(TRANSACTIONS_TOPIC) else { return Ok(()) };
+        self.logs.retain(|name, _| &*name.topic != TRANSACTIONS_TOPIC);
+        for (index, partition) in &topic.partitions {
+            let name = TopicPartition::new(TRANSACTIONS_TOPIC, *index);
+            let best = [partition.leader]
+                .into_iter()
+                .chain(partition.isr.iter().chain(&partition.replicas).copied());
+            let mut folders = best.filter_map(|node| Some(dirs.get(&node)?.join(name.to_string())));
+            let Some(folder) = folders.find(|folder| folder.exists()) else { continue };
+            let mut log = SavedLog::read(&folder)?;
+            if log.segments().any(|segment| !segment.bytes.is_empty()) {
+                self.logs.insert(name, log);
+            }
+        }
+        let old = self.image.topics.by_name(TRANSACTIONS_TOPIC);
+        if old.is_none_or(|old| old.id != topic.id) {
+            self.image = with_topic(&self.image, topic, last)?;
+        }
+        Ok(())
+    }
+
+    /// Takes from what ZooKeeper has now what must not go back, and gives each partition its new state.
+    pub(super) fn renew_znodes(&self, mut znodes: Znodes, now: &Znodes, highest: Highest) -> Znodes {
+        let config = ConfigEntity::Resource(ConfigResource::topic(TRANSACTIONS_TOPIC)).path();
+        let counters = [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH].map(str::to_owned);
+        for path in counters.into_iter().chain([TopicZnode::path(TRANSACTIONS_TOPIC)]).chain(config) {
+            znodes.take_from(now, &path);
+        }
+        for topic in self.image.topics.iter() {
+            for (index, partition) in &topic.partitions {
+                let PartitionRegistration { leader, leader_epoch, isr, leader_recovery_state, .. } =
+                    self.renewed(partition, highest);
+                let state = PartitionStateZnode {
+                    controller_epoch: 0,
+                    leader,
+                    leader_epoch,
+                    isr,
+                    leader_recovery_state,
+                };
+                znodes.renew(&PartitionStateZnode::path(&topic.name, *index), state.encode());
+            }
+        }
+        znodes
+    }
+
+    /// The name and the bytes of the file with which the metadata log goes on, in KRaft mode.
+    pub(super) fn metadata_file(&self, highest: Highest) -> io::Result<(String, Vec<u8>)> {
+        let version = self.image.features.metadata_version();
+        let (cluster, next_producer_id) = (Default::default(), highest.next_producer_id);
+        let image = MetadataImage { cluster, next_producer_id, ..self.image.clone() };
+        let mut records = metadata::snapshot::records(&image);
+        for record in &mut records {
+            if let Record::Partition(old) = record
+                && let Some(partition) = image.topics.partition(old.topic_id, old.partition_id)
+            {
+                let renewed = self.renewed(partition, highest);
+                *old = renewed.to_record(old.topic_id, old.partition_id, partition_record_version(version));
+            }
+        }
+        let after = (highest.metadata_offset, highest.controller_epoch);
+        controller::format::encode_snapshot(&records, version, after, net::wall_ms())
+    }
+
+    /// Replaces all that is in the directory of a node. `metadata` is the [`Self::metadata_file`].
+    pub(super) fn write_node(
+        &self,
+        node: i32,
+        dir: &Path,
+        metadata: Option<&(String, Vec<u8>)>,
+    ) -> io::Result<()> {
+        storage::dirs::remove_dir(dir).map_err(io::Error::other)?;
+        fs::create_dir(dir)?;
+        let is_here = |(name, _): &(&TopicPartition, &SavedLog)| {
+            let partition =
+                self.image.topics.by_name(&name.topic).and_then(|topic| topic.partition(name.partition));
+            partition.is_some_and(|partition| partition.replicas.contains(&node))
+        };
+        for (name, log) in self.logs.iter().filter(is_here) {
+            log.write(&dir.join(name.to_string()))?;
+        }
+        for kind in Checkpoint::ALL {
+            fs::write(dir.join(kind.file_name()), checkpoint(kind, self.logs.iter().filter(is_here)))?;
+        }
+        if let Some((name, bytes)) = metadata {
+            fs::create_dir(dir.join(CLUSTER_METADATA_DIR))?;
+            fs::write(dir.join(CLUSTER_METADATA_DIR).join(name), bytes)?;
+        }
+        let properties = MetaProperties {
+            version: metadata.is_some().into(),
+            cluster_id: Some(self.manifest.cluster_id.clone()),
+            node_id: Some(node),
+            directory_id: metadata.map(|_| self.directory_id(node)),
+            other: BTreeMap::new(),
+        };
+        fs::write(dir.join("meta.properties"), properties.to_text())?;
+        fs::write(dir.join(CLEAN_FILE), "")
+    }
+
+    fn directory_id(&self, node: i32) -> Uuid {
+        Uuid::new_v5(&Uuid::NAMESPACE_OID, format!("{}/{node}", self.manifest.cluster_id).as_bytes())
+    }
+
+    fn renewed(&self, old: &PartitionRegistration, highest: Highest) -> PartitionRegistration {
+        // A reassignment ends when the leader proposes its last new replica.
+        let is_in_sync = |id: &i32| old.isr.contains(id) || !old.adding_replicas.contains(id);
+        let isr: Vec<i32> = old
+            .replicas
+            .iter()
+            .copied()
+            .filter(|id| self.manifest.nodes.contains(id) && is_in_sync(id))
+            .collect();
+        let leader = isr.iter().find(|id| **id == old.leader).or(isr.first());
+        PartitionRegistration {
+            replicas: old.replicas.clone(),
+            directories: old.replicas.iter().map(|id| self.directory_id(*id)).collect(),
+            removing_replicas: old.removing_replicas.clone(),
+            adding_replicas: old.adding_replicas.clone(),
+            leader: leader.copied().unwrap_or(NO_LEADER),
+            leader_epoch: highest.leader_epoch,
+            isr,
+            ..PartitionRegistration::default()
+        }
+    }
+}
+
+/// Adds the topic of the transactional ids, with its preferred leaders.
+fn with_topic(image: &MetadataImage, topic: &TopicImage, from: &MetadataImage) -> io::Result<MetadataImage> {
+    let old = image.topics.by_name(&topic.name).map(|old| RemoveTopicRecord { topic_id: old.id });
+    let mut records: Vec<Record> = old.map(Record::RemoveTopic).into_iter().collect();
+    records.push(Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id }));
+    records.extend(topic.partitions.iter().map(|(index, partition)| {
+        let partition =
+            PartitionRegistration { leader: NO_LEADER, ..PartitionRegistration::clone(partition) };
+        Record::Partition(partition.to_record(topic.id, *index, 0))
+    }));
+    let resource = ConfigResource::topic(TRANSACTIONS_TOPIC);
+    records.extend(from.configs.resources.get(&resource).into_iter().flatten().map(|(name, value)| {
+        let (resource_name, name, value) = (resource.name.clone(), name.clone(), Some(value.clone()));
+        Record::Config(ConfigRecord { resource_type: resource.kind, resource_name, name, value })
+    }));
+    let mut delta = MetadataDelta::new(image.clone());
+    delta.replay_all(&records).map_err(io::Error::other)?;
+    Ok(delta.after().clone())
+}

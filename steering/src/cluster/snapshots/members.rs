@@ -1,0 +1,212 @@
+//! The members of groups across a reset, as their requests show them.
+//!
+//! A member learns of a reset only from the response to its next heartbeat. Until then it reads on from its own position, and
+//! would get the first records of the next test twice. So a reset waits until the living members have joined again.
+//!
+//! That heartbeat is answered here, at whichever node it arrives. The broker might not be the coordinator any more, or say
+//! GROUP_ID_NOT_FOUND, which ends a consumer.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use net::{Outbox, RequestOutcome};
+use parking_lot::Mutex;
+use protocol::messages::{
+    ConsumerGroupHeartbeatResponse, HeartbeatResponse, ShareGroupHeartbeatResponse,
+    StreamsGroupHeartbeatResponse,
+};
+use protocol::request::{HeaderView, put_response_header};
+use protocol::versions::{ApiKey, is_flexible};
+use protocol::wire::Reader;
+use protocol::{Encodable, ErrorCode};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+
+/// The longest time between two heartbeats of a member that is waited for. Clients take 3 s, or 5 s with KIP-848.
+const HEARTBEAT_PATIENCE: Duration = Duration::from_secs(6);
+/// How long a member may take to join after it was told. librdkafka joins at most once in a second.
+const JOIN_PATIENCE: Duration = Duration::from_millis(1500);
+/// The most members that are remembered, and the most bytes of their ids. Any others hear of a reset from the broker.
+const MEMBERS_MAX: usize = 10_000;
+const ID_BYTES: usize = 1024;
+
+/// A group, and a member of it.
+type Ids = (String, String);
+
+#[derive(Clone, Copy)]
+struct Seen {
+    peer: SocketAddr,
+    at: Instant,
+}
+
+#[derive(Default)]
+struct State {
+    current: HashMap<Ids, Seen>,
+    /// The members that a reset has removed, and that have not heard of it.
+    former: HashMap<Ids, Seen>,
+    /// For each group, the members for which the last reset waits, and until when.
+    awaited: HashMap<String, HashMap<String, Instant>>,
+}
+
+#[derive(Default)]
+pub(super) struct Members {
+    state: Mutex<State>,
+    changed: Notify,
+}
+
+/// What a request says of its member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sign {
+    Joins,
+    Stays,
+    Leaves,
+}
+
+impl Members {
+    /// Notes a request of a member, and answers it if that is the heartbeat of a former one.
+    pub(super) fn hear(&self, peer: SocketAddr, frame: &[u8], out: &mut Outbox) -> Option<RequestOutcome> {
+        let (header, ids, sign) = read(frame)?;
+        let is_former = self.state.lock().note(ids, sign, Seen { peer, at: Instant::now() });
+        self.changed.notify_waiters();
+        is_former.then(|| dismiss(&header, out)).flatten()
+    }
+
+    /// All members are former ones from now on. Those whose connections `is_open` are waited for. No heartbeat was served
+    /// during `paused`.
+    pub(super) fn remove_all(&self, is_open: impl Fn(SocketAddr) -> bool, paused: Duration) {
+        let state = &mut *self.state.lock();
+        if state.former.len() >= MEMBERS_MAX {
+            state.former.clear();
+        }
+        state.former.extend(state.current.drain());
+        state.awaited.clear();
+        for ((group, member), seen) in state.former.iter().filter(|(_, seen)| is_open(seen.peer)) {
+            let deadline = seen.at + paused + HEARTBEAT_PATIENCE;
+            if deadline > Instant::now() {
+                state.awaited.entry(group.clone()).or_default().insert(member.clone(), deadline);
+            }
+        }
+    }
+
+    /// Waits until each group has as many members as before, or until the missing ones have had their time.
+    pub(super) async fn wait_for_return(&self) {
+        loop {
+            let mut changed = pin!(self.changed.notified());
+            changed.as_mut().enable();
+            let deadline = self.state.lock().deadline().filter(|deadline| *deadline > Instant::now());
+            let Some(deadline) = deadline else { return };
+            let _ = timeout_at(deadline, changed).await;
+        }
+    }
+}
+
+impl State {
+    /// Returns whether the request takes its member for one of the group, although a reset has removed it.
+    fn note(&mut self, ids: Ids, sign: Sign, seen: Seen) -> bool {
+        if let Some(known) = self.current.get_mut(&ids).filter(|_| sign != Sign::Leaves) {
+            *known = seen;
+            return false;
+        }
+        let was_former = self.former.remove(&ids).is_some();
+        let awaited = self.awaited.get_mut(&ids.0).and_then(|members| members.get_mut(&ids.1));
+        if let Some(deadline) = awaited.filter(|_| was_former) {
+            *deadline = seen.at + JOIN_PATIENCE;
+        }
+        if was_former && sign == Sign::Stays {
+            return true;
+        }
+        // The connection had this member under another id.
+        let is_other = |(group, _): &Ids, other: &mut Seen| *group != ids.0 || other.peer != seen.peer;
+        self.former.retain(is_other);
+        self.current.retain(is_other);
+        if self.current.len() >= MEMBERS_MAX {
+            self.current.retain(|_, other| seen.at < other.at + HEARTBEAT_PATIENCE);
+        }
+        if sign == Sign::Leaves {
+            self.current.remove(&ids);
+        } else if self.current.len() < MEMBERS_MAX && !ids.1.is_empty() {
+            self.current.insert(ids, seen);
+        }
+        false
+    }
+
+    /// Until when a member may still come back. `None` if no group lacks one.
+    fn deadline(&self) -> Option<Instant> {
+        let mut back = HashMap::<&str, usize>::new();
+        self.current.keys().for_each(|(group, _)| *back.entry(group).or_default() += 1);
+        let is_short = |(group, members): &(&String, &HashMap<String, Instant>)| {
+            back.get(group.as_str()).is_none_or(|back| *back < members.len())
+        };
+        self.awaited.iter().filter(is_short).flat_map(|(_, members)| members.values().copied()).max()
+    }
+}
+
+/// `None` for a request of another API, or one that the broker will refuse as malformed.
+fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
+    let is_classic = match i16::from_be_bytes(*frame.first_chunk()?) {
+        ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP | ApiKey::LEAVE_GROUP => true,
+        ApiKey::CONSUMER_GROUP_HEARTBEAT
+        | ApiKey::SHARE_GROUP_HEARTBEAT
+        | ApiKey::STREAMS_GROUP_HEARTBEAT => false,
+        _ => return None,
+    };
+    let header = HeaderView::parse(frame).ok()?;
+    let (mut body, is_compact) =
+        (Reader::new(&frame[header.body_start..]), is_flexible(header.api_key, header.api_version));
+    let group = text(&mut body, is_compact)?;
+    if header.api_key == ApiKey::LEAVE_GROUP {
+        // Its connection tells which member it is.
+        return Some((header, (group, String::new()), Sign::Leaves));
+    }
+    if is_classic {
+        let _generation = body.array::<4>().ok()?;
+        return Some((header, (group, text(&mut body, is_compact)?), Sign::Stays));
+    }
+    let member = text(&mut body, is_compact)?;
+    let sign = match i32::from_be_bytes(body.array().ok()?) {
+        ..0 => Sign::Leaves,
+        0 => Sign::Joins,
+        1.. => Sign::Stays,
+    };
+    Some((header, (group, member), sign))
+}
+
+fn text(body: &mut Reader<'_>, is_compact: bool) -> Option<String> {
+    let len = match is_compact {
+        true => (body.uvarint().ok()? as usize).checked_sub(1)?,
+        false => usize::from(u16::from_be_bytes(body.array().ok()?)),
+    };
+    let bytes = body.bytes(len).ok().filter(|_| len <= ID_BYTES)?;
+    String::from_utf8(bytes.to_vec()).ok()
+}
+
+/// Answers a heartbeat with UNKNOWN_MEMBER_ID. `None` for another request.
+fn dismiss(header: &HeaderView, out: &mut Outbox) -> Option<RequestOutcome> {
+    let (error_code, version, mut bytes) =
+        (ErrorCode::UNKNOWN_MEMBER_ID.code(), header.api_version, BytesMut::new());
+    put_response_header(header.api_key, version, header.correlation_id, &mut bytes);
+    let encoded = match header.api_key {
+        ApiKey::HEARTBEAT => {
+            HeartbeatResponse::default().with_error_code(error_code).encode(&mut bytes, version)
+        }
+        ApiKey::CONSUMER_GROUP_HEARTBEAT => {
+            ConsumerGroupHeartbeatResponse::default().with_error_code(error_code).encode(&mut bytes, version)
+        }
+        ApiKey::SHARE_GROUP_HEARTBEAT => {
+            ShareGroupHeartbeatResponse::default().with_error_code(error_code).encode(&mut bytes, version)
+        }
+        ApiKey::STREAMS_GROUP_HEARTBEAT => {
+            let response = StreamsGroupHeartbeatResponse { error_code, ..Default::default() };
+            Encodable::encode(&response, &mut bytes, version)
+        }
+        _ => return None,
+    };
+    encoded.ok()?;
+    let mark = out.begin_frame();
+    out.buffer().extend_from_slice(&bytes);
+    out.end_frame(mark);
+    Some(RequestOutcome::Answered)
+}

@@ -1,0 +1,47 @@
+//! Holds the requests of clients back, before anything is done for them.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use net::RequestOutcome;
+use protocol::versions::ApiKey;
+use tokio::sync::watch;
+
+#[derive(Default)]
+pub(super) struct Pause {
+    /// The same as `state`, but cheaper to read for every request.
+    is_on: AtomicBool,
+    state: watch::Sender<bool>,
+}
+
+/// The pause ends when this is dropped.
+pub(super) struct Paused<'a>(&'a Pause);
+
+impl Pause {
+    /// The caller has the turn of the cluster, so there is one pause at a time.
+    pub(super) fn begin(&self) -> Paused<'_> {
+        self.set(true);
+        Paused(self)
+    }
+
+    pub(super) fn hold(&self, frame: &[u8]) -> Option<RequestOutcome> {
+        // A controller asks for the versions to see whether a broker lives.
+        if !self.is_on.load(Ordering::Acquire) || frame.starts_with(&ApiKey::API_VERSIONS.to_be_bytes()) {
+            return None;
+        }
+        let mut state = self.state.subscribe();
+        Some(RequestOutcome::Early(Box::pin(async move {
+            let _ = state.wait_for(|is_on| !is_on).await;
+        })))
+    }
+
+    fn set(&self, is_on: bool) {
+        self.is_on.store(is_on, Ordering::Release);
+        self.state.send_replace(is_on);
+    }
+}
+
+impl Drop for Paused<'_> {
+    fn drop(&mut self) {
+        self.0.set(false);
+    }
+}

@@ -1,0 +1,189 @@
+//! Replaces the nodes behind the listeners by new ones that have the data of a snapshot.
+//!
+//! Invariants: no client is served from the first step until every node is ready again. A directory is written only after all
+//! threads of its node have ended.
+
+use std::collections::{BTreeMap, HashSet};
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use metadata::MetadataImage;
+use net::{Backlog, Recalled};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout};
+
+use super::snapshot::{BYTES_MAX, Snapshot};
+use crate::cluster::node_state::NodeState;
+use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_threads};
+use crate::cluster::{Cluster, Launcher};
+use crate::problem::Problem;
+
+/// How long parked requests may take to end. Then their connections are closed.
+const RECALL_PATIENCE: Duration = Duration::from_millis(500);
+/// How long the brokers may take to know of each other.
+const KNOWN_PATIENCE: Duration = Duration::from_secs(10);
+
+/// The connections of clients, with the backlog of their listener.
+type Connections = Vec<(Arc<Backlog>, Vec<Recalled>)>;
+
+impl Cluster {
+    /// What the other areas keep in a snapshot.
+    pub(super) fn saved_areas(&self) -> Vec<u8> {
+        // MERGE: self.saved_clock()
+        Vec::new()
+    }
+
+    /// Takes the other areas back to no fault, and the clock to that of a snapshot. All nodes are down.
+    fn reset_areas(&self, clock: &[u8]) -> Result<(), Problem> {
+        // MERGE: reset_rules, reset_journal, reset_disks, reset_leaders, reset_clock, restore_clock(clock)
+        let _ = clock;
+        self.reset_links();
+        Ok(())
+    }
+
+    /// Like [`Cluster::start`], with the data of `from` if there is any. Remembers the ready cluster for a reset.
+    pub async fn start_from(
+        self: &Arc<Self>,
+        from: Option<Snapshot>,
+        launcher: Arc<Launcher>,
+    ) -> Result<(), String> {
+        if let Some(snapshot) = &from {
+            let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
+            let refused = match &snapshot.manifest.nodes {
+                _ if !self.setup.is_throw_away => Err(Problem::conflict(KEPT)),
+                own if *own != nodes => {
+                    Err(Problem::conflict(format!("it has the nodes {own:?}, not {nodes:?}")))
+                }
+                _ => self.restore(snapshot).await,
+            };
+            refused.map_err(|problem| format!("--from: {problem}"))?;
+        }
+        self.start(launcher).await?;
+        self.snapshots.heard.all_started();
+        if self.setup.is_throw_away {
+            let first = match from {
+                Some(snapshot) => Ok(snapshot),
+                None => self.capture(BYTES_MAX).await.map_err(Problem::from),
+            };
+            match first {
+                Ok(first) => drop(self.snapshots.first.set(Arc::new(first))),
+                Err(problem) => tracing::warn!("The cluster cannot be reset to its start: {problem}"),
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the cluster back to a snapshot, or with `None` to how it was when it became ready. All nodes run then, without
+    /// a fault. Clients keep their connections, and living members have joined their groups again.
+    pub async fn reset(self: &Arc<Self>, to: Option<&str>) -> Result<ClusterView, Problem> {
+        if !self.setup.is_throw_away {
+            return Err(Problem::conflict(KEPT));
+        }
+        let turn = self.turn.lock().await;
+        let snapshot = match to {
+            Some(name) => self.snapshots.find("to", name)?,
+            None => self
+                .snapshots
+                .first
+                .get()
+                .cloned()
+                .ok_or(Problem::conflict("the cluster is not ready yet"))?,
+        };
+        let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
+        let connections = self.recall_clients().await;
+        let peers: HashSet<_> = connections.iter().flat_map(|(_, all)| all).map(|one| one.peer).collect();
+        let replaced = self.replace_nodes(&snapshot, connections).await;
+        self.snapshots.heard.all_started();
+        // Connections with a login are not recalled, so nobody knows whose client lives.
+        self.snapshots
+            .members
+            .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
+        drop((paused, turn));
+        self.changed.notify_waiters();
+        replaced?;
+        self.snapshots.members.wait_for_return().await;
+        Ok(self.view())
+    }
+
+    /// Ends the parked requests of clients, and takes their connections from the nodes.
+    async fn recall_clients(&self) -> Connections {
+        self.slots.iter().for_each(|slot| thaw(slot));
+        let resigned = self.brokers().map(|(_, broker)| spawn_blocking(move || broker.resign_all()));
+        let _ = timeout(RECALL_PATIENCE, join_all(resigned)).await;
+        let ports = self.slots.iter().flat_map(|slot| slot.ports.lock().clone());
+        let backlogs: Vec<_> =
+            ports.filter(|port| port.door().is_some()).filter_map(|port| port.listener().backlog()).collect();
+        let recalled = join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_PATIENCE))).await;
+        backlogs.into_iter().zip(recalled).collect()
+    }
+
+    async fn replace_nodes(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+        connections: Connections,
+    ) -> Result<(), Problem> {
+        self.slots.iter().for_each(|slot| signal_kill(slot));
+        for slot in &self.slots {
+            wait_for_threads(slot).await?;
+        }
+        // This drops the connections that the old nodes have opened last. New ones wait for the new nodes.
+        for slot in &self.slots {
+            let ports = slot.ports.lock().clone();
+            ports.iter().filter_map(|port| port.listener().backlog()).for_each(|backlog| backlog.clear());
+            slot.enter(NodeState::Starting);
+        }
+        let mut started = self.restore(snapshot).await;
+        if started.is_ok() {
+            connections.into_iter().for_each(|(backlog, recalled)| backlog.resume(recalled));
+        }
+        for slot in &self.slots {
+            match started {
+                Ok(()) => started = self.start_again(slot).await,
+                Err(_) => slot.enter(NodeState::Killed),
+            }
+        }
+        started?;
+        for slot in &self.slots {
+            self.wait_until_started(slot).await?;
+        }
+        let knows_all =
+            |image: &MetadataImage| self.slots.iter().all(|slot| broker::is_in_metadata(image, slot.id()));
+        let known = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(knows_all)));
+        let late = |_| Problem::conflict("the brokers do not know of each other. Reset again");
+        timeout(KNOWN_PATIENCE, known).await.map(drop).map_err(late)
+    }
+
+    /// Gives the directories, ZooKeeper and the other areas the data of a snapshot. No node runs.
+    async fn restore(&self, snapshot: &Snapshot) -> Result<(), Problem> {
+        let failed = |error: io::Error| Problem::conflict(format!("the files cannot be written: {error}"));
+        self.reset_areas(&snapshot.clock)?;
+        let dirs: BTreeMap<i32, PathBuf> =
+            self.slots.iter().map(|slot| (slot.id(), slot.dir().to_owned())).collect();
+        let (mut snapshot, last, old) = (snapshot.clone(), self.snapshots.heard.transactions(), dirs.clone());
+        let snapshot = blocking(move || snapshot.keep_transactional_ids(&last, &old).map(|()| snapshot));
+        let snapshot = Arc::new(snapshot.await.map_err(failed)?);
+        let highest = self.snapshots.heard.rise_above(&snapshot.image, self.slots.len());
+        let metadata = match snapshot.znodes.clone().zip(self.znodes().await?) {
+            Some((saved, now)) => {
+                self.restore_zookeeper(&snapshot.renew_znodes(saved, &now, highest).encode()).await?;
+                None
+            }
+            None => Some(Arc::new(snapshot.metadata_file(highest).map_err(failed)?)),
+        };
+        let written = dirs.into_iter().map(|(node, dir)| {
+            let (snapshot, metadata) = (snapshot.clone(), metadata.clone());
+            blocking(move || snapshot.write_node(node, &dir, metadata.as_deref()))
+        });
+        join_all(written).await.into_iter().try_for_each(|written| written.map_err(failed))
+    }
+}
+
+const KEPT: &str = "this cluster keeps its data, which would be destroyed. Start it without --data, log.dirs and a ZooKeeper \
+                    of your own; a snapshot and --from bring the data along";
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    spawn_blocking(work).await?
+}

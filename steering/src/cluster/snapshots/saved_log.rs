@@ -1,0 +1,119 @@
+//! The files of one log, in memory.
+//!
+//! A saved log knows no producer. Living ones have gone on with their sequence numbers, and only an unknown producer may begin
+//! with any number.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::path::Path;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use storage::Log;
+use storage::dirs::Checkpoint;
+use storage::leader_epochs::{LEADER_EPOCH_FILE, LeaderEpochs};
+use storage::names::FileKind;
+use storage::producer_state::ProducerStates;
+
+const TOPIC_ID_FILE: &str = "partition.metadata";
+
+/// A file. The times of indexes have a meaning.
+#[derive(Clone, Debug)]
+pub(super) struct SavedFile {
+    pub(super) bytes: Bytes,
+    pub(super) modified: SystemTime,
+}
+
+impl SavedFile {
+    pub(super) fn new(bytes: impl Into<Bytes>) -> Self {
+        Self { bytes: bytes.into(), modified: SystemTime::now() }
+    }
+}
+
+/// The folder of a log, and its entries in the checkpoints.
+#[derive(Clone, Debug, Default)]
+pub(super) struct SavedLog {
+    pub(super) files: BTreeMap<String, SavedFile>,
+    pub(super) start: i64,
+    pub(super) end: i64,
+    pub(super) cleaned: i64,
+}
+
+/// Whether the folder of a log may have a file of this name.
+pub(super) fn is_file_of_log(name: &str) -> bool {
+    FileKind::parse(name).is_some() || [LEADER_EPOCH_FILE, TOPIC_ID_FILE].contains(&name)
+}
+
+impl SavedLog {
+    /// Copies a log that is open, as a clean stop would leave it.
+    pub(super) fn of(log: &mut Log) -> io::Result<Self> {
+        log.seal().map_err(io::Error::other)?;
+        let (start, end, cleaned) = (log.log_start_offset(), log.log_end_offset(), log.clean_offset());
+        let mut saved = Self { start, end, cleaned, ..Self::read(log.dir())? };
+        // The file may lack the epoch of the leader.
+        let mut epochs = LeaderEpochs::new();
+        log.leader_epochs().iter().for_each(|entry| _ = epochs.assign(entry.epoch, entry.start_offset));
+        saved.files.insert(LEADER_EPOCH_FILE.to_owned(), SavedFile::new(epochs.encode()));
+        Ok(saved)
+    }
+
+    /// Reads a folder, without the snapshots of its producers. The offsets are not known.
+    pub(super) fn read(folder: &Path) -> io::Result<Self> {
+        let mut saved = Self::default();
+        for entry in fs::read_dir(folder)? {
+            let entry = entry?;
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if is_file_of_log(&name) && !name.ends_with(FileKind::Snapshot.suffix()) {
+                let (modified, bytes) = (entry.metadata()?.modified()?, fs::read(entry.path())?.into());
+                saved.files.insert(name, SavedFile { bytes, modified });
+            }
+        }
+        Ok(saved)
+    }
+
+    /// Ends the last segment, and says that no producer is known there. Otherwise a start would find them in the batches.
+    pub(super) fn forget_producers(&mut self) {
+        for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
+            self.files.entry(kind.name(self.end)).or_insert_with(|| SavedFile::new(""));
+        }
+        let nobody = ProducerStates::new(self.end, i64::MAX).snapshot();
+        self.files.insert(FileKind::Snapshot.name(self.end), SavedFile::new(nobody));
+    }
+
+    /// The files with the batches, in their order.
+    pub(super) fn segments(&mut self) -> impl DoubleEndedIterator<Item = &mut SavedFile> {
+        self.files.iter_mut().filter(|(name, _)| name.ends_with(FileKind::Log.suffix())).map(|(_, file)| file)
+    }
+
+    /// Whether a batch has the id of a producer.
+    pub(super) fn has_producers(&mut self) -> bool {
+        self.segments().any(|segment| {
+            let mut batches = protocol::batch::batches(&segment.bytes).map_while(Result::ok);
+            batches.any(|batch| batch.header().is_ok_and(|header| header.has_producer_id()))
+        })
+    }
+
+    /// Its entry in a checkpoint. All records count as committed, since every replica gets them.
+    pub(super) fn offset(&self, kind: Checkpoint) -> i64 {
+        match kind {
+            Checkpoint::RecoveryPoint | Checkpoint::HighWatermark => self.end,
+            Checkpoint::LogStart => self.start,
+            Checkpoint::Cleaner => self.cleaned,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.files.values().map(|file| file.bytes.len() as u64).sum()
+    }
+
+    /// Writes a new folder.
+    pub(super) fn write(&self, folder: &Path) -> io::Result<()> {
+        fs::create_dir(folder)?;
+        self.files.iter().try_for_each(|(name, saved)| {
+            let mut file = File::create(folder.join(name))?;
+            file.write_all(&saved.bytes)?;
+            file.set_modified(saved.modified)
+        })
+    }
+}

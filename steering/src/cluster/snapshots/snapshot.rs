@@ -1,0 +1,139 @@
+//! A snapshot: the metadata, and one copy of each log that has had records. It is in memory, and never changes.
+//!
+//! The copy is that of the leader. So a snapshot waits for no follower, and all replicas agree after a reset.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::{Arc, OnceLock};
+
+use broker::BrokerService;
+use broker::group::OFFSETS_TOPIC;
+use bytes::Bytes;
+use metadata::MetadataImage;
+use serde::{Deserialize, Serialize};
+use storage::{Log, TopicPartition};
+use zookeeper::Znodes;
+
+use super::saved_log::SavedLog;
+use super::stored_members;
+use crate::problem::Problem;
+
+/// The most bytes in the logs of all snapshots together.
+pub(super) const BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// The version of an archive.
+pub(super) const VERSION: u32 = 1;
+
+/// What Kafka's files do not say.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Manifest {
+    pub(super) version: u32,
+    pub(super) time: i64,
+    pub(super) cluster_id: String,
+    pub(super) nodes: Vec<i32>,
+}
+
+/// The data of a cluster at one time.
+#[derive(Clone)]
+pub struct Snapshot {
+    pub(super) manifest: Manifest,
+    /// With ZooKeeper, only its topics count.
+    pub(super) image: MetadataImage,
+    pub(super) znodes: Option<Znodes>,
+    pub(super) clock: Vec<u8>,
+    pub(super) logs: BTreeMap<TopicPartition, SavedLog>,
+    /// The archive, once somebody has asked for it. All who ask share it.
+    pub(super) tar: OnceLock<Result<Bytes, String>>,
+}
+
+/// Why no snapshot was taken.
+pub(super) enum Setback {
+    /// It may be over in a moment.
+    Passing(String),
+    Lasting(String),
+}
+
+impl From<Setback> for Problem {
+    fn from((Setback::Passing(why) | Setback::Lasting(why)): Setback) -> Self {
+        Self::conflict(why)
+    }
+}
+
+impl Snapshot {
+    /// Copies the logs from the running brokers, if they have at most `room` bytes. This blocks.
+    pub(super) fn of(
+        brokers: &BTreeMap<i32, Arc<BrokerService>>,
+        nodes: Vec<i32>,
+        znodes: Option<Znodes>,
+        clock: Vec<u8>,
+        mut room: u64,
+    ) -> Result<Self, Setback> {
+        let newest = brokers.values().max_by_key(|broker| broker.image().provenance.last_offset);
+        let newest = newest.ok_or_else(|| Setback::Lasting("no node runs. Run one first".to_owned()))?;
+        let (image, mut logs) = (MetadataImage::clone(&newest.image()), BTreeMap::new());
+        for topic in image.topics.iter() {
+            for (index, partition) in &topic.partitions {
+                let name = TopicPartition::new(&topic.name, *index);
+                let copy = |log: &mut Log, leader_epoch| copy(&name, log, leader_epoch, room);
+                let leader = brokers.get(&partition.leader);
+                let copied =
+                    leader.and_then(|leader| leader.with_still_log((&topic.name, *index), copy).ok());
+                let no_leader =
+                    || format!("{name} has no leader that works. Run its nodes, and mend their disks");
+                if let Some(log) = copied.ok_or_else(|| Setback::Passing(no_leader()))?? {
+                    room = room.saturating_sub(log.bytes());
+                    logs.insert(name, log);
+                }
+            }
+        }
+        let cluster_id = newest.cluster_id().to_owned();
+        let manifest = Manifest { version: VERSION, time: net::wall_ms(), cluster_id, nodes };
+        Ok(Self { manifest, image, znodes, clock, logs, tar: OnceLock::new() })
+    }
+
+    /// The number of its brokers.
+    pub fn brokers(&self) -> usize {
+        self.manifest.nodes.len()
+    }
+
+    /// Whether its metadata is that of ZooKeeper mode.
+    pub fn has_zookeeper(&self) -> bool {
+        self.znodes.is_some()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.logs.values().map(SavedLog::bytes).sum()
+    }
+}
+
+/// `None` for a log that never had a record: its replicas create it again.
+fn copy(
+    name: &TopicPartition,
+    log: &mut Log,
+    leader_epoch: i32,
+    room: u64,
+) -> Result<Option<SavedLog>, Setback> {
+    if log.log_end_offset() == 0 {
+        return Ok(None);
+    }
+    // Transactional ids outlive a reset. So after one, no coordinator would end this transaction.
+    if log.producers().first_undecided_offset().is_some() {
+        return Err(Setback::Passing(format!("{name} has an open transaction. Commit or abort it first")));
+    }
+    if log.size() > room {
+        let most = BYTES_MAX >> 20;
+        let why = format!("the logs of all snapshots have at most {most} MiB. Delete snapshots, or topics");
+        return Err(Setback::Lasting(why));
+    }
+    let mut copy = || {
+        let mut saved = SavedLog::of(log)?;
+        if &*name.topic == OFFSETS_TOPIC {
+            stored_members::remove(&mut saved, leader_epoch, net::wall_ms())?;
+        }
+        if saved.has_producers() {
+            saved.forget_producers();
+        }
+        Ok::<_, Box<dyn Error>>(Some(saved))
+    };
+    copy().map_err(|error| Setback::Passing(format!("{name} cannot be copied: {error}")))
+}

@@ -1,0 +1,80 @@
+//! Takes the members of all groups out of a saved log of `__consumer_offsets`, with the records that their leave would write.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+
+use bytes::{Bytes, BytesMut};
+use protocol::batch::BatchBuilder;
+use protocol::compress::{LOG_RATIO, max_decompressed};
+use protocol::offsets::{GroupMetadataValue, OffsetsRecord};
+
+use super::saved_log::{SavedFile, SavedLog};
+
+/// The records to write, by their step and their key. An assignment goes before its member.
+type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
+
+/// Appends the records in the epoch of the log's leader. Groups and their offsets stay.
+pub(super) fn remove(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Result<(), Box<dyn Error>> {
+    let (mut leaves, mut scratch) = (Leaves::new(), Vec::new());
+    for segment in log.segments() {
+        for batch in protocol::batch::batches(&segment.bytes) {
+            let batch = batch?;
+            // A transaction has only offsets.
+            if batch.header()?.is_transactional() {
+                continue;
+            }
+            for record in batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch)? {
+                let record = record?;
+                note(&mut leaves, record.key.unwrap_or_default(), record.value, now_ms)?;
+            }
+        }
+    }
+    let mut end = log.end;
+    if let Some(last) = log.segments().next_back().filter(|_| !leaves.is_empty()) {
+        let mut bytes = last.bytes.to_vec();
+        for ((_, key), value) in leaves {
+            let mut batch = BatchBuilder::new(end).leader_epoch(leader_epoch);
+            batch.push_pair(now_ms, Some(&key), value.as_deref());
+            bytes.extend_from_slice(&batch.build());
+            end += 1;
+        }
+        *last = SavedFile::new(bytes);
+    }
+    log.end = end;
+    Ok(())
+}
+
+fn note(leaves: &mut Leaves, key: &[u8], value: Option<&[u8]>, now_ms: i64) -> Result<(), Box<dyn Error>> {
+    use OffsetsRecord as R;
+    // The coordinator skips such a record too.
+    let Ok(record) = R::decode(key, value) else { return Ok(()) };
+    let step = match &record {
+        R::ConsumerGroupCurrentMember(..)
+        | R::ShareGroupCurrentMember(..)
+        | R::StreamsGroupCurrentMember(..) => 0,
+        R::ConsumerGroupTargetMember(..)
+        | R::ShareGroupTargetMember(..)
+        | R::StreamsGroupTargetMember(..) => 1,
+        R::ConsumerGroupMember(..) | R::ShareGroupMember(..) | R::StreamsGroupMember(..) | R::Group(..) => 2,
+        _ => return Ok(()),
+    };
+    let place = (step, key.to_vec());
+    match record {
+        R::Group(key, Some(group)) if !group.members.is_empty() => {
+            let generation = group.generation.saturating_add(1);
+            let empty = GroupMetadataValue {
+                protocol_type: group.protocol_type,
+                generation,
+                current_state_timestamp: now_ms,
+                ..GroupMetadataValue::default()
+            };
+            let (record, mut value) = (R::Group(key, Some(empty)), BytesMut::new());
+            record.encode_value(record.value_version(), &mut value)?;
+            leaves.insert(place, Some(value.freeze()))
+        }
+        R::Group(..) => leaves.remove(&place),
+        _ if value.is_none() => leaves.remove(&place),
+        _ => leaves.insert(place, None),
+    };
+    Ok(())
+}
