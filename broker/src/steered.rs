@@ -9,6 +9,7 @@ pub mod reads;
 pub mod refusals;
 mod replicas;
 pub mod selector;
+mod snapshots;
 
 use std::sync::Arc;
 

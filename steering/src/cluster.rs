@@ -31,36 +31,22 @@ use page::Page;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, mpsc, watch};
 
-#[allow(unused_imports, unreachable_pub)]
 pub use self::clock::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::disks::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::events::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::expect::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::groups::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::journal::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::leaders::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::links::*;
 pub use self::node_state::NodeState;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::nodes::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::records::*;
 use self::route::Route;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::rules::*;
 pub use self::slot::{Running, Slot};
-#[allow(unused_imports, unreachable_pub)]
 pub use self::snapshots::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::topics::*;
-#[allow(unused_imports, unreachable_pub)]
 pub use self::zookeeper_server::*;
 use crate::problem::Problem;
 
@@ -92,6 +78,8 @@ pub struct Setup {
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.
     pub has_zookeeper: bool,
+    /// Whether all data and metadata is deleted at the end. Only then may a reset delete it.
+    pub is_throw_away: bool,
 }
 
 /// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. The text says why
@@ -99,7 +87,6 @@ pub struct Setup {
 pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
 
 /// A cluster of nodes in this process.
-#[allow(dead_code)]
 pub struct Cluster {
     pub(crate) setup: Setup,
     pub(crate) page: Arc<Page>,
@@ -118,18 +105,12 @@ pub struct Cluster {
     has_faults: AtomicBool,
     /// Why the cluster must end.
     failure: watch::Sender<Option<String>>,
-
     rules: rules::Rules,
-
     journal: Arc<broker::journal::Journal>,
-
     events: events::Events,
-
     links: links::Links,
     zookeeper: zookeeper_server::BuiltInServer,
-
     clock: clock::Clock,
-
     snapshots: snapshots::Snapshots,
 }
 

@@ -138,9 +138,13 @@ fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         Need::Node => node(shell),
         Need::Go => go(shell),
         Need::Rdkafka => rust(shell),
-        Need::Linux | Need::Curl | Need::Kcat | Need::Openssl | Need::Chromium | Need::ZooKeeper | Need::ApacheNode => {
-            Ok(())
-        }
+        Need::Linux
+        | Need::Curl
+        | Need::Kcat
+        | Need::Openssl
+        | Need::Chromium
+        | Need::ZooKeeper
+        | Need::ApacheNode => Ok(()),
     }
 }
 

@@ -82,6 +82,7 @@ impl Cluster {
             before
         };
         let disk = self.disk(node)?;
+        self.note_event(format!("The disk of node {node} is {}", serde_json::json!(disk)));
         self.changed.notify_waiters();
         if disk.full || disk.failing {
             return Ok(disk);

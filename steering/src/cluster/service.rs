@@ -58,6 +58,11 @@ impl Service for SteeredService {
         let release = self.cluster.setup.apis.filter(|_| connection.from().is_none());
         connection.broker.offer_apis_of(release);
         let from = connection.from();
+        if from.is_none()
+            && let Some(outcome) = self.cluster.snapshots.intercept(connection.ends.0, frame, out)
+        {
+            return outcome;
+        }
 
         let first = || Requester::new(self.cluster.clone(), self.broker.clone(), self.node, from);
         connection.requester.get_or_insert_with(first).call(&mut connection.broker, frame, out)

@@ -115,6 +115,7 @@ impl Cluster {
     pub async fn set_zookeeper(&self, state: ZooKeeperState) -> Result<ZooKeeperView, Problem> {
         let _turn = self.turn.lock().await;
         self.switch_zookeeper(state).await?;
+        self.note_event(if state == ZooKeeperState::Down { "ZooKeeper is down" } else { "ZooKeeper is up" });
         self.zookeeper()
     }
 

@@ -59,12 +59,9 @@ impl SteeredStage {
         });
     }
 
-    fn cut(&mut self, from: usize, to: usize) {
-        self.put(
-            format!("nodes/{from}/link"),
-            json!({"to": {to.to_string(): "drop"}}),
-            json!({"to": {to.to_string(): "up"}}),
-        );
+    fn cut(&mut self, from: usize, to: &[usize]) {
+        let cuts: Value = to.iter().map(|node| (node.to_string(), "drop")).collect();
+        self.put(format!("nodes/{from}/link"), json!({"to": cuts}), json!({"to": {}}));
     }
 
     fn resolve(&self, who: Who, partition: &str) -> usize {
@@ -122,9 +119,11 @@ impl Stage for SteeredStage {
             Kind::Stop => self.set(&[hit], "stopped"),
             Kind::Freeze => self.set(&[hit], "frozen"),
             Kind::FreezeTwo => self.set(&[hit, next], "frozen"),
-            Kind::CutPair => [(hit, next), (next, hit)].into_iter().for_each(|(from, to)| self.cut(from, to)),
-            Kind::CutOut => [next, last].into_iter().for_each(|other| self.cut(hit, other)),
-            Kind::CutIn => [next, last].into_iter().for_each(|other| self.cut(other, hit)),
+            Kind::CutPair => {
+                [(hit, next), (next, hit)].into_iter().for_each(|(from, to)| self.cut(from, &[to]))
+            }
+            Kind::CutOut => self.cut(hit, &[next, last]),
+            Kind::CutIn => [next, last].into_iter().for_each(|other| self.cut(other, &[hit])),
             Kind::CutOff => self.put(link, json!({"nodes": "drop"}), all_up),
             Kind::CutAway => self.put(link, json!({"nodes": "refuse", "clients": "drop"}), all_up),
             Kind::FillData => {

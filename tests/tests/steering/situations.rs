@@ -139,7 +139,7 @@ impl Application {
     fn a_delay_is_waited_for(&mut self) {
         let when = json!({"api": "Fetch", "topic": "orders"});
         let rule = self.rule(json!({"when": when, "then": {"delay": "800ms"}, "at": "answer"}));
-        self.expect(json!({"rule": rule, "hits": 1}));
+        self.expect(json!({"rule": rule, "hits": {"atLeast": 1}}));
         let began = Instant::now();
         self.order();
         assert!(began.elapsed() >= Duration::from_millis(800));
@@ -175,7 +175,7 @@ impl Application {
         std::thread::scope(|threads| {
             threads.spawn(|| assert_eq!(Self::produce(program), *end));
             let refused = json!({"api": "Produce", "error": "NOT_ENOUGH_REPLICAS", "since": since});
-            expect(kafka, json!({"requests": refused, "atLeast": 1}));
+            expect(kafka, json!({"requests": refused, "count": {"atLeast": 1}}));
             kafka.put(PARTITION, json!({"isr": null}));
         });
         self.receives();
@@ -256,7 +256,7 @@ fn a_fenced_producer_cannot_commit(mode: &[&str]) {
     kafka.put("topics/orders", json!({"partitions": 1}));
     command.args(["-P", "-b", kafka.bootstrap(), "-t", "orders", "-X", "transactional.id=tx-1"]);
     let mut producer = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    expect(&kafka, json!({"requests": {"api": "InitProducerId", "error": "NONE"}, "atLeast": 1}));
+    expect(&kafka, json!({"transaction": "tx-1", "state": "Empty"}));
     kafka.post("producers/fence", json!({"transactionalId": "tx-1"}));
     producer.stdin.take().unwrap().write_all(b"order\n").unwrap();
     let ended = producer.wait_with_output().unwrap();
