@@ -21,7 +21,7 @@ pub struct Floors {
     /// The ids of topics that the reset has removed, by name. The next topic of such a name gets the same id. Whoever has
     /// reset the cluster removes the name then, so that a topic that is deleted and created again gets a new one.
     pub topic_ids: Arc<Mutex<BTreeMap<String, Uuid>>>,
-    /// Set while all brokers of a cluster with ZooKeeper start together, with a place for each.
+    /// Set if all brokers start together with this node, with a place for each.
     pub together: Option<Arc<Barrier>>,
 }
 

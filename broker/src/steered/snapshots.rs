@@ -3,6 +3,7 @@
 use protocol::ErrorCode;
 use storage::Log;
 
+use crate::coordinator::{Coordinator, Shard};
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::server::BrokerService;
 
@@ -33,6 +34,25 @@ impl BrokerService {
         Ok(copy(&mut state.log, leader_epoch))
     }
 
+    /// Whether this broker serves each partition that its metadata lets it lead, and what a coordinator has there. In ZooKeeper
+    /// mode it may hear of its roles after the metadata.
+    pub fn serves_all_it_leads(&self) -> bool {
+        let (ctx, image) = (&self.ctx, self.image());
+        let serves = |topic: &str, index: i32| match topic {
+            GROUP_METADATA_TOPIC => is_loaded(&ctx.groups, index),
+            TRANSACTION_STATE_TOPIC => is_loaded(&ctx.transactions, index),
+            SHARE_STATE_TOPIC => is_loaded(&ctx.share_states, index),
+            _ => match ctx.replicas.by_name(topic, index) {
+                Ok(partition) => partition.try_enter().is_some_and(|state| state.is_leader()),
+                Err(_) => false,
+            },
+        };
+        image.topics.iter().all(|topic| {
+            let mut own = topic.partitions.iter().filter(|(_, state)| state.leader == ctx.config.node_id);
+            own.all(|(index, _)| serves(topic.name.as_str(), *index))
+        })
+    }
+
     /// Gives up all leaderships without a word to the controller, so that parked requests end. The node must be killed next.
     /// This blocks.
     pub fn resign_all(&self) {
@@ -47,4 +67,8 @@ impl BrokerService {
             }
         }
     }
+}
+
+fn is_loaded<S: Shard>(coordinator: &Coordinator<S>, index: i32) -> bool {
+    coordinator.cell(index).is_some_and(|cell| coordinator.with(&cell, |_, _| ((), None)).is_ok())
 }

@@ -149,7 +149,7 @@ pub(super) fn elect_where_there_is_no_leader(view: View<'_>) -> Decision {
 }
 
 fn is_registered(view: View<'_>, broker: i32) -> bool {
-    view.image.cluster.broker(broker).is_some()
+    view.image.cluster.broker(broker).is_some() || view.rules.awaits_all_brokers()
 }
 
 fn electing<'a>(view: View<'_>, mut change: PartitionChange<'a>, election: Election) -> PartitionChange<'a> {

@@ -92,6 +92,11 @@ impl Rules {
         Self { floors: floors.clone(), ..self }
     }
 
+    /// Whether a broker that is not registered keeps its roles. The metadata log of a reset has no broker, and all will come.
+    pub(crate) fn awaits_all_brokers(&self) -> bool {
+        self.broker_epochs_are_offsets && self.floors.together.is_some()
+    }
+
     /// The same rules for ZooKeeper mode.
     #[must_use]
     pub fn in_zookeeper_mode(self) -> Self {

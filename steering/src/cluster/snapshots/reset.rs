@@ -10,10 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use metadata::MetadataImage;
 use net::{Backlog, Recalled};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::snapshot::{BYTES_MAX, Snapshot};
 use crate::cluster::node_state::NodeState;
@@ -23,7 +22,7 @@ use crate::problem::Problem;
 
 /// How long parked requests may take to end. Then their connections are closed.
 const RECALL_PATIENCE: Duration = Duration::from_millis(500);
-/// How long the brokers may take to know of each other.
+/// How long the brokers may take to know of each other, and to take their roles.
 const KNOWN_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The connections of clients, with the backlog of their listener.
@@ -63,6 +62,9 @@ impl Cluster {
         }
         self.start(launcher).await?;
         self.snapshots.heard.all_started();
+        if from.is_some() {
+            self.wait_until_all_serve().await.map_err(|problem| problem.detail)?;
+        }
         if self.setup.is_throw_away {
             let first = match from {
                 Some(snapshot) => Ok(snapshot),
@@ -149,11 +151,28 @@ impl Cluster {
         for slot in &self.slots {
             self.wait_until_started(slot).await?;
         }
-        let knows_all =
-            |image: &MetadataImage| self.slots.iter().all(|slot| broker::is_in_metadata(image, slot.id()));
-        let known = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(knows_all)));
-        let late = |_| Problem::conflict("the brokers do not know of each other. Reset again");
-        timeout(KNOWN_PATIENCE, known).await.map(drop).map_err(late)
+        self.wait_until_all_serve().await
+    }
+
+    /// Waits until all brokers know of each other, and have taken their roles.
+    async fn wait_until_all_serve(&self) -> Result<(), Problem> {
+        let deadline = Instant::now() + KNOWN_PATIENCE;
+        // Nothing tells when a coordinator has read its log.
+        while !self.do_all_serve() {
+            if Instant::now() >= deadline {
+                return Err(Problem::conflict("the brokers have not taken their roles. Reset again"));
+            }
+            sleep(Duration::from_millis(1)).await;
+        }
+        Ok(())
+    }
+
+    fn do_all_serve(&self) -> bool {
+        self.brokers().all(|(_, broker)| {
+            let image = broker.image();
+            self.slots.iter().all(|slot| broker::is_in_metadata(&image, slot.id()))
+                && broker.serves_all_it_leads()
+        })
     }
 
     /// Gives the directories, ZooKeeper and the other areas the data of a snapshot. No node runs.
