@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::{AgeJob, AgeReport, ClusterClock, SavedAges};
+use broker::{AgeJob, AgeReport, ClusterClock};
 use futures_util::future::join_all;
 use hyper::Method;
 use metadata::MetadataImage;
@@ -220,11 +220,6 @@ impl Cluster {
         let _ = tokio::time::timeout(SHORT_PATIENCE, known).await;
     }
 
-    /// Takes back all advances, and lets sessions run. All nodes are down.
-    pub fn reset_clock(&self) {
-        self.clock.of_brokers.restore(SavedAges::default());
-    }
-
     /// The ages of all that is stored, for a snapshot.
     pub fn saved_clock(&self) -> Vec<u8> {
         serde_json::to_vec(&self.clock.of_brokers.saved()).expect("ages are numbers, texts and maps of them")
@@ -255,6 +250,7 @@ mod tests {
     async fn ages_are_saved_restored_and_reset() {
         let (visits, _) = tokio::sync::mpsc::channel(1);
         let cluster = Cluster::new(Setup::default(), tokio::runtime::Handle::current(), visits);
+        let first = cluster.saved_clock();
         let log = format!(r#""{}":{{"0":{{"noted_at":{{"1":5}},"ends":[[[0,9],0]]}}}}"#, u128::MAX);
         let saved = format!(r#"{{"advances":[[100,5]],"logs":{{{log}}},"expired_ids":{{}},"tokens":{{}}}}"#);
         cluster.restore_clock(saved.as_bytes()).unwrap();
@@ -262,7 +258,7 @@ mod tests {
         cluster.advance(Duration::from_millis(2)).await.unwrap();
         assert_eq!(cluster.restore_clock(b"{}").unwrap_err().status, 409);
         assert_eq!(cluster.set_sessions(Sessions::Held).advanced_ms, 7);
-        cluster.reset_clock();
+        cluster.restore_clock(&first).unwrap();
         assert_eq!((cluster.clock().advanced_ms, cluster.clock().sessions), (0, Sessions::Running));
     }
 }

@@ -311,12 +311,15 @@ impl Cluster {
     /// Waits until the running brokers tell clients of a node if and only if it is up.
     async fn wait_until_known(&self, slot: &Slot) {
         let is_up = !slot.state().is_down();
-        let leads = |image: &MetadataImage| {
-            image.topics.iter().any(|topic| topic.partitions.values().any(|p| p.leader == slot.id()))
+        // In ZooKeeper mode, the end or the return of a broker can be told before the new leaders.
+        let awaits_election = |image: &MetadataImage| {
+            image.topics.iter().flat_map(|topic| topic.partitions.values()).any(|partition| match is_up {
+                true => partition.leader < 0 && partition.isr.contains(&slot.id()),
+                false => partition.leader == slot.id(),
+            })
         };
-        // In ZooKeeper mode, the end of a broker can be told before the new leaders.
         let is_known = |image: &MetadataImage| {
-            broker::is_in_metadata(image, slot.id()) == is_up && (is_up || !leads(image))
+            broker::is_in_metadata(image, slot.id()) == is_up && !awaits_election(image)
         };
         // A broker that is cut off never hears of it.
         let teller = self.controller().map_or(slot.id(), |controller| controller.id());

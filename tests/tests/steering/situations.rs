@@ -35,7 +35,7 @@ struct Application {
 fn all_situations(client: &str, mode: &[&str]) {
     let command = CLIENTS.iter().find(|known| known.name == client).map(|client| (client.command)()).unwrap();
     let kafka = Steered::three(mode);
-    let program = Program::start(command, kafka.bootstrap());
+    let program = Program::start(command, kafka.address(1));
     let mut app = Application { kafka, program, end: 0 };
     let situations: [fn(&mut Application); 11] = [
         Application::seeded_records_are_read,
