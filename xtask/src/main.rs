@@ -161,8 +161,11 @@ fn soak_kill(shell: &Shell, env: &[(&str, &str)]) -> Result<(), Failed> {
     test::Builder::new(shell).cargo_test(env, &["--test", "disk", "--", "--nocapture", "kill::"])
 }
 
+/// Environment variables with their values.
+type Variables<'a> = Vec<(&'a str, &'a str)>;
+
 /// Converts the options of a soak to the test program, the mode, and the environment variables of its test.
-fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Vec<(&'a str, &'a str)>)> {
+fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'a>)> {
     let (mut program, mut mode, mut env) = ("cluster", "kraft", vec![("MINIKAFKA_CHAOS_ROUNDS", "200")]);
     for pair in words.chunks(2) {
         match *pair {

@@ -133,7 +133,7 @@ mod tests {
             let bytes = [first, 0, 0, 0, 0, 1, 0];
             let mut input = Reader::new(&bytes);
             assert_eq!(
-                Option::<Topology>::take(Form { version: 0, flexible: true }, &mut input).unwrap(),
+                <Option<Topology> as Wire>::take(Form { version: 0, flexible: true }, &mut input).unwrap(),
                 None
             );
             assert_eq!(input.left(), bytes.len() - 1);
