@@ -242,8 +242,6 @@ fn a_transactional_producer_goes_on(mode: &[&str]) {
         kafka.post("reset", json!({"to": to}));
         assert_eq!(send(), Some(offset));
         runtime.block_on(producer.commit()).unwrap();
-        // It waits for the marker.
-        kafka.post("snapshots", json!({"name": "quiet"}));
     }
 }
 

@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use net::{Backlog, Recalled};
+use protocol::StrBytes;
+use protocol::messages::ListTransactionsRequest;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -22,6 +24,8 @@ use crate::problem::Problem;
 
 /// How long parked requests may take to end. Then their connections are closed.
 const RECALL_PATIENCE: Duration = Duration::from_millis(500);
+/// How long the markers of a transaction may take.
+const MARKER_PATIENCE: Duration = Duration::from_secs(2);
 /// How long the brokers may take to know of each other, and to take their roles.
 const KNOWN_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -93,6 +97,7 @@ impl Cluster {
         // A response that a rule holds would keep its connection from being recalled.
         self.reset_rules();
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
+        self.wait_for_markers().await;
         let connections = self.recall_clients().await;
         let peers: HashSet<_> = connections.iter().flat_map(|(_, all)| all).map(|one| one.peer).collect();
         let replaced = self.replace_nodes(&snapshot, connections).await;
@@ -107,6 +112,27 @@ impl Cluster {
         self.note_event(format!("The cluster was reset to {}", to.unwrap_or("its start")));
         self.snapshots.members.wait_for_return().await;
         Ok(self.view())
+    }
+
+    /// Lets the transactions that are decided come to their end. Transactional ids outlive a reset, so the next coordinator
+    /// would write the missing markers into the logs of the snapshot.
+    async fn wait_for_markers(&self) {
+        let ending = ["PrepareCommit", "PrepareAbort", "PrepareEpochFence"].map(StrBytes::from_static_str);
+        let request = ListTransactionsRequest::default().with_state_filters(ending.to_vec());
+        let waits = self.slots.iter().map(|slot| {
+            let request = request.clone();
+            self.ask_node(slot.id(), MARKER_PATIENCE, |broker| async move {
+                while broker
+                    .request(0, request.clone())
+                    .await
+                    .is_ok_and(|all| !all.transaction_states.is_empty())
+                {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                }
+            })
+        });
+        // A fault may keep a marker from its partition. The reset must end that fault all the same.
+        join_all(waits).await;
     }
 
     /// Ends the parked requests of clients, and takes their connections from the nodes.
