@@ -111,10 +111,9 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let raft_config = raft_config(&args, &config, entropy.next_u64());
     let (publisher, metrics) = (Arc::new(Publisher::new()), Arc::<Metrics>::default());
     let registration = registration(&args, entropy.id());
+    let rules = rules(node, args.cluster_id, &config).with_incarnation(args.broker_incarnation_id);
     let setup = Setup {
-        rules: rules(node, args.cluster_id, &config)
-            .with_incarnation(args.broker_incarnation_id)
-            .with_floors(&args.floors),
+        rules: rules.with_floors(&args.floors),
         periods: periods(node, &config),
         registration: registration.clone(),
         entropy,

@@ -16,6 +16,7 @@ mod listener;
 mod log_pause;
 mod login;
 mod names;
+mod network;
 mod outbox;
 mod platform;
 mod pool;

@@ -17,7 +17,7 @@ use parking_lot::{Condvar, Mutex};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio_util::sync::CancellationToken;
 
-use crate::links::Node;
+use crate::network::Node;
 
 /// How long a freeze waits for a worker that hangs, as on a disk. That worker stops when it comes back.
 const FREEZE_PATIENCE: Duration = Duration::from_secs(1);
