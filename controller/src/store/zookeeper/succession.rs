@@ -70,7 +70,6 @@ async fn watch_over(client: &Client, candidate: &Candidate, epoch: Epoch) -> Res
         }
         let listeners = listeners(client, controller).await?;
         let Some(connection) = connect(candidate, &listeners).await else {
-            // It is elected before its broker is registered.
             tokio::time::sleep(UNREACHED).await;
             continue;
         };
@@ -100,12 +99,21 @@ async fn end_of(connection: &Connection) {
     }
 }
 
-/// The listeners of a broker; none if it is not registered.
+/// The listeners of a broker. Waits for its registration, because a controller may be elected before that.
 async fn listeners(client: &Client, broker: i32) -> Result<Vec<Endpoint>, Error> {
-    match client.get_data(&BrokerZnode::path(broker)).await {
-        Ok((data, _)) => Ok(BrokerZnode::decode(&data).map(|znode| znode.listeners).unwrap_or_default()),
-        Err(Error::NoNode) => Ok(Vec::new()),
-        Err(error) => Err(error),
+    let path = BrokerZnode::path(broker);
+    loop {
+        match client.get_data(&path).await {
+            Ok((data, _)) => {
+                return Ok(BrokerZnode::decode(&data).map(|znode| znode.listeners).unwrap_or_default());
+            }
+            Err(Error::NoNode) => {}
+            Err(error) => return Err(error),
+        }
+        if let (None, watcher) = client.check_and_watch_stat(&path).await? {
+            // A session that has ended fails the next read.
+            let _ = watcher.changed().await;
+        }
     }
 }
 
