@@ -68,8 +68,10 @@ fn run(chosen: &[&Client], mut report: Report) -> ExitCode {
         let dumped = tools.dump_directory(&node.data());
         chosen.iter().try_for_each(|client| codecs_at_rest(client, &dumped))
     });
-    report
-        .catch("the other program opens the directory", || other_program(node, &seen, &mut tools, sessions));
+    if Need::ApacheNode.is_met() {
+        let name = "the other program opens the directory";
+        report.catch(name, || other_program(node, &seen, &mut tools, sessions));
+    }
     report.finish()
 }
 

@@ -8,10 +8,9 @@ use std::path::{Path, PathBuf};
 use crate::setup::unless_stamped;
 use crate::shell::{Failed, Shell, has};
 
-/// Each system, and what is checked for it: the program, or the only library of [`PACKAGES`].
-const CHECKS: [(&str, &str); 2] = [("aarch64-apple-darwin", "--bins"), ("x86_64-pc-windows-msvc", "--lib")];
-/// Both checks name both packages. So the macros have the same features, and are compiled once.
-const PACKAGES: [&str; 4] = ["-p", "minikafka-node", "-p", "minikafka-client"];
+/// Each system, and the package that is checked for it.
+const CHECKS: [(&str, &str); 2] =
+    [("aarch64-apple-darwin", "minikafka-node"), ("x86_64-pc-windows-msvc", "minikafka-client")];
 /// A standard library fits only its own compiler. conda-forge has the libraries of both systems in this version.
 const CONDA_RUST: &str = "1.96.0";
 
@@ -50,11 +49,10 @@ pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
         env.push(("RUSTC", &conda_rustc));
         target_dir = shell.program("cross");
     }
-    for (target, what) in CHECKS {
+    for (target, package) in CHECKS {
         let settings = without_c(shell, target)?;
-        let mut words =
-            vec!["check", "-q", "--profile", "bench", what, "--target", target, "--target-dir", &target_dir];
-        words.extend(PACKAGES);
+        let mut words = vec!["check", "-q", "--profile", "bench", "-p", package];
+        words.extend(["--target", target, "--target-dir", &target_dir]);
         words.extend(settings.iter().flat_map(|setting| ["--config", setting]));
         shell.run_with(&env, "cargo", &words)?;
     }
