@@ -3,12 +3,13 @@
 //! ```text
 //!   take:   clients pause ─▶ the metadata, and the log of each leader, go into memory ─▶ clients go on
 //!   reset:  clients pause ─▶ their connections are recalled ─▶ nodes die ─▶ each replica gets the files, and all epochs rise
-//!           ─▶ nodes start and resume the connections ─▶ clients go on ─▶ members are told, and join again
+//!           ─▶ nodes start and resume the connections ─▶ clients go on ─▶ members are told, join again, and fetch
 //! ```
 //!
 //! Invariants: a name never becomes a path. A reset deletes only directories that `dev` would delete at its end.
 
 mod archive;
+mod fetches;
 mod heard;
 mod layout;
 mod members;

@@ -6,7 +6,7 @@
 //! That heartbeat is answered here, at whichever node it arrives. The broker might not be the coordinator any more, or say
 //! GROUP_ID_NOT_FOUND, which ends a consumer.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
@@ -27,8 +27,8 @@ use tokio::time::{Instant, timeout_at};
 
 /// The longest time between two heartbeats of a member that is waited for. Clients take 3 s, or 5 s with KIP-848.
 const HEARTBEAT_PATIENCE: Duration = Duration::from_secs(6);
-/// How long a member may take to join after it was told. librdkafka joins at most once in a second.
-const JOIN_PATIENCE: Duration = Duration::from_millis(1500);
+/// How long a member may take to join after it was told. franz-go waits longer after each loss, up to 5 s.
+const JOIN_PATIENCE: Duration = Duration::from_secs(6);
 /// The most members that are remembered, and the most bytes of their ids. Any others hear of a reset from the broker.
 const MEMBERS_MAX: usize = 10_000;
 const ID_BYTES: usize = 1024;
@@ -47,6 +47,8 @@ struct State {
     current: HashMap<Ids, Seen>,
     /// The members that a reset has removed, and that have not heard of it.
     former: HashMap<Ids, Seen>,
+    /// Those that the last reset has told. Java sends further heartbeats before it reads the first response.
+    told: HashSet<Ids>,
     /// For each group, the members for which the last reset waits, and until when.
     awaited: HashMap<String, HashMap<String, Instant>>,
 }
@@ -83,6 +85,7 @@ impl Members {
         }
         state.former.extend(state.current.drain());
         state.awaited.clear();
+        state.told.clear();
         for ((group, member), seen) in state.former.iter().filter(|(_, seen)| is_open(seen.peer)) {
             let deadline = seen.at + paused + HEARTBEAT_PATIENCE;
             if deadline > Instant::now() {
@@ -91,13 +94,14 @@ impl Members {
         }
     }
 
-    /// Waits until each group has as many members as before, or until the missing ones have had their time.
-    pub(super) async fn wait_for_return(&self) {
+    /// Waits until each group has as many members as before, or until the missing ones have had their time. Returns the
+    /// groups to which a member has returned.
+    pub(super) async fn wait_for_return(&self) -> BTreeSet<String> {
         loop {
             let mut changed = pin!(self.changed.notified());
             changed.as_mut().enable();
             let deadline = self.state.lock().deadline().filter(|deadline| *deadline > Instant::now());
-            let Some(deadline) = deadline else { return };
+            let Some(deadline) = deadline else { return self.state.lock().returned() };
             let _ = timeout_at(deadline, changed).await;
         }
     }
@@ -115,7 +119,8 @@ impl State {
         if let Some(deadline) = awaited.filter(|_| was_former) {
             *deadline = seen.at + JOIN_PATIENCE;
         }
-        if was_former && sign == Sign::Stays {
+        if sign == Sign::Stays && (was_former || self.told.contains(&ids)) {
+            self.told.insert(ids);
             return true;
         }
         // The connection had this member under another id.
@@ -131,6 +136,11 @@ impl State {
             self.current.insert(ids, seen);
         }
         false
+    }
+
+    fn returned(&self) -> BTreeSet<String> {
+        let groups = self.current.keys().map(|(group, _)| group);
+        groups.filter(|group| self.awaited.contains_key(*group)).cloned().collect()
     }
 
     /// Until when a member may still come back. `None` if no group lacks one.

@@ -79,7 +79,7 @@ impl Cluster {
     }
 
     /// Takes the cluster back to a snapshot, or with `None` to how it was when it became ready. All nodes run then, without
-    /// a fault. Clients keep their connections, and living members have joined their groups again.
+    /// a fault. Clients keep their connections, and living members have joined their groups again and fetch.
     pub async fn reset(self: &Arc<Self>, to: Option<&str>) -> Result<ClusterView, Problem> {
         if !self.setup.is_throw_away {
             return Err(Problem::conflict(KEPT));
@@ -110,7 +110,8 @@ impl Cluster {
         self.changed.notify_waiters();
         replaced?;
         self.note_event(format!("The cluster was reset to {}", to.unwrap_or("its start")));
-        self.snapshots.members.wait_for_return().await;
+        let groups = self.snapshots.members.wait_for_return().await;
+        self.wait_for_fetches(&groups).await;
         Ok(self.view())
     }
 
@@ -154,7 +155,9 @@ impl Cluster {
     ) -> Result<(), Problem> {
         self.slots.iter().for_each(|slot| signal_kill(slot));
         for slot in &self.slots {
-            wait_for_threads(slot).await?;
+            wait_for_threads(slot)
+                .await
+                .map_err(|problem| Problem::conflict(format!("{problem}. Reset again")))?;
         }
         // This drops the connections that the old nodes have opened last. New ones wait for the new nodes.
         for slot in &self.slots {

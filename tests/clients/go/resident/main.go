@@ -1,5 +1,5 @@
 // An application that outlives its tests (franz-go), like python/resident.py. The arguments are the bootstrap addresses and the
-// interval of its heartbeats.
+// interval of its heartbeats and retries.
 package main
 
 import (
@@ -23,6 +23,7 @@ func main() {
 		kgo.ConsumeTopics("orders"),
 		kgo.DisableAutoCommit(),
 		kgo.HeartbeatInterval(interval),
+		kgo.RetryBackoffFn(func(int) time.Duration { return interval }),
 	)
 	check(err)
 	go consume(client)

@@ -128,9 +128,11 @@ fn outlives_resets(mode: &[&str], start: impl FnOnce(&str) -> Resident) {
     assert!(resets < 100 || firsts[1] <= Duration::from_millis(100));
 }
 
-fn librdkafka(bootstrap: &str, setting: &str) -> Resident {
+fn librdkafka(bootstrap: &str, settings: &str) -> Resident {
     let mut python = dying_with_the_test(setup::fetched("python/bin/python"));
-    Resident::of_program(python.arg(setup::client("python/resident.py")).args([bootstrap, setting]))
+    Resident::of_program(
+        python.arg(setup::client("python/resident.py")).arg(bootstrap).args(settings.split(' ')),
+    )
 }
 
 fn java_client(bootstrap: &str, setting: &str) -> Resident {
@@ -159,6 +161,22 @@ fn librdkafka_outlives_resets(mode: &[&str]) {
 #[test]
 fn our_client_outlives_resets_with_the_newer_protocol() {
     outlives_resets(&[], |bootstrap| Resident::of_our_client(bootstrap, NEWER));
+}
+
+#[test]
+fn a_member_that_begins_at_the_end_misses_nothing_after_a_reset() {
+    let kafka = Steered::three(&[]);
+    kafka.put("topics/orders", json!({"partitions": 3}));
+    let mut resident = librdkafka(kafka.bootstrap(), &format!("{CLASSIC} auto.offset.reset=latest"));
+    // librdkafka goes on fetching a partition that it loses while it looks for the offset.
+    let fetches = [0, 1, 2]
+        .map(|index| json!({"requests": {"api": "Fetch", "partition": index}, "count": {"atLeast": 1}}));
+    kafka.post("expect", json!({"that": fetches, "within": "30s"}));
+    kafka.post("snapshots", json!({"name": "warm"}));
+    for test in 0..4 {
+        kafka.post("reset", json!({"to": "warm"}));
+        resident.pass(&test.to_string());
+    }
 }
 
 #[test]
