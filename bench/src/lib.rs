@@ -20,6 +20,7 @@
 pub mod cell;
 pub mod clients;
 pub mod compare;
+pub mod dev;
 pub mod floor;
 pub mod frames;
 pub mod groups;

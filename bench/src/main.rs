@@ -15,13 +15,13 @@ use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
 use minikafka_bench::section::{
-    CLIENT_LATENCY, CLIENTS, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, RACK, REPLICATED, REPLICATED_LATENCY,
-    REQUESTS, RESTART, STARTUP, Section, TLS, TRANSACTIONS,
+    CLIENT_LATENCY, CLIENTS, DEV, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, RACK, REPLICATED,
+    REPLICATED_LATENCY, REQUESTS, RESTART, STARTUP, Section, TLS, TRANSACTIONS,
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
 use minikafka_bench::{
-    floor, groups, idle, latency, profile, rack, report, requests, restart, startup, tls, transactions,
+    dev, floor, groups, idle, latency, profile, rack, report, requests, restart, startup, tls, transactions,
 };
 use minikafka_tests::setup;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -129,6 +129,7 @@ enum What {
     Tls,
     Groups,
     Startup,
+    Dev,
     Idle,
     Restart,
     Replicated,
@@ -168,7 +169,7 @@ struct Run {
     /// Only cells with this number of open requests on each connection
     #[arg(long)]
     in_flight: Option<usize>,
-    /// The servers to compare with: floor, kafka, or both with a comma
+    /// The servers to compare with: floor, kafka, before or dev; several with commas
     #[arg(long, value_delimiter = ',', default_value = "floor")]
     vs: Vec<Side>,
     /// Measure minikafka alone
@@ -278,6 +279,8 @@ enum Other {
     Groups,
     GroupsFailover,
     Startup,
+    /// With these options.
+    Dev(&'static [&'static str]),
     Idle(usize, usize),
     /// Clean and unclean restarts. They share the same data.
     Restart,
@@ -299,6 +302,8 @@ fn other_cells(partitions: Option<usize>) -> Vec<(String, Other)> {
     cells.push((format!("groups-{groups}g-{members}m"), Other::Groups));
     cells.push(("groups-failover".to_owned(), Other::GroupsFailover));
     cells.push(("startup".to_owned(), Other::Startup));
+    cells.push(("dev-kraft".to_owned(), Other::Dev(&[])));
+    cells.push(("dev-zookeeper".to_owned(), Other::Dev(&["--zookeeper"])));
     cells.extend(idle);
     let partitions = partitions.unwrap_or(idle::REPLICATED_PARTITIONS);
     cells.push((format!("idle-replicated-{partitions}p"), Other::IdleReplicated(partitions)));
@@ -363,6 +368,7 @@ impl Run {
             Other::Tls => What::Tls,
             Other::Groups | Other::GroupsFailover => What::Groups,
             Other::Startup => What::Startup,
+            Other::Dev(_) => What::Dev,
             Other::Idle(..) | Other::IdleReplicated(_) => What::Idle,
             Other::Restart => What::Restart,
             Other::ReplicatedLatency(_) | Other::Rack => What::Replicated,
@@ -472,6 +478,7 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
             bench.show(&GROUPS_FAILOVER, name, &sides, &groups::fail_over(plan, &sides)?)
         }
         Other::Startup => bench.show(&STARTUP, name, &sides, &startup::run(plan, &sides)?),
+        Other::Dev(options) => bench.show(&DEV, name, &[Side::Ours], &dev::run(plan, options)?),
         Other::Idle(partitions, connections) => {
             bench.show(&IDLE, name, &sides, &idle::run(partitions, connections, plan, &sides)?)
         }

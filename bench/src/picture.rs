@@ -19,7 +19,7 @@ pub fn svg(title: &str, rows: &[Row]) -> String {
         draw_section(section, &mut y, &mut body);
     }
     let mut legend = String::new();
-    let sides = [Side::Ours, Side::Before, Side::Floor, Side::Kafka, Side::Rdkafka];
+    let sides = [Side::Ours, Side::Before, Side::Dev, Side::Floor, Side::Kafka, Side::Rdkafka];
     for (i, side) in sides.into_iter().enumerate() {
         let x = LABELS + 90.0 * i as f64;
         let _ = write!(
@@ -91,6 +91,7 @@ pub(crate) fn colour(side: Side) -> &'static str {
     match side {
         Side::Ours => "#1f77b4",
         Side::Before => "#9ecae1",
+        Side::Dev => "#2ca02c",
         Side::Floor => "#999999",
         Side::Kafka => "#d6604d",
         Side::Rdkafka => "#7f6fb0",

@@ -163,6 +163,20 @@ pub const GROUPS_FAILOVER: Section = Section {
 pub const STARTUP: Section =
     Section { name: "start-up", columns: &[compared("accept ms", 1), compared("record ms", 1)], drawn: 1 };
 
+/// What a test waits for in a cluster of `dev`. The first two columns count from exec.
+pub const DEV: Section = Section {
+    name: "dev",
+    columns: &[
+        column("ready ms", 1),
+        column("record ms", 1),
+        column("join ms", 1),
+        column("txn ms", 1),
+        column("reset ms", 1),
+        column("advance ms", 0),
+    ],
+    drawn: 1,
+};
+
 /// Memory and processor time of an idle server.
 pub const IDLE: Section = Section {
     name: "idle",
@@ -218,6 +232,10 @@ pub const BARS: &[Bar] = &[
     Bar("groups-failover", "first ms", Limit::Most(1000.0)),
     Bar("startup", "accept ms", Limit::Most(15.0)),
     Bar("startup", "record ms", Limit::Most(60.0)),
+    Bar("dev", "record ms", Limit::Most(25.0)),
+    Bar("dev", "join ms", Limit::Most(25.0)),
+    Bar("dev", "txn ms", Limit::Most(25.0)),
+    Bar("dev", "advance ms", Limit::Most(300.0)),
     Bar("idle-0p-1c", "RSS MiB", Limit::Most(12.0)),
     Bar("idle-0p-1c", "cpu %", Limit::Most(0.1)),
     Bar("idle-1000p-1c", "RSS MiB", Limit::Most(20.0)),

@@ -13,6 +13,7 @@ use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::ports::free_port;
+use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::Wire;
 use tempfile::TempDir;
 
@@ -39,6 +40,8 @@ const CLUSTER_PROPERTIES: &[(&str, &str)] = &[
 /// Each node of a cluster is a broker and a controller.
 const CLUSTER: [Role; 3] = [Role::Combined; 3];
 
+const ONLY_RUNNING: &str = "dev is compared only in cells with one node that runs all the time";
+
 /// The longest time until a server accepts connections.
 const PATIENCE: Duration = Duration::from_secs(90);
 
@@ -49,6 +52,8 @@ pub enum Side {
     Ours,
     /// Another build of minikafka: the binary in `MINIKAFKA_BEFORE`.
     Before,
+    /// The same binary as `minikafka dev`, with steering and the journal. Only for cells with one running node.
+    Dev,
     /// The floor, see [`crate::floor`].
     Floor,
     /// Apache Kafka, from its jars.
@@ -63,7 +68,7 @@ impl Side {
         match self {
             Side::Kafka => Target::Apache,
             Side::Before => Target::Before,
-            Side::Ours | Side::Floor | Side::Rdkafka => Target::Ours,
+            Side::Ours | Side::Dev | Side::Floor | Side::Rdkafka => Target::Ours,
         }
     }
 }
@@ -73,6 +78,7 @@ impl fmt::Display for Side {
         f.pad(match self {
             Side::Ours => "ours",
             Side::Before => "before",
+            Side::Dev => "dev",
             Side::Floor => "floor",
             Side::Kafka => "kafka",
             Side::Rdkafka => "rdkafka",
@@ -86,9 +92,10 @@ impl FromStr for Side {
     fn from_str(text: &str) -> Result<Side, String> {
         match text {
             "before" => Ok(Side::Before),
+            "dev" => Ok(Side::Dev),
             "floor" => Ok(Side::Floor),
             "kafka" => Ok(Side::Kafka),
-            _ => Err("minikafka is compared with floor, kafka or before".to_owned()),
+            _ => Err("minikafka is compared with floor, kafka, before or dev".to_owned()),
         }
     }
 }
@@ -106,6 +113,7 @@ enum Process {
     Node(Box<Node>),
     Cluster(Box<Cluster>),
     Floor(Floors),
+    Dev(Steered, TempDir),
 }
 
 /// The processes of the floor: one, or several that replicate each other.
@@ -149,7 +157,9 @@ impl Floors {
 impl Server {
     /// Prepares a new directory, and formats it if necessary. Does not start the process.
     pub fn prepare(side: Side) -> io::Result<Server> {
-        let process = if side == Side::Floor {
+        let process = if side == Side::Dev {
+            return Err(io::Error::other(ONLY_RUNNING));
+        } else if side == Side::Floor {
             Process::Floor(Floors::prepare(1)?)
         } else {
             let mut node = Node::prepared(side.target(), PROPERTIES);
@@ -170,6 +180,9 @@ impl Server {
         side: Side,
         own: impl Fn(usize) -> Vec<(&'static str, String)>,
     ) -> io::Result<Server> {
+        if side == Side::Dev {
+            return Err(io::Error::other(ONLY_RUNNING));
+        }
         if side == Side::Floor {
             let process = Process::Floor(Floors::prepare(CLUSTER.len())?);
             let mut server = Server { side, topics: Cell::new(0), process };
@@ -193,8 +206,16 @@ impl Server {
 
     /// Prepares a server, starts it, and waits until it serves requests.
     pub fn start(side: Side) -> io::Result<Server> {
+        if side == Side::Dev {
+            let dir = tempfile::Builder::new().prefix("minikafka-bench-").tempdir()?;
+            let mut words = vec![format!("--data={}", dir.path().display())];
+            words.extend(PROPERTIES.iter().map(|(key, value)| format!("--override={key}={value}")));
+            let kafka = Steered::start(&words.iter().map(String::as_str).collect::<Vec<_>>());
+            return Ok(Server { side, topics: Cell::new(0), process: Process::Dev(kafka, dir) });
+        }
         let mut server = Server::prepare(side)?;
         match &mut server.process {
+            Process::Dev(..) => {}
             Process::Node(node) => node.start(),
             Process::Cluster(cluster) => cluster.start_all(),
             Process::Floor(_) => {
@@ -238,6 +259,7 @@ impl Server {
                 node.spawn();
             }),
             Process::Floor(floors) => floors.spawn()?,
+            Process::Dev(..) => return Err(io::Error::other(ONLY_RUNNING)),
         }
         Ok(())
     }
@@ -252,7 +274,7 @@ impl Server {
         match &mut self.process {
             Process::Node(node) => node.stop(),
             Process::Cluster(cluster) => cluster.nodes.iter_mut().for_each(Node::stop),
-            Process::Floor(_) => self.kill(),
+            Process::Floor(_) | Process::Dev(..) => self.kill(),
         }
     }
 
@@ -262,6 +284,7 @@ impl Server {
             Process::Node(node) => node.kill(),
             Process::Cluster(cluster) => cluster.nodes.iter_mut().for_each(Node::kill),
             Process::Floor(floors) => floors.kill(),
+            Process::Dev(kafka, _) => drop(kafka.child.kill()),
         }
     }
 
@@ -279,22 +302,23 @@ impl Server {
         }
     }
 
-    /// The nodes of the server; none for the floor.
+    /// The nodes of the server; none for the floor and for `dev`.
     fn nodes(&self) -> &[Node] {
         match &self.process {
             Process::Node(node) => std::slice::from_ref(node),
             Process::Cluster(cluster) => &cluster.nodes,
-            Process::Floor(_) => &[],
+            Process::Floor(_) | Process::Dev(..) => &[],
         }
     }
 
     /// The addresses of the nodes, in the order in which they lead the partitions of [`crate::topic`].
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        if let Process::Floor(floors) = &self.process {
-            return floors.addresses.clone();
+        let address = |text: &str| text.parse().expect("a bootstrap address is one of a socket");
+        match &self.process {
+            Process::Floor(floors) => floors.addresses.clone(),
+            Process::Dev(kafka, _) => vec![address(kafka.bootstrap())],
+            _ => self.nodes().iter().map(|node| address(&node.bootstrap())).collect(),
         }
-        let address = |node: &Node| node.bootstrap().parse().expect("a bootstrap address is one of a socket");
-        self.nodes().iter().map(address).collect()
     }
 
     /// The address of the first node, which leads partition 0 of every topic.
@@ -304,10 +328,11 @@ impl Server {
 
     /// The ids of the running processes.
     pub fn pids(&self) -> Vec<u32> {
-        if let Process::Floor(floors) = &self.process {
-            return floors.children.iter().map(Child::id).collect();
+        match &self.process {
+            Process::Floor(floors) => floors.children.iter().map(Child::id).collect(),
+            Process::Dev(kafka, _) => vec![kafka.child.id()],
+            _ => self.nodes().iter().map(Node::pid).collect(),
         }
-        self.nodes().iter().map(Node::pid).collect()
     }
 
     /// The id of the first running process.
@@ -317,10 +342,11 @@ impl Server {
 
     /// The log directories.
     pub fn data(&self) -> Vec<PathBuf> {
-        if let Process::Floor(floors) = &self.process {
-            return floors.data();
+        match &self.process {
+            Process::Floor(floors) => floors.data(),
+            Process::Dev(_, dir) => vec![dir.path().to_owned()],
+            _ => self.nodes().iter().map(Node::data).collect(),
         }
-        self.nodes().iter().map(Node::data).collect()
     }
 
     /// A connection for requests before and after the rounds.

@@ -418,29 +418,3 @@ fn a_wrong_wish_changes_nothing() {
     assert_eq!(kafka.call("PUT", "clock", &json!({"sessions": "hold"})).0, 400);
     assert_eq!(kafka.get("clock"), json!({"advanced": "0s", "advancedMs": 0, "sessions": "running"}));
 }
-
-#[test]
-#[ignore = "a time, for an optimised build on an idle machine"]
-fn a_week_passes_over_1000_segments_and_10000_offsets_in_300_ms() {
-    let times = [1, 3].map(|brokers| {
-        let kafka = Steered::start(&["--brokers", &brokers.to_string()]);
-        create(&kafka, NewTopic::new(TOPIC, 100, brokers).config("segment.ms", "1"));
-        let mut leaders: Vec<_> = (0..100).map(|partition| wire(&kafka, leader(&kafka, partition))).collect();
-        for _ in 0..10 {
-            (0..).zip(&mut leaders).for_each(|(partition, wire)| produce(wire, partition, "", Some("")));
-            // Each round needs later timestamps, to begin new segments.
-            std::thread::sleep(Duration::from_millis(2));
-        }
-        for group in (0..100).map(|number| format!("group-{number}")) {
-            commit(&mut coordinator(&kafka, &group, 0).1, &group, 100);
-        }
-        let began = Instant::now();
-        let done = advance(&kafka, "7d");
-        let took = began.elapsed();
-        println!("advance 7d with {brokers} brokers and as many replicas: {took:?}");
-        assert_eq!([&done["segmentsDeleted"], &done["offsetsExpired"]], [1000, 10_000]);
-        took
-    });
-    // With three replicas there are 3,000 segments on the disk.
-    assert!(times[0] <= Duration::from_millis(300), "{times:?}");
-}
