@@ -135,7 +135,7 @@ enum Handler {
 /// - how much [`Work`] a request may cause;
 /// - in brackets, what the client needs: a function of [`rights`]; `handler` if the handler itself asks for the rights,
 ///   `controller` if the controller does; `cluster_action` for requests of brokers to the controller; or `nothing`.
-///   A second function takes out single partitions that a test refuses;
+///   A second function takes out single partitions or topics that a test refuses;
 /// - the handler, called by one of the methods of [`Call`]: `now` and `later` pass the broker, the client and the
 ///   request; `group` passes the group coordinator, the client and the request; `controller` forwards the frame
 ///   unchanged, and the type in brackets is that of the response. Only in ZooKeeper mode: `told` passes what the
@@ -181,6 +181,9 @@ macro_rules! apis {
     (@$how:ident [handler] ($handler:expr), |$answer:ident| $codes:expr) => {
         apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$answer| $codes)
     };
+    (@$how:ident [handler, $in_part:expr] ($handler:expr), |$answer:ident| $codes:expr) => {
+        apis!(@$how [|_, _, _| Checked::Allowed, $in_part] ($handler), |$answer| $codes)
+    };
     (@$how:ident [controller] ($handler:expr), |$answer:ident| $codes:expr) => {
         apis!(@$how [|_, _, _| Checked::Allowed] ($handler), |$answer| $codes)
     };
@@ -204,7 +207,7 @@ apis! {
     LIST_OFFSETS, BySize, [rights::topics::list_offsets, refusals::list_offsets],
         later(|b, client, request| list_offsets::handle(b.replicas.clone(), client.version, request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    METADATA, BySize, [handler],
+    METADATA, BySize, [handler, refusals::metadata_topics],
         later(|b, client, request| {
             metadata::handle(b.metadata.clone(), b.auto_topics.clone(), client, request)
         }),

@@ -42,6 +42,9 @@ pub struct ConnectionState {
     _open: Option<OpenConnection>,
 }
 
+/// Takes the place of a partition in a [`Refusal`] if the request names only topics.
+pub(crate) const WHOLE_TOPIC: i32 = -1;
+
 /// The error that a test has chosen for a request.
 pub(crate) struct Refusal {
     pub(crate) code: ErrorCode,

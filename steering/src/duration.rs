@@ -22,7 +22,8 @@ impl Serialize for Span {
 
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        match humantime::parse_duration(&String::deserialize(deserializer)?) {
+        let no_text = |_| D::Error::custom("a duration is text with its unit, such as \"250ms\" or \"7d\"");
+        match humantime::parse_duration(&String::deserialize(deserializer).map_err(no_text)?) {
             Ok(duration) if duration <= LONGEST => Ok(Self(duration)),
             Ok(_) => Err(D::Error::custom("a duration is at most 100 years")),
             Err(error) => Err(D::Error::custom(format!("no duration such as 250ms or 7d: {error}"))),

@@ -13,7 +13,7 @@ use protocol::{ErrorCode, StrBytes};
 
 use super::call::Call;
 use super::{api_versions, metadata};
-use crate::connection_state::Refusal;
+use crate::connection_state::{Refusal, WHOLE_TOPIC};
 use crate::wire::TopicKey;
 
 /// Answers a request with an error. `None` if the handler of the API looks at the [`Refusal`] itself.
@@ -324,6 +324,29 @@ refusals! {
     CONTROLLED_SHUTDOWN: ControlledShutdownRequest(_, _) { code; }
     ALTER_PARTITION: AlterPartitionRequest(_, _) { code; }
     ALLOCATE_PRODUCER_IDS: AllocateProducerIdsRequest(_, _) { code; }
+}
+
+/// Takes the refused topics out of a request. Returns what adds their errors to the response.
+pub(super) fn metadata_topics(
+    refusal: &Refusal,
+    asked: &mut MetadataRequest,
+) -> Completion<MetadataResponse> {
+    let (code, topics) = (refusal.code, asked.topics.get_or_insert_default());
+    let failed = split_off(topics, |topic| {
+        let key = match topic.name.as_ref().filter(|_| topic.topic_id.is_nil()) {
+            Some(name) => TopicKey::Name(name.as_str().into()),
+            None => TopicKey::Id(topic.topic_id),
+        };
+        !refusal.hits(&key, WHOLE_TOPIC)
+    });
+    let is_none_left = topics.is_empty();
+    Box::new(move |response| {
+        // In version 0, a request without topics gets all.
+        if is_none_left {
+            response.topics.clear();
+        }
+        fill!(response, code, topics[t in failed] { name = t.name; topic_id = t.topic_id; code; };);
+    })
 }
 
 macro_rules! in_part {

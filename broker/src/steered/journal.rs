@@ -162,6 +162,15 @@ impl Entry {
         let (api, node, client) = (self.api, self.node, self.client());
         selector.matches(Asked { api, node, client, subjects: &|found| self.subjects(found) })
     }
+
+    /// Whether it is selected, or would be by a topic or partition that did not fit.
+    fn may_be_selected(&self, selector: &Selector) -> bool {
+        if self.is_cut() && selector.names_partitions() {
+            self.is_selected(&Selector { topic: None, partition: None, ..selector.clone() })
+        } else {
+            self.is_selected(selector)
+        }
+    }
 }
 
 /// Conditions on entries. All must hold.
@@ -177,9 +186,20 @@ pub struct Query {
     pub rule: Option<u64>,
 }
 
+/// Why the journal may lack requests that match a [`Query`].
+#[derive(Clone, Copy, Debug)]
+pub enum Gap {
+    /// The entries below this number have made room for newer ones.
+    Dropped(u64),
+    /// The entry with this number lacks some of its topics and partitions.
+    Cut(u64),
+}
+
 #[derive(Default)]
 struct Ring {
     entries: VecDeque<Entry>,
+    /// The entries below this number have made room for newer ones. Those that were cleared are not missed.
+    dropped: u64,
     next: u64,
 }
 
@@ -196,10 +216,14 @@ impl Ring {
     }
 
     fn select<'a>(&'a self, query: &'a Query) -> impl Iterator<Item = &'a Entry> {
+        self.candidates(query).filter(|entry| entry.is_selected(&query.selector))
+    }
+
+    /// The entries that meet all conditions but the selector.
+    fn candidates<'a>(&'a self, query: &'a Query) -> impl Iterator<Item = &'a Entry> {
         self.entries.range(self.place(query.since)..).filter(|entry| {
             query.rule.is_none_or(|rule| entry.rule == Some(rule))
                 && query.error.is_none_or(|error| entry.ending.is_some_and(|ending| ending.error == error))
-                && entry.is_selected(&query.selector)
         })
     }
 }
@@ -229,21 +253,37 @@ impl Journal {
         (ring.select(query).cloned().collect(), ring.next)
     }
 
-    /// The number of entries that match.
-    pub fn count(&self, query: &Query) -> usize {
-        self.ring.lock().select(query).count()
+    /// The number of entries that match, and why more requests may have.
+    pub fn count(&self, query: &Query) -> (usize, Option<Gap>) {
+        let (ring, selector) = (self.ring.lock(), &query.selector);
+        let is_in_doubt = |entry: &&Entry| {
+            entry.is_cut() && entry.may_be_selected(selector) && !entry.is_selected(selector)
+        };
+        let gap = if query.since < ring.dropped {
+            Some(Gap::Dropped(ring.dropped))
+        } else {
+            ring.candidates(query).find(is_in_doubt).map(|entry| Gap::Cut(entry.seq))
+        };
+        (ring.select(query).count(), gap)
     }
 
     /// Forgets all entries. The numbers go on.
     pub fn clear(&self) {
-        self.ring.lock().entries.clear();
+        let mut ring = self.ring.lock();
+        ring.entries.clear();
+        ring.dropped = 0;
     }
 
     /// Makes the parked fetches at these nodes answer with what is there, if they are selected. Returns their numbers.
-    pub fn hurry(&self, selector: &Selector, nodes: &[i32]) -> Vec<u64> {
+    /// Those that one of the rules in `spared` has matched go on waiting.
+    pub fn hurry(&self, selector: &Selector, nodes: &[i32], spared: &[u64]) -> Vec<u64> {
         let ring = self.ring.lock();
         let parked = ring.entries.iter().filter_map(|entry| Some((entry, entry.wait.as_ref()?)));
-        let selected = parked.filter(|(entry, _)| nodes.contains(&entry.node) && entry.is_selected(selector));
+        let selected = parked.filter(|(entry, _)| {
+            nodes.contains(&entry.node)
+                && entry.rule.is_none_or(|rule| !spared.contains(&rule))
+                && entry.may_be_selected(selector)
+        });
         selected.inspect(|(_, wait)| wait.answer_now()).map(|(entry, _)| entry.seq).collect()
     }
 
@@ -318,12 +358,8 @@ impl Recorder {
             RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(before)),
             RequestOutcome::Close(_) => None,
             waits => {
-                return self.park(
-                    seq,
-                    error,
-                    waits,
-                    connection.kept.wait.as_ref().filter(|_| rule.is_none()),
-                );
+                let is_served = !matches!(waits, RequestOutcome::Early(_));
+                return self.park(seq, error, waits, connection.kept.wait.as_ref().filter(|_| is_served));
             }
         };
         match seq {
@@ -344,6 +380,7 @@ impl Recorder {
         let arrived = Instant::now();
         let mut ring = self.journal.ring.lock();
         let oldest = if ring.entries.len() == ENTRIES { ring.entries.pop_front() } else { None };
+        ring.dropped = oldest.as_ref().map_or(ring.dropped, |entry| entry.seq + 1);
         let names = std::mem::replace(&mut self.names, oldest.map(|entry| entry.names).unwrap_or_default());
         let (seq, node, from) = (ring.next, self.node, self.from);
         let (api, version, request_bytes) = (header.api_key, header.api_version, frame.len());

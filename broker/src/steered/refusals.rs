@@ -10,17 +10,18 @@ use net::{Outbox, RequestOutcome, Service};
 use protocol::versions::{self, ApiKey};
 use protocol::{ErrorCode, throttle};
 
-pub use self::subjects::Subject;
+pub use self::subjects::{Subject, SubjectKinds, subject_kinds};
 pub use crate::connection_state::Release;
-use crate::connection_state::{ConnectionState, Refusal};
+use crate::connection_state::{ConnectionState, Refusal, WHOLE_TOPIC};
 pub use crate::metrics::codes::with_first_error;
 use crate::server::BrokerService;
 use crate::wire::TopicKey;
 
-/// The APIs that can fail for single partitions.
-const IN_PART: [i16; 4] = [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::LIST_OFFSETS, ApiKey::OFFSET_COMMIT];
+/// The APIs that can fail for single partitions or topics.
+const IN_PART: [i16; 5] =
+    [ApiKey::PRODUCE, ApiKey::FETCH, ApiKey::LIST_OFFSETS, ApiKey::OFFSET_COMMIT, ApiKey::METADATA];
 
-/// Whether a partition of a topic is meant.
+/// Whether a partition of a topic is meant. A request that names only the topic has the partition -1.
 pub type Partitions<'a> = &'a dyn Fn(&str, i32) -> bool;
 
 impl BrokerService {
@@ -35,8 +36,8 @@ impl BrokerService {
 
     /// Takes the place of [`net::Service::call`]: answers a request with the error `code`, and does nothing for it.
     ///
-    /// With `only`, a Produce, Fetch, ListOffsets or OffsetCommit fails for those partitions and is served for the
-    /// others. All other APIs fail as a whole. A Produce with acks=0 closes the connection. After
+    /// With `only`, a Produce, Fetch, ListOffsets or OffsetCommit fails for those partitions, a Metadata for those topics,
+    /// and each is served for the others. All other APIs fail as a whole. A Produce with acks=0 closes the connection. After
     /// [`RequestOutcome::Early`], the same frame must be refused again.
     pub fn refuse(
         &self,
@@ -47,6 +48,8 @@ impl BrokerService {
         only: Option<Partitions<'_>>,
     ) -> RequestOutcome {
         let can_be_split = frame.first_chunk().is_some_and(|key| IN_PART.contains(&i16::from_be_bytes(*key)));
+        // This error is about the connection, and clients do not look for it at a topic.
+        let can_be_split = can_be_split && code != ErrorCode::REBOOTSTRAP_REQUIRED;
         let only = only.filter(|_| can_be_split).map(|is_meant| self.meant(frame, is_meant));
         if only.as_ref().is_none_or(|only| !only.is_empty()) {
             connection.refusal = Some(Arc::new(Refusal { code, only }));
@@ -61,9 +64,12 @@ impl BrokerService {
     fn meant(&self, frame: &[u8], is_meant: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
         let (image, mut meant) = (self.image(), HashMap::<_, HashSet<_>>::new());
         self.subjects(frame, &mut |subject| {
-            if let Subject::Partition(name, index) = subject
-                && is_meant(name, index)
-            {
+            let (name, index) = match subject {
+                Subject::Partition(name, index) => (name, index),
+                Subject::Topic(name) => (name, WHOLE_TOPIC),
+                Subject::Group(_) => return,
+            };
+            if is_meant(name, index) {
                 let id = image.topics.by_name(name).map(|topic| TopicKey::Id(topic.id));
                 for key in id.into_iter().chain([TopicKey::Name(name.into())]) {
                     meant.entry(key).or_default().insert(index);

@@ -6,9 +6,11 @@
 mod expectation;
 mod explain;
 
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use hyper::Method;
+use metadata::image::TopicImage;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use utoipa::ToSchema;
@@ -17,8 +19,7 @@ pub use self::expectation::{Amount, Expectation};
 use self::expectation::{Found, Subject};
 use super::Cluster;
 use super::groups::total;
-use super::journal::RequestFilter;
-use super::records::walk::count_committed;
+use super::records::walk::{count_committed, has_records_from};
 use super::route::{NoParameters, Route};
 use super::topics::asking::{Changes, aside, check_partition, topic_in};
 use crate::duration::Span;
@@ -36,6 +37,8 @@ pub struct Expect {
     pub that: Vec<Expectation>,
     /// How long they may take, at most 10 minutes. Without it, they must hold now.
     pub within: Option<Span>,
+    /// Once they hold, they must go on holding for so long, at most 10 minutes. This finds a duplicate that comes with a retry.
+    pub stays: Option<Span>,
 }
 
 /// The answer of `POST /v1/expect`.
@@ -44,6 +47,15 @@ pub struct Met {
     /// For each expectation, the values of the fields that it has named.
     #[schema(value_type = Vec<Object>)]
     pub found: Vec<Value>,
+}
+
+/// One look at all subjects.
+#[derive(Default)]
+struct Look {
+    found: Vec<Value>,
+    /// The places of the expectations that do not hold, and a text for each.
+    failed: Vec<usize>,
+    reasons: Vec<String>,
 }
 
 pub(super) fn routes() -> Vec<Route> {
@@ -59,31 +71,51 @@ impl Cluster {
     pub async fn expect(&self, expect: &Expect) -> Result<Met, Problem> {
         let subjects = self.subjects_of(expect)?;
         let mut changes = Changes::within(self, expect.within.unwrap_or_default().0);
-        loop {
-            let (mut found, mut failed, mut reasons) = (Vec::new(), Vec::new(), Vec::new());
-            for (at, (subject, wanted)) in subjects.iter().zip(&expect.that).enumerate() {
-                let seen = self.look_at(*subject, wanted).await;
-                let (values, misses) = match seen {
-                    Ok(seen) => wanted.compare(&seen),
-                    Err(problem) => (Value::Null, vec![problem.detail]),
-                };
-                if !misses.is_empty() {
-                    failed.push(at);
-                    reasons.push(format!("{subject}: {}", misses.join(", ")));
-                }
-                found.push(values);
-            }
-            if failed.is_empty() {
-                return Ok(Met { found });
-            }
+        let mut look = self.look(&subjects, expect).await;
+        while !look.failed.is_empty() {
             if !changes.next().await {
                 let waited =
                     expect.within.map(|span| format!("after {}: ", humantime::format_duration(span.0)));
-                let mut context = self.explain(subjects[failed[0]]);
-                (context["found"], context["failed"]) = (json!(found), json!(failed));
-                let detail = waited.unwrap_or_default() + &reasons.join("; ");
-                return Err(Problem { context: Some(context.into()), ..Problem::conflict(detail) });
+                return Err(self.failure(&subjects, &look, &waited.unwrap_or_default()));
             }
+            look = self.look(&subjects, expect).await;
+        }
+        let Some(stays) = expect.stays else { return Ok(Met { found: look.found }) };
+        let (mut changes, began) = (Changes::within(self, stays.0), Instant::now());
+        loop {
+            let look = self.look(&subjects, expect).await;
+            if !look.failed.is_empty() {
+                let held = format!("it has held for only {}ms: ", began.elapsed().as_millis());
+                return Err(self.failure(&subjects, &look, &held));
+            }
+            if !changes.next().await {
+                return Ok(Met { found: look.found });
+            }
+        }
+    }
+
+    async fn look(&self, subjects: &[Subject<'_>], expect: &Expect) -> Look {
+        let mut look = Look::default();
+        for (at, (subject, wanted)) in subjects.iter().zip(&expect.that).enumerate() {
+            let (values, misses) = match self.look_at(*subject, wanted).await {
+                Ok(seen) => wanted.compare(&seen),
+                Err(problem) => (Value::Null, vec![problem.detail]),
+            };
+            if !misses.is_empty() {
+                look.failed.push(at);
+                look.reasons.push(format!("{subject}: {}", misses.join(", ")));
+            }
+            look.found.push(values);
+        }
+        look
+    }
+
+    fn failure(&self, subjects: &[Subject<'_>], look: &Look, when: &str) -> Problem {
+        let mut context = self.explain(subjects[look.failed[0]]);
+        (context["found"], context["failed"]) = (json!(look.found), json!(look.failed));
+        Problem {
+            context: Some(context.into()),
+            ..Problem::conflict(format!("{when}{}", look.reasons.join("; ")))
         }
     }
 
@@ -92,8 +124,10 @@ impl Cluster {
         if !(1..=EXPECTATIONS_MAX).contains(&expect.that.len()) {
             return Err(Problem::invalid("that", format!("it has 1 to {EXPECTATIONS_MAX} expectations")));
         }
-        if expect.within.is_some_and(|span| span.0 > WITHIN_MAX) {
-            return Err(Problem::invalid("within", "a wait takes at most 10 minutes"));
+        for (field, span) in [("within", expect.within), ("stays", expect.stays)] {
+            if span.is_some_and(|span| span.0 > WITHIN_MAX) {
+                return Err(Problem::invalid(field, "a wait takes at most 10 minutes"));
+            }
         }
         let checked = |wanted: &'a Expectation| {
             let subject = wanted.subject()?;
@@ -103,8 +137,12 @@ impl Cluster {
                     self.rule_hits(id).map_err(|wrong| Problem::not_found("rule", wrong.detail))?;
                 }
                 Subject::Requests(filter) => {
-                    let checked = self.check_filter(&RequestFilter { topic: None, ..filter.clone() });
-                    checked.map_err(|wrong| Problem { field: Some("requests".to_owned()), ..wrong })?;
+                    let may_come = |wrong: &Problem| {
+                        wrong.status == 404 && matches!(wrong.field.as_deref(), Some("topic" | "partition"))
+                    };
+                    if let Some(wrong) = self.check_filter(filter).err().filter(|wrong| !may_come(wrong)) {
+                        return Err(Problem { field: Some("requests".to_owned()), ..wrong });
+                    }
                 }
                 Subject::Topic(_) | Subject::Group(_) | Subject::Transaction(_) => {}
             }
@@ -126,8 +164,8 @@ impl Cluster {
             Subject::Group(group) => self.look_at_group(group, wanted).await?,
             Subject::Rule(id) => Found { hits: self.rule_hits(id)?.try_into().ok(), ..Found::default() },
             Subject::Requests(filter) => {
-                self.check_filter(filter)?;
-                Found { count: self.count_requests(filter).try_into().ok(), ..Found::default() }
+                let count = self.count_requests(filter, wanted.count.is_some_and(Amount::is_open))?;
+                Found { count: count.try_into().ok(), ..Found::default() }
             }
             Subject::Node(node) => in_state(json!(self.slot(node)?.state()).as_str()),
             Subject::Transaction(id) => {
@@ -159,16 +197,48 @@ impl Cluster {
 
     async fn look_at_group(&self, id: &str, wanted: &Expectation) -> Result<Found, Problem> {
         let mut group = self.group(id).await?;
+        let reads_topic = group.offsets.iter().any(|offset| wanted.topic.as_ref() == Some(&offset.topic));
         group.offsets.retain(|offset| {
             wanted.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
                 && wanted.partition.is_none_or(|partition| partition == offset.partition)
         });
+        let mut lags: Vec<_> = group.offsets.iter().map(|offset| offset.lag).collect();
+        if let Some(name) = &wanted.topic {
+            let topic = topic_in(&*self.newest_metadata()?, name)?;
+            wanted.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
+            // Consumers that choose their partitions are known only by their commits. The test has named the others too.
+            let is_left_out = |index: &&i32| {
+                reads_topic
+                    && wanted.partition.is_none_or(|one| one == **index)
+                    && group.offsets.binary_search_by_key(*index, |offset| offset.partition).is_err()
+            };
+            let left_out: Vec<i32> = topic.partitions.keys().filter(is_left_out).copied().collect();
+            lags.extend(self.lags_from_start(topic, left_out).await?);
+        }
+        let committed = total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some));
         Ok(Found {
             state: Some(group.state),
             members: i64::try_from(group.members.len()).ok(),
-            lag: total(group.offsets.iter().map(|offset| offset.lag)),
-            committed: total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some)),
+            lag: total(lags.into_iter()),
+            // The offsets of a share group are at other nodes, which may be away.
+            committed: committed.or((group.kind != "share").then_some(0)),
             ..Found::default()
         })
+    }
+
+    async fn lags_from_start(
+        &self,
+        topic: Arc<TopicImage>,
+        partitions: Vec<i32>,
+    ) -> Result<Vec<Option<i64>>, Problem> {
+        if partitions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let logs = self.logs_of(std::slice::from_ref(&topic)).await;
+        let lag = move |index| {
+            let log = logs.get(&(topic.id, index))?;
+            Some(if has_records_from(log, log.start)? { log.end - log.start } else { 0 })
+        };
+        aside(move || partitions.into_iter().map(lag).collect()).await
     }
 }

@@ -6,7 +6,7 @@ mod when;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::journal::{Ending, Entry, Query};
+use broker::journal::{Ending, Entry, Gap, Query};
 use broker::refusals::{self, Subject};
 use broker::selector::Selector;
 use hyper::Method;
@@ -179,18 +179,33 @@ impl Cluster {
         Ok(Requests { requests: entries.iter().map(|entry| self.request_view(entry)).collect(), next })
     }
 
-    /// The number of requests in the journal that match. None matches a filter that [`Self::check_filter`] refuses.
-    pub fn count_requests(&self, filter: &RequestFilter) -> u64 {
-        filter.query().map_or(0, |query| self.journal.count(&query) as u64)
+    /// The number of requests that match. If the journal may lack some, it is refused, unless a lower bound is enough.
+    pub fn count_requests(&self, filter: &RequestFilter, is_bound_enough: bool) -> Result<u64, Problem> {
+        self.check_filter(filter)?;
+        let (count, gap) = self.journal.count(&filter.query()?);
+        let why = match gap.filter(|_| !is_bound_enough) {
+            None => return Ok(count as u64),
+            Some(Gap::Dropped(first)) => {
+                format!("the journal has dropped the requests before {first}; give since")
+            }
+            Some(Gap::Cut(seq)) => {
+                format!("request {seq} has more partitions than the journal keeps; give api, client or since")
+            }
+        };
+        Err(Problem::conflict(format!("count is {count} or more, because {why}")))
     }
 
     /// Refuses a filter with a name that neither the cluster nor the journal knows.
     pub fn check_filter(&self, filter: &RequestFilter) -> Result<(), Problem> {
-        let Selector { node, topic, .. } = filter.query()?.selector;
+        let Query { selector: Selector { node, topic, partition, .. }, rule, .. } = filter.query()?;
+        if let Some(number) = rule.filter(|number| !self.rules.has_had(*number)) {
+            return Err(Problem::not_found("rule", format!("there has been no rule {}", rule_id(number))));
+        }
         node.map(|node| self.slot(node)).transpose()?;
-        let of_topic = Query { selector: Selector { topic, ..Selector::default() }, ..Query::default() };
+        let of_topic =
+            Query { selector: Selector { topic, partition, ..Selector::default() }, ..Query::default() };
         match &filter.topic {
-            Some(topic) if self.journal.count(&of_topic) == 0 => self.check_topic_pattern(topic, None),
+            Some(topic) if self.journal.count(&of_topic).0 == 0 => self.check_topic_pattern(topic, partition),
             _ => Ok(()),
         }
     }

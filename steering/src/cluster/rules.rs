@@ -3,6 +3,7 @@
 //! Invariants: a request is matched once, when it arrives, and the first rule that takes it wins. A rule that is deleted keeps
 //! no request waiting.
 
+mod amend;
 mod effect;
 mod rule;
 
@@ -97,6 +98,11 @@ impl Rules {
         changed
     }
 
+    /// Whether a rule has had this number. The journal knows it also after the rule is deleted.
+    pub(super) fn has_had(&self, number: u64) -> bool {
+        (1..=self.list.lock().last_number).contains(&number)
+    }
+
     /// The first rule that takes a request.
     fn take(&self, asked: Asked<'_>, is_between: bool) -> Option<Arc<ActiveRule>> {
         self.all().iter().find(|rule| rule.takes(asked, is_between)).cloned()
@@ -179,11 +185,6 @@ impl Cluster {
     fn check_selector(&self, selector: &Selector) -> Result<(), Problem> {
         selector.node.map(|node| self.slot(node)).transpose()?;
         let apis = selector.apis.as_deref();
-        if selector.group.is_some()
-            && let Some([ApiKey::PRODUCE | ApiKey::FETCH | ApiKey::LIST_OFFSETS | ApiKey::METADATA]) = apis
-        {
-            return Err(Problem::invalid("group", "a request of this API names no group; select its client"));
-        }
         match &selector.topic {
             Some(topic) if !apis.is_some_and(|apis| apis.iter().any(|api| CREATING.contains(api))) => {
                 self.check_topic_pattern(&topic.0, selector.partition)
@@ -195,7 +196,11 @@ impl Cluster {
     /// Answers the parked fetches that a new rule would have matched. Otherwise they would carry the next records past it.
     async fn hurry_fetches(&self, selector: &Selector) {
         let running: Vec<i32> = self.brokers().map(|(slot, _)| slot.id()).collect();
-        let hurried = self.journal.hurry(selector, &running);
+        // An earlier rule that is yet to hit a fetch at its answer wins.
+        let rules = self.rules.all();
+        let spared: Vec<u64> =
+            rules.iter().filter(|rule| rule.rule.at == At::Answer).map(|rule| rule.number).collect();
+        let hurried = self.journal.hurry(selector, &running, &spared);
         let answered = async {
             loop {
                 let changed = self.changed.notified();

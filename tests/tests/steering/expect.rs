@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use client::TopicPartition;
 use minikafka_tests::steered::Steered;
-use minikafka_tests::wire::{Wire, batch};
+use minikafka_tests::wire::{Wire, batch, name};
 use protocol::messages::join_group_request::JoinGroupRequestProtocol;
-use protocol::messages::{GroupId, JoinGroupRequest};
+use protocol::messages::metadata_request::MetadataRequestTopic;
+use protocol::messages::{ApiVersionsRequest, GroupId, JoinGroupRequest, MetadataRequest};
 use serde_json::{Value, json};
 
 use crate::groups::coordinator;
@@ -118,9 +119,89 @@ fn requests_and_hits_are_counted_and_explain_a_failure() {
         &[
             case(json!({"rule": "r9", "hits": 0}), 404, "that[0].rule"),
             case(json!({"requests": {"api": "Prodce"}, "count": 0}), 400, "nearest: Produce"),
+            case(
+                json!({"requests": {"api": "Fetch", "group": "billing"}, "count": 0}),
+                400,
+                "names no group",
+            ),
+            case(
+                json!({"requests": {"api": "EndTxn", "topic": "orders"}, "count": 0}),
+                400,
+                "names no topic",
+            ),
+            case(json!({"requests": {"rule": "r9"}, "count": 0}), 404, "no rule r9"),
+            case(
+                json!({"requests": {"topic": "orders", "partition": 5}, "count": 0}),
+                409,
+                "has 1 partitions",
+            ),
+            case(json!({"rule": "r1", "hits": {"atLeast": 3, "atMost": 1}}), 400, "above atMost"),
             case(json!({"requests": {"topic": "order"}, "count": 0}), 409, "nearest: orders"),
         ],
     );
+}
+
+#[test]
+fn what_stays_must_not_change() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    let (address, that) = (kafka.address(1), json!([{"topic": "orders", "records": 1}]));
+    kafka.post("topics/orders/records", json!([{}]));
+    let began = Instant::now();
+    kafka.post("expect", json!({"that": that, "stays": "100ms"}));
+    assert!(began.elapsed() >= Duration::from_millis(100));
+    let body = json!({"that": that, "stays": "15s"});
+    thread::scope(|scope| {
+        let wait = scope.spawn(|| minikafka_tests::steered::call(address, "POST", "expect", &body).unwrap());
+        kafka.post("expect", json!({"that": that, "stays": "100ms"}));
+        kafka.post("topics/orders/records", json!([{}]));
+        let (status, problem) = wait.join().unwrap();
+        assert!(status == 409 && problem.to_string().contains("records is 2"), "{problem}");
+    });
+    assert!(began.elapsed() < Duration::from_secs(15));
+}
+
+#[test]
+fn a_count_has_no_upper_bound_if_the_journal_lacks_requests() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
+    let topic = |topic: String| MetadataRequestTopic::default().with_name(Some(name(&topic)));
+    let topics = (0..10).map(|n| format!("{n:x>240}")).chain(["orders".to_owned()]).map(topic).collect();
+    let many = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
+    wire.call(12, &many).unwrap();
+    let none = |filter: Value| json!({"that": [{"requests": filter, "count": 0}]});
+    assert_refused(
+        &kafka,
+        &[("POST", "expect", none(json!({"topic": "orders"})), 409, "than the journal keeps")],
+    );
+    kafka.post("expect", none(json!({"api": "Produce", "topic": "orders"})));
+    for _ in 0..100 {
+        for id in [(); 100].map(|()| wire.send(0, &ApiVersionsRequest::default()).unwrap()) {
+            wire.receive::<ApiVersionsRequest>(0, id).unwrap();
+        }
+    }
+    assert_refused(&kafka, &[("POST", "expect", none(json!({"api": "Metadata"})), 409, "give since")]);
+    kafka.post("expect", none(json!({"api": "Metadata", "since": 1_000})));
+    kafka.post("expect", json!({"that": [{"requests": {}, "count": {"atLeast": 10_000}}]}));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_partition_without_a_commit_has_lag() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    kafka.post("topics/orders/records", json!([{}, {}, {}, {}]));
+    let mut consumer = client(&kafka, &[("group.id", "billing")]).consumer().unwrap();
+    consumer.assign([("orders", 0), ("orders", 1)]);
+    consumer.commit_offsets([(("orders", 0), 2)]).await.unwrap();
+    let that = json!([
+        {"group": "billing", "topic": "orders", "lag": 2, "committed": 2},
+        {"group": "billing", "topic": "orders", "partition": 0, "lag": 0},
+        {"group": "billing", "topic": "orders", "partition": 1, "lag": 2, "committed": 0},
+    ]);
+    kafka.post("expect", json!({"that": that}));
+    let wrong = json!({"that": [{"group": "billing", "topic": "order", "committed": 0}]});
+    assert_refused(&kafka, &[("POST", "expect", wrong, 409, "nearest: orders")]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Rules: errors, delays, holds, closed connections and throttling.
 
 mod every_api;
+mod precision;
 
 use std::time::{Duration, Instant};
 
@@ -262,6 +263,12 @@ fn what_is_wrong_in_a_rule_is_named() {
         (json!({"then": {"close": true}, "times": 0}), 400, "times", "at least once"),
         (when(json!({"api": "produce"})), 400, "when.api", "nearest: Produce"),
         (when(json!({"api": "Fetch", "group": "billing"})), 400, "when.group", "names no group"),
+        (when(json!({"api": "Heartbeat", "topic": "orders"})), 400, "when.topic", "names no topic"),
+        (when(json!({"api": "EndTxn", "group": "billing"})), 400, "when.group", "names no group"),
+        (when(json!({"api": "Metadata", "partition": 0})), 400, "when.partition", "names no partition"),
+        (when(json!({"client": "*app"})), 400, "when.client", "only at the end"),
+        (json!({"then": {"close": true}, "serveAbandoned": true}), 400, "serveAbandoned", "delay or a hold"),
+        (json!({"then": {"delay": 500}}), 400, "then.delay", "250ms"),
         (when(json!({"client": "x".repeat(256)})), 400, "when.client", "at most 255"),
         (when(json!({"topic": "ordrs"})), 404, "when.topic", "nearest: orders"),
         (when(json!({"topic": "orders", "partition": 2})), 404, "when.partition", "has 2 partitions"),

@@ -30,6 +30,17 @@ pub enum Subject<'a> {
     Group(&'a str),
 }
 
+/// The kinds of subjects that the requests of an API can have.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SubjectKinds {
+    /// [`Subject::Group`].
+    pub groups: bool,
+    /// [`Subject::Topic`] or [`Subject::Partition`].
+    pub topics: bool,
+    /// [`Subject::Partition`].
+    pub partitions: bool,
+}
+
 /// No topic has a longer name. Such a name is left out, because it would be repeated for each of its partitions.
 const LONGEST_TOPIC: usize = 249;
 /// A fetch that takes more partitions out of its session is not read further. This bounds the memory for them.
@@ -210,9 +221,21 @@ impl Finder<'_> {
     }
 }
 
-/// Defines `decoded`. A row has types of requests, and what finds the subjects in any of them. Other requests have none.
+/// Defines `decoded` and `subject_kinds`. A row has types of requests, the kinds of their subjects, and what finds those in any
+/// of them. Other requests have none.
 macro_rules! subjects {
-    (|$finder:ident, $request:ident, $version:ident| $($($kind:ident)|+ => $find:block)+) => {
+    (|$finder:ident, $request:ident, $version:ident| $($($kind:ident)|+ [$($has:ident),+] => $find:block)+) => {
+        /// What the requests of the API with this key can be about.
+        pub fn subject_kinds(key: i16) -> SubjectKinds {
+            let mut kinds = SubjectKinds::default();
+            match key {
+                ApiKey::PRODUCE | ApiKey::FETCH => (kinds.topics, kinds.partitions) = (true, true),
+                $($(<$kind as Request>::KEY)|+ => { $(kinds.$has = true;)+ })+
+                _ => {}
+            }
+            kinds
+        }
+
         fn decoded($finder: &mut Finder<'_>, key: i16, $version: i16, body: &[u8]) -> Option<()> {
             match key {
                 $($(<$kind as Request>::KEY => {
@@ -228,10 +251,10 @@ macro_rules! subjects {
 
 subjects! {
     |f, r, version|
-    ListOffsetsRequest | DeleteRecordsRequest | AlterPartitionReassignmentsRequest => {
+    ListOffsetsRequest | DeleteRecordsRequest | AlterPartitionReassignmentsRequest [topics, partitions] => {
         r.topics.iter().for_each(|t| f.named(&t.name, t.partitions.iter().map(|p| p.partition_index)));
     }
-    MetadataRequest => {
+    MetadataRequest [topics] => {
         for t in r.topics.iter().flatten() {
             match t.name.as_ref().filter(|_| t.topic_id.is_nil()) {
                 Some(name) => f.topic(name),
@@ -239,41 +262,41 @@ subjects! {
             }
         }
     }
-    CreateTopicsRequest | CreatePartitionsRequest | DescribeTopicPartitionsRequest => {
+    CreateTopicsRequest | CreatePartitionsRequest | DescribeTopicPartitionsRequest [topics] => {
         r.topics.iter().for_each(|t| f.topic(&t.name));
     }
-    DeleteTopicsRequest => {
+    DeleteTopicsRequest [topics] => {
         r.topic_names.iter().chain(r.topics.iter().flat_map(|t| &t.name)).for_each(|name| f.topic(name));
         r.topics.iter().for_each(|t| f.topic_with_id(t.topic_id));
     }
-    OffsetForLeaderEpochRequest => {
+    OffsetForLeaderEpochRequest [topics, partitions] => {
         r.topics.iter().for_each(|t| f.named(&t.topic, t.partitions.iter().map(|p| p.partition)));
     }
-    DescribeProducersRequest => { r.topics.into_iter().for_each(|t| f.named(&t.name, t.partition_indexes)); }
-    ElectLeadersRequest => { r.topic_partitions.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
-    ListPartitionReassignmentsRequest => {
+    DescribeProducersRequest [topics, partitions] => { r.topics.into_iter().for_each(|t| f.named(&t.name, t.partition_indexes)); }
+    ElectLeadersRequest [topics, partitions] => { r.topic_partitions.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
+    ListPartitionReassignmentsRequest [topics, partitions] => {
         r.topics.into_iter().flatten().for_each(|t| f.named(&t.name, t.partition_indexes));
     }
-    AlterReplicaLogDirsRequest => {
+    AlterReplicaLogDirsRequest [topics, partitions] => {
         r.dirs.into_iter().flat_map(|dir| dir.topics).for_each(|t| f.named(&t.name, t.partitions));
     }
-    DescribeLogDirsRequest => { r.topics.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
-    DescribeConfigsRequest | AlterConfigsRequest | IncrementalAlterConfigsRequest => {
+    DescribeLogDirsRequest [topics, partitions] => { r.topics.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
+    DescribeConfigsRequest | AlterConfigsRequest | IncrementalAlterConfigsRequest [groups, topics] => {
         r.resources.iter().for_each(|c| f.config(c.resource_type, &c.resource_name));
     }
-    FindCoordinatorRequest => {
+    FindCoordinatorRequest [groups] => {
         let keys = r.coordinator_keys.iter().chain((version < 4).then_some(&r.key));
         keys.filter(|_| r.key_type == GROUP_KEY).for_each(|key| f.group(key));
     }
     JoinGroupRequest | HeartbeatRequest | LeaveGroupRequest | SyncGroupRequest | AddOffsetsToTxnRequest
-    | ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest => {
+    | ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest [groups] => {
         f.group(&r.group_id);
     }
-    OffsetCommitRequest | TxnOffsetCommitRequest | OffsetDeleteRequest => {
+    OffsetCommitRequest | TxnOffsetCommitRequest | OffsetDeleteRequest [groups, topics, partitions] => {
         f.group(&r.group_id);
         r.topics.iter().for_each(|t| f.named(&t.name, t.partitions.iter().map(|p| p.partition_index)));
     }
-    OffsetFetchRequest => {
+    OffsetFetchRequest [groups, topics, partitions] => {
         if version < 8 {
             f.group(&r.group_id);
             r.topics.into_iter().flatten().for_each(|t| f.named(&t.name, t.partition_indexes));
@@ -283,46 +306,46 @@ subjects! {
             g.topics.into_iter().flatten().for_each(|t| f.named(&t.name, t.partition_indexes));
         }
     }
-    DescribeGroupsRequest => { r.groups.iter().for_each(|id| f.group(id)); }
-    DeleteGroupsRequest => { r.groups_names.iter().for_each(|id| f.group(id)); }
-    ConsumerGroupDescribeRequest | ShareGroupDescribeRequest | StreamsGroupDescribeRequest => {
+    DescribeGroupsRequest [groups] => { r.groups.iter().for_each(|id| f.group(id)); }
+    DeleteGroupsRequest [groups] => { r.groups_names.iter().for_each(|id| f.group(id)); }
+    ConsumerGroupDescribeRequest | ShareGroupDescribeRequest | StreamsGroupDescribeRequest [groups] => {
         r.group_ids.iter().for_each(|id| f.group(id));
     }
-    AddPartitionsToTxnRequest => {
+    AddPartitionsToTxnRequest [topics, partitions] => {
         let topics = r.transactions.into_iter().flat_map(|transaction| transaction.topics);
         topics.chain(r.v3_and_below_topics).for_each(|t| f.named(&t.name, t.partitions));
     }
-    WriteTxnMarkersRequest => {
+    WriteTxnMarkersRequest [topics, partitions] => {
         r.markers.into_iter().flat_map(|m| m.topics).for_each(|t| f.named(&t.name, t.partition_indexes));
     }
-    ShareFetchRequest => { f.share_fetch(&r); }
-    ShareAcknowledgeRequest => {
+    ShareFetchRequest [groups, topics, partitions] => { f.share_fetch(&r); }
+    ShareAcknowledgeRequest [groups, topics, partitions] => {
         r.group_id.iter().for_each(|id| f.group(id));
         r.topics.iter().for_each(|t| f.with_id(t.topic_id, t.partitions.iter().map(|p| p.partition_index)));
     }
     InitializeShareGroupStateRequest | ReadShareGroupStateRequest | WriteShareGroupStateRequest
-    | DeleteShareGroupStateRequest | ReadShareGroupStateSummaryRequest => {
+    | DeleteShareGroupStateRequest | ReadShareGroupStateSummaryRequest [groups, topics, partitions] => {
         f.group(&r.group_id);
         r.topics.iter().for_each(|t| f.with_id(t.topic_id, t.partitions.iter().map(|p| p.partition)));
     }
-    DescribeShareGroupOffsetsRequest => {
+    DescribeShareGroupOffsetsRequest [groups, topics, partitions] => {
         for g in r.groups {
             f.group(&g.group_id);
             g.topics.into_iter().flatten().for_each(|t| f.named(&t.topic_name, t.partitions));
         }
     }
-    AlterShareGroupOffsetsRequest => {
+    AlterShareGroupOffsetsRequest [groups, topics, partitions] => {
         f.group(&r.group_id);
         r.topics.iter().for_each(|t| f.named(&t.topic_name, t.partitions.iter().map(|p| p.partition_index)));
     }
-    DeleteShareGroupOffsetsRequest => {
+    DeleteShareGroupOffsetsRequest [groups, topics] => {
         f.group(&r.group_id);
         r.topics.iter().for_each(|t| f.topic(&t.topic_name));
     }
-    LeaderAndIsrRequest | StopReplicaRequest | UpdateMetadataRequest => {
+    LeaderAndIsrRequest | StopReplicaRequest | UpdateMetadataRequest [topics, partitions] => {
         r.topic_states.iter().for_each(|t| f.named(&t.topic_name, t.partition_states.iter().map(|p| p.partition_index)));
     }
-    AlterPartitionRequest => {
+    AlterPartitionRequest [topics, partitions] => {
         r.topics.iter().for_each(|t| f.with_id(t.topic_id, t.partitions.iter().map(|p| p.partition_index)));
     }
 }

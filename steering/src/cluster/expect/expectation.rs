@@ -34,6 +34,11 @@ pub enum Amount {
 }
 
 impl Amount {
+    /// Whether every higher number meets it too.
+    pub(super) fn is_open(self) -> bool {
+        matches!(self, Self::Between { at_most: None, .. })
+    }
+
     fn has(self, number: i64) -> bool {
         u64::try_from(number).is_ok_and(|number| match self {
             Self::Exactly(wanted) => number == wanted,
@@ -68,7 +73,7 @@ pub struct Expectation {
     pub members: Option<Amount>,
     /// The lag. A partition without a committed offset counts from its start.
     pub lag: Option<Amount>,
-    /// The committed offset.
+    /// The committed offset. A partition without one counts as 0.
     pub committed: Option<Amount>,
     /// A subject for `state`.
     pub node: Option<i32>,
@@ -171,6 +176,12 @@ impl Expectation {
         }
         if let Some(vague) = given.iter().find(|name| fields[name] == json!({})) {
             return Err(Problem::invalid(vague, "it needs atLeast or atMost"));
+        }
+        let is_empty = |bounds: &Value| {
+            bounds["atMost"].as_u64().is_some_and(|most| Some(most) < bounds["atLeast"].as_u64())
+        };
+        if let Some(empty) = given.iter().find(|name| is_empty(&fields[name])) {
+            return Err(Problem::invalid(empty, "atLeast is above atMost"));
         }
         if self.partition.is_some() && self.topic.is_none() {
             return Err(Problem::invalid("partition", "it needs a topic"));

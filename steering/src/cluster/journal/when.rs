@@ -1,6 +1,6 @@
 //! The conditions on a request, which rules and questions to the journal share.
 
-use broker::refusals;
+use broker::refusals::{self, SubjectKinds};
 use broker::selector::{NamePattern, Selector};
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
@@ -46,9 +46,12 @@ impl When {
             Some(name) if name.len() > NAME_BYTES => {
                 Err(Problem::invalid(field, format!("a name has at most {NAME_BYTES} bytes")))
             }
+            Some(name) if name.strip_suffix('*').unwrap_or(name).contains('*') => {
+                Err(Problem::invalid(field, "* stands only at the end of a name, for all that begin so"))
+            }
             _ => Ok(name.clone().map(NamePattern)),
         };
-        Ok(Selector {
+        let selector = Selector {
             apis: self
                 .api
                 .as_deref()
@@ -60,8 +63,26 @@ impl When {
             group: pattern("group", &self.group)?,
             topic: pattern("topic", &self.topic)?,
             partition: self.partition,
-        })
+        };
+        check_subjects(&selector)?;
+        Ok(selector)
     }
+}
+
+/// Refuses conditions on what the requests of the API do not name. Nothing would match, so a test would pass for nothing.
+fn check_subjects(selector: &Selector) -> Result<(), Problem> {
+    let Some(apis) = &selector.apis else { return Ok(()) };
+    let lack = |has: fn(SubjectKinds) -> bool| !apis.iter().copied().map(refusals::subject_kinds).any(has);
+    let field = if selector.group.is_some() && lack(|kinds| kinds.groups) {
+        "group"
+    } else if selector.topic.is_some() && lack(|kinds| kinds.topics) {
+        "topic"
+    } else if selector.partition.is_some() && lack(|kinds| kinds.partitions) {
+        "partition"
+    } else {
+        return Ok(());
+    };
+    Err(Problem::invalid(field, format!("a request of this API names no {field}; select its client")))
 }
 
 /// The keys of the APIs that a name stands for.

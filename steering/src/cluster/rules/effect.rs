@@ -3,8 +3,8 @@
 //! A request that waits at its arrival stays in the connection's buffer ([`RequestOutcome::Early`]). One that is hit at its
 //! answer is served first, and then parked as an exclusive request. Either way the requests behind it wait, so the order stays.
 //!
-//! Invariant: if the peer leaves while a rule keeps its request, the request ends and nothing more is done for it. Only a
-//! Produce with acks=0 goes on, because its sender never meant to wait.
+//! Invariant: if the peer leaves while a rule keeps its request, the request ends and nothing more is done for it. It goes
+//! on only if the rule says so, or if it is a Produce with acks=0, whose sender never meant to wait.
 
 use std::future::{pending, ready};
 use std::sync::atomic::Ordering;
@@ -20,6 +20,7 @@ use protocol::versions::ApiKey;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use super::amend::fail_partitions;
 use super::rule::{ActiveRule, At, Effect};
 use crate::cluster::Cluster;
 
@@ -65,7 +66,7 @@ impl Requester {
         }
         let Some(hit) = &self.last else { return self.recorder.call(connection, frame, out, None) };
         let serve = |connection: &mut ConnectionState, frame: &mut [u8], out: &mut Outbox| {
-            hit.serve(&self.broker, connection, frame, out)
+            hit.serve(connection, frame, out)
         };
         self.recorder.call(connection, frame, out, Some((hit.rule.number, &serve)))
     }
@@ -87,9 +88,12 @@ impl Requester {
             Asked { api, node, client: &client, subjects: &|found| self.broker.subjects(frame, found) };
         let rule = self.cluster.rules.take(asked, self.is_node)?;
         let name = refusals::api_name(api).unwrap_or("a request");
-        let ends_with_peer = !matches!(rule.effect, Effect::Throttle(_)) && awaits_response(&header, frame);
+        let ends_with_peer = !matches!(rule.effect, Effect::Throttle(_))
+            && !rule.rule.serve_abandoned
+            && awaits_response(&header, frame);
         Some(Arc::new(Hit {
             cluster: self.cluster.clone(),
+            broker: self.broker.clone(),
             rule,
             request: format!("{name} of {client:.255} at node {node}"),
             ends_with_peer,
@@ -106,6 +110,7 @@ const LEFT: &str = "the peer has left while a rule kept its request";
 /// A request that a rule has taken.
 struct Hit {
     cluster: Arc<Cluster>,
+    broker: Arc<BrokerService>,
     rule: Arc<ActiveRule>,
     /// The request in words.
     request: String,
@@ -122,16 +127,20 @@ impl Hit {
     /// It is called again after [`RequestOutcome::Early`], whether that was the rule's or the broker's.
     fn serve(
         self: &Arc<Self>,
-        broker: &BrokerService,
         connection: &mut ConnectionState,
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        let is_at_arrival = self.rule.rule.at == At::Arrival;
+        let (broker, is_at_arrival) = (&self.broker, self.rule.rule.at == At::Arrival);
+        // These change nothing that the error would hide, and the session of a fetch must not see the request twice.
+        let only_reads = match self.header.api_key {
+            ApiKey::FETCH | ApiKey::LIST_OFFSETS => true,
+            ApiKey::METADATA => self.rule.selector.names_partitions(),
+            _ => false,
+        };
         match self.rule.effect {
             _ if self.left.is_cancelled() => RequestOutcome::Close(LEFT.to_owned()),
-            // A fetch changes nothing but its session, and that must not see the request twice.
-            Effect::Error(code) if is_at_arrival || self.header.api_key == ApiKey::FETCH => {
+            Effect::Error(code) if is_at_arrival || only_reads => {
                 self.fire();
                 let selector = &self.rule.selector;
                 let only: Partitions<'_> = &|topic, index| selector.has_partition(topic, index);
@@ -177,7 +186,15 @@ impl Hit {
         }
         self.fire();
         match self.rule.effect {
-            Effect::Error(_) => refusal?.await,
+            Effect::Error(code) => {
+                let (selector, image) = (&self.rule.selector, self.broker.image());
+                if selector.names_partitions()
+                    && fail_partitions(&self.header, out.buffer(), code, selector, &image).is_some()
+                {
+                    return Some(out);
+                }
+                refusal?.await
+            }
             Effect::Close => None,
             Effect::Wait(_) => {
                 self.wait().await;

@@ -15,7 +15,7 @@ use crate::problem::Problem;
 
 /// A fault for the requests that match.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Rule {
     /// Without it, every request matches.
     #[serde(default)]
@@ -35,6 +35,9 @@ pub struct Rule {
     /// The rule is for requests of other brokers, in place of those of clients.
     #[serde(default)]
     pub between: bool,
+    /// With `delay` or `hold` at `arrival`: the request is served even if its client has left, as after a slow network.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub serve_abandoned: bool,
 }
 
 /// A fault. It has exactly one field.
@@ -71,6 +74,7 @@ pub enum At {
 
 /// A rule of the cluster.
 #[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct RuleView {
     /// Such as `r1`.
     pub id: String,
@@ -86,6 +90,8 @@ pub struct RuleView {
     pub times: Option<u64>,
     /// As it was added.
     pub between: bool,
+    /// As it was added.
+    pub serve_abandoned: bool,
     /// How often it has fired. With `"at":"answer"`, a request counts when its work is done.
     pub hits: u64,
 }
@@ -111,6 +117,9 @@ impl Rule {
         }
         if throttle.is_some_and(|time| i32::try_from(time.0.as_millis()).is_err()) {
             return Err(Problem::invalid("then.throttle", "a throttle time is at most 24 days"));
+        }
+        if self.serve_abandoned && !(self.at == At::Arrival && (*hold || delay.is_some())) {
+            return Err(Problem::invalid("serveAbandoned", "it is for a delay or a hold at arrival"));
         }
         let error = error.as_deref().map(error_code).transpose();
         let effects = [
@@ -183,7 +192,8 @@ impl ActiveRule {
     }
 
     pub(super) fn view(&self) -> RuleView {
-        let Rule { when, then, at, after, times, between } = self.rule.clone();
-        RuleView { id: self.id.clone(), when, then, at, after, times, between, hits: self.counts.lock().hits }
+        let Rule { when, then, at, after, times, between, serve_abandoned } = self.rule.clone();
+        let hits = self.counts.lock().hits;
+        RuleView { id: self.id.clone(), when, then, at, after, times, between, serve_abandoned, hits }
     }
 }

@@ -1,0 +1,58 @@
+//! Puts an error into some partitions of a response that is already written. All here is pure.
+
+use broker::selector::Selector;
+use bytes::Bytes;
+use metadata::MetadataImage;
+use protocol::messages::{OffsetCommitRequest, ProduceRequest};
+use protocol::request::{HeaderView, parse_response_header};
+use protocol::versions::ApiKey;
+use protocol::{Encodable, ErrorCode, Request, guard};
+
+/// Fails the selected partitions in `response`, which begins with its size field. `None` leaves it as it is: the API cannot fail
+/// in part, or the version is older than the codec's.
+pub(super) fn fail_partitions(
+    header: &HeaderView,
+    response: &mut [u8],
+    code: ErrorCode,
+    selector: &Selector,
+    image: &MetadataImage,
+) -> Option<()> {
+    match header.api_key {
+        ApiKey::PRODUCE => amend::<ProduceRequest>(header.api_version, response, |response| {
+            for topic in &mut response.responses {
+                let name = image.topics.by_id(topic.topic_id).map_or(&*topic.name, |known| &known.name);
+                for failed in
+                    topic.partition_responses.iter_mut().filter(|p| selector.has_partition(name, p.index))
+                {
+                    (failed.error_code, failed.base_offset, failed.log_append_time_ms) =
+                        (code.code(), -1, -1);
+                }
+            }
+        }),
+        ApiKey::OFFSET_COMMIT => amend::<OffsetCommitRequest>(header.api_version, response, |response| {
+            for topic in &mut response.topics {
+                let partitions = topic.partitions.iter_mut();
+                for failed in partitions.filter(|p| selector.has_partition(&topic.name, p.partition_index)) {
+                    failed.error_code = code.code();
+                }
+            }
+        }),
+        _ => None,
+    }
+}
+
+/// `change` sets only fields of a fixed size, so the body keeps its place.
+fn amend<Q: Request<Response: Encodable>>(
+    version: i16,
+    response: &mut [u8],
+    change: impl FnOnce(&mut Q::Response),
+) -> Option<()> {
+    let frame = response.get_mut(size_of::<i32>()..)?;
+    let (_, start) = parse_response_header(Q::KEY, version, frame).ok()?;
+    let body = &mut frame[start..];
+    let mut decoded = guard::decode_response::<Q>(version, Bytes::copy_from_slice(body)).ok()?;
+    change(&mut decoded);
+    let mut changed = Vec::with_capacity(body.len());
+    decoded.encode(&mut changed, version).ok()?;
+    (changed.len() == body.len()).then(|| body.copy_from_slice(&changed))
+}
