@@ -11,6 +11,7 @@ use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+use std::thread::{self, JoinHandle};
 
 use storage::StorageError;
 use storage::dirs::{DirError, LogDir};
@@ -25,18 +26,19 @@ const REMOVED: &str = ".removed";
 pub(crate) struct TemporaryDir {
     path: PathBuf,
     _unsynced: ThrowAway,
+    /// The thread that deletes the leftovers of killed processes.
+    sweeper: Option<JoinHandle<()>>,
 }
 
 impl TemporaryDir {
-    /// Makes a directory in the system's temporary directory, and returns it with its lock. Deletes leftovers
-    /// of killed processes first.
+    /// Makes a directory in the system's temporary directory, and returns it with its lock. Leftovers of killed processes
+    /// are deleted meanwhile, because a start must not wait for that.
     ///
     /// # Errors
     ///
     /// The directory cannot be made.
     pub(crate) fn create(random_id: impl Fn() -> Uuid) -> Result<(Self, LogDir), DirError> {
         let parent = std::env::temp_dir();
-        remove_leftovers(&parent);
         loop {
             let path = parent.join(format!("{PREFIX}{}", random_id().simple()));
             // `LogDir::open` would make the directory too, but durably, which takes milliseconds.
@@ -45,7 +47,12 @@ impl TemporaryDir {
                 DirError::Io(StorageError { operation: "create", path: path.clone(), source })
             })?;
             match LogDir::open(&path) {
-                Ok(lock) if path.join(".lock").exists() => return Ok((Self::at(path), lock)),
+                Ok(lock) if path.join(".lock").exists() => {
+                    let mut dir = Self::at(path);
+                    // Without a thread, they are left to the next start.
+                    dir.sweeper = thread::Builder::new().spawn(move || remove_leftovers(&parent)).ok();
+                    return Ok((dir, lock));
+                }
                 // Another process took the new directory for a leftover.
                 Ok(_) | Err(DirError::Locked(_)) => {}
                 Err(e) => return Err(e),
@@ -54,7 +61,7 @@ impl TemporaryDir {
     }
 
     fn at(path: PathBuf) -> Self {
-        Self { _unsynced: ThrowAway::at(&path), path }
+        Self { _unsynced: ThrowAway::at(&path), path, sweeper: None }
     }
 
     /// The path of the directory.
@@ -65,6 +72,7 @@ impl TemporaryDir {
 
 impl Drop for TemporaryDir {
     fn drop(&mut self) {
+        drop(self.sweeper.take().map(JoinHandle::join));
         if let Err(e) = remove(&self.path)
             && self.path.exists()
         {

@@ -32,7 +32,8 @@ pub(crate) fn init_to(options: &LogOptions, to_stderr: bool) {
     let writer = if to_stderr { BoxMakeWriter::new(io::stderr) } else { BoxMakeWriter::new(io::stdout) };
     let (levels, ignored) = levels::parse(options.log_level.as_deref().unwrap_or_default());
     let registry = tracing_subscriber::registry().with(levels);
-    let lines = tracing_subscriber::fmt::layer().with_writer(writer).log_internal_errors(!to_stderr);
+    // The complaint about a closed pipe would panic, if standard error is the same pipe.
+    let lines = tracing_subscriber::fmt::layer().with_writer(writer).log_internal_errors(false);
     // This fails only if there is a subscriber already. Then that one is used.
     let _ = match options.log_format {
         LogFormat::Text => set_global_default(registry.with(lines.event_format(KafkaLines))),

@@ -269,8 +269,8 @@ fn dev_removes_its_directory() {
     assert_eq!(temporary_dirs(place.0.path()), 1);
     let mut first = place.start("--port 0");
     let mut second = place.start("dev --port 0");
-    assert_eq!(temporary_dirs(place.0.path()), 2, "the leftover is gone");
     assert_eq!(first.signal(Signal::TERM), Some(0));
+    assert_eq!(temporary_dirs(place.0.path()), 1, "the leftover is gone too");
     assert_eq!(second.signal(Signal::INT), Some(0));
     assert_eq!(temporary_dirs(place.0.path()), 0);
     let port: u16 =

@@ -219,6 +219,8 @@ impl Application {
     fn zookeeper_is_lost(&mut self) {
         if self.kafka.get("cluster")["mode"] == "zookeeper" {
             self.lead(1);
+            // A broker gets its producer ids from ZooKeeper, and the client may ask any for one.
+            (1..=3).for_each(|node| drop(crate::links::wire(&self.kafka, node).init_producer_id().unwrap()));
             self.kafka.put("zookeeper", json!({"state": "down"}));
             self.order();
             self.kafka.put("zookeeper", json!({"state": "up"}));
