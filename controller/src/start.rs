@@ -236,10 +236,6 @@ impl OwnRuntime {
         self.0.as_ref().expect("kept until dropped").handle().clone()
     }
 
-    pub(crate) fn block_on<F: Future>(&self, work: F) -> F::Output {
-        self.0.as_ref().expect("kept until dropped").block_on(work)
-    }
-
     /// Runs the main future of a thread. `None` if the node is killed.
     pub(crate) fn run<F: Future>(&self, work: F) -> Option<F::Output> {
         process::block_on(self.0.as_ref().expect("kept until dropped"), work)

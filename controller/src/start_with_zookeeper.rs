@@ -71,27 +71,37 @@ impl Joining {
         let runtime =
             process::runtime(Builder::new_multi_thread().worker_threads(1).thread_name("zookeeper"))?;
         let runtime = OwnRuntime::from(runtime);
-        let member = runtime.block_on(Member::connect(ensemble, patience))?;
+        let member = runtime.run(Member::connect(ensemble, patience)).ok_or(JoinError::Killed)??;
         Ok(Self { runtime, member })
     }
 
     /// The id of the cluster; the first broker ever writes `proposal`. This blocks until ZooKeeper answers.
-    pub fn cluster_id(&self, proposal: &str) -> String {
-        self.runtime.block_on(self.member.cluster_id(proposal))
+    ///
+    /// # Errors
+    /// The node is killed meanwhile.
+    pub fn cluster_id(&self, proposal: &str) -> Result<String, JoinError> {
+        self.ask(self.member.cluster_id(proposal))
     }
 
     /// A broker id above `reserved` (`reserved.broker.max.id`) that no other broker gets. This blocks until ZooKeeper
     /// answers.
-    pub fn generate_broker_id(&self, reserved: i32) -> i32 {
-        self.runtime.block_on(self.member.next_number()).saturating_add(reserved)
+    ///
+    /// # Errors
+    /// The node is killed meanwhile.
+    pub fn generate_broker_id(&self, reserved: i32) -> Result<i32, JoinError> {
+        Ok(self.ask(self.member.next_number())?.saturating_add(reserved))
     }
 
     /// Makes sure that no other process is the broker `id`. The node does not listen yet. This blocks until ZooKeeper answers.
     ///
     /// # Errors
     /// Such a process lives.
-    pub fn check_broker_id(&self, id: i32) -> Result<(), RegistrationError> {
-        self.runtime.block_on(self.member.check_predecessor(id))
+    pub fn check_broker_id(&self, id: i32) -> Result<(), JoinError> {
+        Ok(self.ask(self.member.check_predecessor(id))??)
+    }
+
+    fn ask<F: Future>(&self, request: F) -> Result<F::Output, JoinError> {
+        self.runtime.run(request).ok_or(JoinError::Killed)
     }
 
     /// Starts the controller on a thread of its own.
@@ -208,6 +218,12 @@ pub enum JoinError {
     /// No server answers.
     #[error(transparent)]
     Unreachable(#[from] Unreachable),
+    /// Another process is this broker.
+    #[error(transparent)]
+    Registration(#[from] RegistrationError),
+    /// A test has killed the node.
+    #[error("the node was killed while it waited for ZooKeeper")]
+    Killed,
     /// There is no thread.
     #[error(transparent)]
     Io(#[from] std::io::Error),

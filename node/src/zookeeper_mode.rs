@@ -16,7 +16,7 @@ use broker::{
 use bytes::Bytes;
 use controller::{
     ControllerHandle, EncodedAnswer, Ensemble, JoinError, Joining, Known, LeaderAndEpoch, Member,
-    MemberChannel, RegistrationError, StartError, Unavailable, ZooKeeperArgs,
+    MemberChannel, StartError, Unavailable, ZooKeeperArgs,
 };
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
@@ -33,15 +33,12 @@ use crate::log_dirs::{self, OpenDirs, OpenError};
 /// Why a node does not join a cluster in ZooKeeper.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterError {
-    /// ZooKeeper does not answer.
+    /// ZooKeeper does not answer, or another process is this broker.
     #[error(transparent)]
     Join(#[from] JoinError),
     /// The directories cannot be used.
     #[error(transparent)]
     Dirs(#[from] OpenError),
-    /// Another process is this broker.
-    #[error(transparent)]
-    Registration(#[from] RegistrationError),
     /// The broker has no id, and may not get one.
     #[error("broker.id is not set, and broker.id.generation.enable is false: set one of them")]
     NoId,
@@ -65,12 +62,14 @@ pub(crate) fn join(
         ensemble.connect
     );
     let joining = Joining::connect(ensemble, patience)?;
-    let cluster_id = joining.cluster_id(&protocol::base64_id(random_id()));
+    let cluster_id = joining.cluster_id(&protocol::base64_id(random_id()))?;
     let dirs = log_dirs::zookeeper::open(config)?;
     let known = zookeeper.broker_id.or(dirs.broker_id());
     let id = match known {
         Some(id) => id,
-        None if zookeeper.generates_broker_id => joining.generate_broker_id(zookeeper.reserved_broker_max_id),
+        None if zookeeper.generates_broker_id => {
+            joining.generate_broker_id(zookeeper.reserved_broker_max_id)?
+        }
         None => return Err(ClusterError::NoId),
     };
     config.set_broker_id(id);

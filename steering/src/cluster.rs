@@ -22,7 +22,7 @@ mod topics;
 mod zookeeper_server;
 
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use broker::BrokerService;
@@ -109,18 +109,24 @@ pub struct Cluster {
     journal: Arc<broker::journal::Journal>,
     events: events::Events,
     links: links::Links,
+    partition_turns: leaders::Turns,
     zookeeper: zookeeper_server::BuiltInServer,
     clock: clock::Clock,
     snapshots: snapshots::Snapshots,
 }
 
 /// Passes connections that speak HTTP to the runtime of steering.
-struct Visits(mpsc::Sender<Visit>);
+struct Visits {
+    sender: mpsc::Sender<Visit>,
+    /// Whether one has come.
+    is_visited: Arc<AtomicBool>,
+}
 
 impl Site for Visits {
     fn welcome(&self, visit: Visit) {
+        self.is_visited.store(true, Ordering::Relaxed);
         // If too many wait, the connection is closed.
-        let _ = self.0.try_send(visit);
+        let _ = self.sender.try_send(visit);
     }
 }
 
@@ -132,7 +138,7 @@ impl Cluster {
             page: Page::new(&setup.host),
             setup,
             runtime,
-            site: Arc::new(Visits(visits)),
+            site: Arc::new(Visits { sender: visits, is_visited: Arc::default() }),
             launcher: OnceLock::new(),
             is_ended: AtomicBool::new(false),
             turn: Mutex::default(),
@@ -143,6 +149,7 @@ impl Cluster {
             journal: broker::journal::Journal::new(changed),
             events: events::Events::default(),
             links: links::Links::default(),
+            partition_turns: leaders::Turns::default(),
             zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),
             snapshots: snapshots::Snapshots::default(),

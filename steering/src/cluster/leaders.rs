@@ -4,7 +4,8 @@
 //!
 //! Invariant: a replica is marked as kept out before it leaves the ISR. So its leader never takes it back in between.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use broker::BrokerService;
@@ -12,8 +13,10 @@ use controller::event::{SteerPartitionRequest, SteerPartitionResponse};
 use hyper::Method;
 use metadata::MetadataImage;
 use metadata::partition::PartitionRegistration;
+use parking_lot::Mutex;
 use protocol::ErrorCode;
 use serde::{Deserialize, Deserializer, Serialize};
+use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
@@ -30,6 +33,20 @@ const LOOK: Duration = Duration::from_millis(1);
 
 /// The id of a topic, and the number of a partition.
 type Key = (Uuid, i32);
+
+/// Lets the orders for one partition take turns. Otherwise each would keep out the replicas that another one waits for.
+#[derive(Default)]
+pub(super) struct Turns(Mutex<HashMap<Key, Weak<tokio::sync::Mutex<()>>>>);
+
+impl Turns {
+    fn take(&self, key: Key) -> impl Future<Output = OwnedMutexGuard<()>> + use<> {
+        let mut turns = self.0.lock();
+        turns.retain(|_, turn| turn.strong_count() > 0);
+        let turn = turns.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+        turns.insert(key, Arc::downgrade(&turn));
+        turn.lock_owned()
+    }
+}
 
 /// How a partition should be. What is not named stays as it is.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
@@ -127,6 +144,8 @@ impl Cluster {
         partition: i32,
         wish: PartitionWish,
     ) -> Result<PartitionRoles, Problem> {
+        let (key, _) = self.find_partition(topic, partition).await?;
+        let _turn = self.partition_turns.take(key).await;
         let (key, state) = self.find_partition(topic, partition).await?;
         self.check_wish(key, &state, &wish)?;
         let request = SteerPartitionRequest {
@@ -157,6 +176,13 @@ impl Cluster {
         let mut state = decided?;
         self.wait_until_shown(key, &state).await?;
         self.changed.notify_waiters();
+        // The leader may have dropped a replica that it cannot reach, before it could serve.
+        let now = self.image_now().and_then(|image| image.topics.partition(key.0, key.1).cloned());
+        if let Some(now) =
+            now.filter(|now| now.leader == state.leader && now.partition_epoch > state.partition_epoch)
+        {
+            state = now;
+        }
         state.isr.sort_unstable();
         let PartitionRegistration { leader, leader_epoch, replicas, isr, .. } = state;
         Ok(PartitionRoles { leader, leader_epoch, replicas, isr, kept_out: self.kept_out(key) })
@@ -204,6 +230,11 @@ impl Cluster {
 
     /// Like [`Cluster::image_now`], but waits for an election.
     async fn controllers_image(&self) -> Result<Arc<MetadataImage>, Problem> {
+        if self.zookeeper.is_down() {
+            return Err(Problem::conflict(
+                "only a controller can do that, and it needs ZooKeeper. Bring that up first",
+            ));
+        }
         if !self.may_have_controller() || self.brokers().next().is_none() {
             return Err(Problem::conflict(
                 "only a controller can do that, and too few run. Run their nodes first",
@@ -279,11 +310,15 @@ impl Cluster {
 
     /// Why a node takes no part in the cluster, and what would help.
     fn why_absent(&self, id: i32) -> Option<&'static str> {
-        if self.slot(id).ok().and_then(|slot| slot.running()).is_none() {
+        let Some(slot) = self.slot(id).ok().filter(|slot| slot.running().is_some()) else {
             return Some("it is not running. Run it first");
-        }
-        let is_fenced = self.image_now().is_some_and(|image| !broker::is_in_metadata(&image, id));
-        is_fenced.then_some("the controller has fenced it. Lift the faults of its link and its disk first")
+        };
+        let stays_out = self.is_fenced(id) && !self.is_unhindered(slot);
+        stays_out.then_some("the controller has fenced it. Lift the faults of its link and its disk first")
+    }
+
+    fn is_fenced(&self, id: i32) -> bool {
+        self.image_now().is_some_and(|image| !broker::is_in_metadata(&image, id))
     }
 
     fn kept_out(&self, key: Key) -> Vec<i32> {
@@ -340,7 +375,7 @@ impl Cluster {
     async fn wait_until_shown(&self, key: Key, wanted: &PartitionRegistration) -> Result<(), Problem> {
         let is_old = |state: &PartitionRegistration| state.partition_epoch < wanted.partition_epoch;
         let behind = || {
-            let mut brokers = self.brokers().filter(|(slot, _)| self.why_absent(slot.id()).is_none());
+            let mut brokers = self.brokers().filter(|(slot, _)| !self.is_fenced(slot.id()));
             let found =
                 brokers.find(|(_, broker)| broker.image().topics.partition(key.0, key.1).is_some_and(is_old));
             found.map(|(slot, _)| slot.id())

@@ -85,7 +85,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/nodes/{node}/link"),
             "Cut a node off from clients or other nodes, or connect it again",
-            |cluster, path: NodePath, change: LinkChange| async move { cluster.set_link(path.node, change) },
+            |cluster, path: NodePath, change: LinkChange| async move { cluster.set_link(path.node, change).await },
         ),
     ]
 }
@@ -98,8 +98,18 @@ impl Cluster {
     }
 
     /// Cuts links of a node, or connects them again. That holds for open and new connections, and after the node's next start.
-    pub fn set_link(&self, node: i32, change: LinkChange) -> Result<LinkView, Problem> {
-        self.slot(node)?;
+    /// If a link between nodes comes up, the answer waits until the brokers know that the nodes behind it are back.
+    pub async fn set_link(&self, node: i32, change: LinkChange) -> Result<LinkView, Problem> {
+        let before = self.link(node)?;
+        let link = self.change_link(node, change)?;
+        let is_whole_again = before.nodes != LinkState::Up && link.nodes == LinkState::Up;
+        if is_whole_again || before.to.keys().any(|other| !link.to.contains_key(other)) {
+            self.wait_for_returns().await;
+        }
+        Ok(link)
+    }
+
+    fn change_link(&self, node: i32, change: LinkChange) -> Result<LinkView, Problem> {
         for other in change.to.iter().flat_map(BTreeMap::keys) {
             let field = format!("to.{other}");
             self.slot(*other).map_err(|problem| Problem::not_found(&field, problem.detail))?;

@@ -23,6 +23,8 @@ use crate::problem::Problem;
 
 /// How long an order waits for a node to be ready. It goes on starting after that.
 const START_PATIENCE: Duration = Duration::from_secs(30);
+/// The same if too few controllers are up. Another order may be about to run them.
+const LONE_START_PATIENCE: Duration = Duration::from_secs(2);
 /// How long the threads of a node may take to end.
 const END_PATIENCE: Duration = Duration::from_secs(10);
 /// How long an order waits until the cluster has noticed that a node has ended or come back.
@@ -187,6 +189,11 @@ impl Cluster {
                 return Ok(view(slot));
             }
             (_, NodeState::Frozen) => return Err(Problem::conflict("only a running node can be frozen")),
+            // The fault of its disk was lifted while it was frozen.
+            (NodeState::Frozen, NodeState::Running) if has_lost_sound_disk(slot) => {
+                self.end_node(slot, NodeState::Stopped).await?;
+                self.start_again(slot).await?;
+            }
             (NodeState::Frozen | NodeState::Starting, NodeState::Running) => thaw(slot),
             (_, NodeState::Running) => self.start_again(slot).await?,
             (NodeState::Killed | NodeState::Failed, NodeState::Stopped) => {
@@ -199,14 +206,18 @@ impl Cluster {
                 self.arrange_ports(slot).await?;
             }
         }
+        let ended = view(slot);
         // The node may need another one to start, such as that of the controller.
         drop(turn);
-        self.wait_until_started(slot).await?;
-        self.wait_until_known(slot).await;
-        if state == NodeState::Running {
-            self.catch_up_with_clock().await;
+        if state != NodeState::Running {
+            self.wait_until_known(slot).await;
+            return Ok(ended);
         }
-        Ok(view(slot))
+        self.wait_until_started(slot).await?;
+        let started = view(slot);
+        self.wait_until_known(slot).await;
+        self.catch_up_with_clock().await;
+        Ok(started)
     }
 
     /// Starts a node that is down. It is not ready yet.
@@ -266,7 +277,7 @@ impl Cluster {
     pub(super) async fn end_node(&self, slot: &Arc<Slot>, state: NodeState) -> Result<(), Problem> {
         let heeds_stop = slot.life.lock().heeds_stop;
         if state == NodeState::Killed || !heeds_stop {
-            signal_kill(slot);
+            kill_as(slot, state);
         } else {
             thaw(slot);
             slot.life.lock().stop.cancel();
@@ -294,23 +305,55 @@ impl Cluster {
     /// Waits until a node is no longer `starting`.
     pub(super) async fn wait_until_started(&self, slot: &Slot) -> Result<(), Problem> {
         let mut state = slot.state.subscribe();
-        let started =
-            tokio::time::timeout(START_PATIENCE, state.wait_for(|state| *state != NodeState::Starting));
-        let is_late = started.await.is_err();
-        match slot.life.lock().failure.clone() {
-            Some(why) if slot.state() == NodeState::Failed => {
-                Err(Problem::conflict(format!("the node has failed: {why}")))
+        let has_come_up = |slot: &Slot| matches!(slot.state(), NodeState::Running | NodeState::Starting);
+        let mut waited = Duration::ZERO;
+        while waited < START_PATIENCE && (waited.is_zero() || self.could_elect(has_come_up)) {
+            let started = state.wait_for(|state| *state != NodeState::Starting);
+            if tokio::time::timeout(LONE_START_PATIENCE, started).await.is_ok() {
+                break;
             }
-            _ if is_late => Err(Problem::conflict(format!(
-                "the node is not ready after {START_PATIENCE:?}, and goes on trying. It needs a controller that it can reach"
-            ))),
-            _ => Ok(()),
+            waited += LONE_START_PATIENCE;
         }
+        let why = match slot.state() {
+            NodeState::Running | NodeState::Frozen => return Ok(()),
+            NodeState::Failed => {
+                format!("the node has failed: {}", slot.life.lock().failure.clone().unwrap_or_default())
+            }
+            NodeState::Killed | NodeState::Stopped => {
+                "another order has ended the node before it was ready".to_owned()
+            }
+            NodeState::Starting => {
+                let needs = match self.could_elect(has_come_up) {
+                    true => "a controller that it can reach",
+                    false if self.setup.has_zookeeper => "ZooKeeper, which is down",
+                    false => "a majority of the controllers. Run their nodes too",
+                };
+                format!("the node is not ready after {waited:?}, and goes on trying. It needs {needs}")
+            }
+        };
+        Err(Problem::conflict(why))
+    }
+
+    /// Whether nothing keeps a running node from the cluster. If the controller has fenced it, it is about to return.
+    pub(super) fn is_unhindered(&self, slot: &Slot) -> bool {
+        let is_linked =
+            self.controller().is_none_or(|controller| self.links.are_up(controller.id(), slot.id()));
+        slot.state() == NodeState::Running
+            && is_linked
+            && !slot.faults.may_end_node()
+            && !has_offline_dir(slot)
+    }
+
+    /// Waits until the running brokers tell clients of each node that nothing hinders.
+    pub(super) async fn wait_for_returns(&self) {
+        let unhindered = self.slots.iter().filter(|slot| self.is_unhindered(slot));
+        join_all(unhindered.map(|slot| self.wait_until_known(slot))).await;
     }
 
     /// Waits until the running brokers tell clients of a node if and only if it is up.
     async fn wait_until_known(&self, slot: &Slot) {
-        let is_up = !slot.state().is_down();
+        let mut state = slot.state.subscribe();
+        let is_up = !state.borrow().is_down();
         // In ZooKeeper mode, the end or the return of a broker can be told before the new leaders.
         let awaits_election = |image: &MetadataImage| {
             image.topics.iter().flat_map(|topic| topic.partitions.values()).any(|partition| match is_up {
@@ -326,14 +369,25 @@ impl Cluster {
         let hearing = self.brokers().filter(|(other, _)| self.links.are_up(teller, other.id()));
         let known = join_all(hearing.map(|(_, broker)| broker.wait_for_image(is_known)));
         if self.may_have_controller() {
-            let _ = tokio::time::timeout(SETTLE_PATIENCE, known).await;
+            tokio::select! {
+                _ = tokio::time::timeout(SETTLE_PATIENCE, known) => {}
+                // A later order has undone it.
+                _ = state.wait_for(|state| state.is_down() == is_up) => {}
+            }
         }
     }
 
     pub(super) fn may_have_controller(&self) -> bool {
+        self.could_elect(|slot| slot.running().is_some())
+    }
+
+    /// Whether ZooKeeper is up, or a majority of the controllers `takes_part`.
+    fn could_elect(&self, takes_part: impl Fn(&Slot) -> bool) -> bool {
+        if self.setup.has_zookeeper {
+            return !self.zookeeper.is_down();
+        }
         let voters = self.slots.iter().take(self.setup.controllers);
-        self.setup.has_zookeeper && !self.zookeeper.is_down()
-            || 2 * voters.filter(|slot| slot.running().is_some()).count() > self.setup.controllers
+        2 * voters.filter(|slot| takes_part(slot)).count() > self.setup.controllers
     }
 }
 
@@ -347,6 +401,17 @@ fn process_of(slot: &Slot) -> Option<Arc<Process>> {
     slot.life.lock().process.clone()
 }
 
+/// Whether the node has given up a log directory whose disk is neither full nor failing now.
+fn has_lost_sound_disk(slot: &Slot) -> bool {
+    let disk = *slot.faults.disk.lock();
+    !disk.is_full && !disk.is_failing && (disk.has_struck || has_offline_dir(slot))
+}
+
+fn has_offline_dir(slot: &Slot) -> bool {
+    let running = slot.life.lock().running.clone();
+    running.is_some_and(|running| running.broker.has_offline_dir())
+}
+
 pub(super) fn thaw(slot: &Slot) {
     if slot.state() == NodeState::Frozen {
         process_of(slot).inspect(|process| process.thaw());
@@ -356,11 +421,16 @@ pub(super) fn thaw(slot: &Slot) {
 
 /// Kills a node that is not down. Its threads end soon.
 pub(super) fn signal_kill(slot: &Slot) {
+    kill_as(slot, NodeState::Killed);
+}
+
+/// A node that has not got far in its start has nothing to close, so a kill also counts as its stop.
+fn kill_as(slot: &Slot, state: NodeState) {
     if !slot.state().is_down() {
         process_of(slot).inspect(|process| process.kill());
         let running = slot.life.lock().running.take();
         drop(running);
-        slot.enter(NodeState::Killed);
+        slot.enter(state);
     }
 }
 

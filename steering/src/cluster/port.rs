@@ -2,7 +2,7 @@
 //!
 //! | the node | Kafka's clients | HTTP |
 //! |---|---|---|
-//! | runs | go to the node | goes to the node, which passes it back |
+//! | runs | go to the node | is served; the first connection goes to the node, which passes it back |
 //! | starts, or is frozen | wait, as in the backlog of the system | is served |
 //! | is cut off from clients | wait, or are reset | is served |
 //! | is down | are refused | is refused |
@@ -11,6 +11,7 @@
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use net::links::{self, Node};
@@ -37,6 +38,8 @@ pub(super) struct Door {
     pub(super) looks_first: bool,
     /// So are those of a node that may end at any moment. It would take them with it.
     pub(super) faults: Arc<NodeFaults>,
+    /// Once somebody speaks HTTP, an order may end or freeze any node, and must not take the connection of another order along.
+    pub(super) is_visited: Arc<AtomicBool>,
 }
 
 /// A bound port.
@@ -123,7 +126,13 @@ impl Way {
         let (mut waiting, places) = (JoinSet::new(), Arc::new(Semaphore::new(WAITING_MAX)));
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
-            let looks_first = self.door.as_ref().is_some_and(|d| d.looks_first || d.faults.may_end_node());
+            let looks_first = self.door.as_ref().is_some_and(|door| {
+                // Many silent connections must not keep a client from a node that runs.
+                let has_room = places.available_permits() > WAITING_MAX / 2;
+                door.looks_first
+                    || door.faults.may_end_node()
+                    || has_room && door.is_visited.load(Ordering::Relaxed)
+            });
             while waiting.try_join_next().is_some() {}
             if !looks_first && !self.node.is_cut(links::Way::Clients) {
                 let place = tokio::select! {

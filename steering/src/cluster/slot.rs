@@ -40,7 +40,7 @@ pub struct Running {
 pub(super) struct Life {
     pub(super) process: Option<Arc<Process>>,
     pub(super) stop: CancellationToken,
-    /// False while the node waits for ZooKeeper, which it cannot give up.
+    /// False while the node waits for ZooKeeper. Only a kill ends that wait.
     pub(super) heeds_stop: bool,
     pub(super) running: Option<Running>,
     /// Why it has failed.
@@ -123,7 +123,8 @@ impl Slot {
         let setup = &cluster.setup;
         let looks_first = setup.is_protected && setup.steer.is_some();
         let faults = self.faults.clone();
-        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first, faults });
+        let is_visited = if setup.is_protected { Arc::default() } else { cluster.site.is_visited.clone() };
+        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first, faults, is_visited });
         let socket = net::bind(host, port).await?;
         let node = (cluster.links.node(self.id), self.state.subscribe());
         let bound = Port::new(name, socket, door, node, &cluster.runtime).map_err(failed)?;

@@ -230,10 +230,20 @@ impl Cluster {
     /// The cluster as it is now, if its logs have at most `room` bytes.
     async fn capture(&self, room: u64) -> Result<Snapshot, Setback> {
         let brokers: BTreeMap<_, _> = self.brokers().map(|(slot, broker)| (slot.id(), broker)).collect();
+        if brokers.is_empty() {
+            return Err(Setback::Lasting("no node runs. Run one first".to_owned()));
+        }
         let (nodes, clock) = (self.slots.iter().map(|slot| slot.id()).collect(), self.saved_clock());
         let znodes = self.znodes().await.map_err(|problem| Setback::Lasting(problem.detail))?;
         let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
-        let take = move || Snapshot::of(&brokers, nodes, znodes, clock, room);
+        // In ZooKeeper mode, only the controller tells a broker that knows all from one that is cut off.
+        if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
+            return Err(Setback::Passing(
+                "no running node is the controller. Run its node, or wait for another one".to_owned(),
+            ));
+        }
+        let newest = self.newest_broker().map_err(|problem| Setback::Lasting(problem.detail))?;
+        let take = move || Snapshot::of(&brokers, &newest, nodes, znodes, clock, room);
         if is_empty {
             // The start of a cluster needs no further thread.
             return take();

@@ -1,5 +1,7 @@
 //! Nodes that are killed, frozen and stopped, and the life of the process around them.
 
+mod together;
+
 use std::net::TcpStream;
 use std::time::Duration;
 

@@ -285,6 +285,14 @@ fn a_cluster_starts_from_an_archive(mode: &[&str]) {
     assert!(refusal(&["--from", file, "--brokers", "3"]).contains("it has the nodes [1]"));
     assert!(refusal(&["--from", file, "--data", data]).contains("--data"));
     assert!(refusal(&["--from", &format!("{data}/1/meta.properties")]).contains("no snapshot of minikafka"));
+
+    let mut damaged = std::fs::read(file).unwrap();
+    let name = b"orders-0/00000000000000000000.log";
+    let entry = damaged.windows(name.len()).position(|bytes| bytes == name).unwrap();
+    // Behind the header of the entry, and that of the first batch.
+    damaged[entry + 512 + 62] ^= 1;
+    std::fs::write(file, damaged).unwrap();
+    assert!(refusal(&["--from", file]).contains("orders-0 is damaged"));
 }
 
 #[test]

@@ -21,9 +21,10 @@ use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::config::alter::validate_topic_name;
 use metadata::zookeeper::{Tree, Znode, load};
+use protocol::batch::{batches, verify_crc};
 use storage::TopicPartition;
 use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint};
-use storage::names::PartitionDir;
+use storage::names::{FileKind, PartitionDir};
 use tar::{Archive, Builder, Header};
 use uuid::Uuid;
 use zookeeper::Znodes;
@@ -120,6 +121,9 @@ impl Snapshot {
         }
         let image = image.ok_or("the archive has no metadata")?;
         check(&manifest, &image, &logs)?;
+        for (name, log) in &logs {
+            check_records(log).map_err(|why| format!("{name} is damaged: {why}"))?;
+        }
         Ok(Self { manifest, image, znodes, clock, logs, tar: OnceLock::new() })
     }
 }
@@ -188,6 +192,29 @@ fn check(
     }
 }
 
+/// Refuses a log whose records have changed or are missing. A node would not look, since it is told of a clean stop.
+fn check_records(log: &SavedLog) -> Result<(), Refusal> {
+    let mut end = 0;
+    for (name, file) in &log.files {
+        match FileKind::parse(name) {
+            Some((FileKind::Log, base)) => end = base,
+            Some((FileKind::Index, base)) if !log.files.contains_key(&FileKind::Log.name(base)) => {
+                return Err(format!("{} is missing", FileKind::Log.name(base)).into());
+            }
+            _ => continue,
+        }
+        let mut rest = &file.bytes[..];
+        // A file that was allocated in advance ends with zeros.
+        while rest.iter().any(|byte| *byte != 0) {
+            let whole = batches(rest).next().ok_or_else(|| format!("{name} ends in a batch"))?;
+            let header = whole.and_then(|batch| verify_crc(batch.bytes).and_then(|()| batch.header()));
+            let header = header.map_err(|error| format!("{name}: {error}"))?;
+            (end, rest) = (header.last_offset().saturating_add(1), &rest[header.size()..]);
+        }
+    }
+    if end < log.end { Err(format!("it ends at offset {end}, not at {}", log.end).into()) } else { Ok(()) }
+}
+
 fn set_offsets(logs: &mut BTreeMap<TopicPartition, SavedLog>, kind: Checkpoint, text: &[u8]) -> Option<()> {
     for line in std::str::from_utf8(text).ok()?.lines().skip(2) {
         let mut words = line.split(' ');
@@ -228,7 +255,8 @@ mod tests {
             Record::Partition(partition.to_record(topic_id, 0, 0)),
         ];
         delta.replay_all(&records).unwrap();
-        let files = BTreeMap::from([("00000000000000000000.log".to_owned(), SavedFile::new("batches"))]);
+        let files =
+            BTreeMap::from([("00000000000000000003.log".to_owned(), SavedFile::new([0; 7].to_vec()))]);
         let log = (TopicPartition::new("orders", 0), SavedLog { files, start: 1, end: 3, cleaned: 2 });
         let manifest =
             Manifest { version: VERSION, time: 5, cluster_id: protocol::base64_id(topic_id), nodes: vec![1] };

@@ -60,22 +60,25 @@ impl From<Setback> for Problem {
 }
 
 impl Snapshot {
-    /// Copies the logs from the running brokers, if they have at most `room` bytes. This blocks.
+    /// Copies the logs from the running brokers, if they have at most `room` bytes. `newest` has the metadata. This blocks.
     pub(super) fn of(
         brokers: &BTreeMap<i32, Arc<BrokerService>>,
+        newest: &BrokerService,
         nodes: Vec<i32>,
         znodes: Option<Znodes>,
         clock: Vec<u8>,
         mut room: u64,
     ) -> Result<Self, Setback> {
-        let newest = brokers.values().max_by_key(|broker| broker.image().provenance.last_offset);
-        let newest = newest.ok_or_else(|| Setback::Lasting("no node runs. Run one first".to_owned()))?;
+        let known: Vec<_> = brokers.values().map(|broker| broker.image()).collect();
         let (image, mut logs) = (MetadataImage::clone(&newest.image()), BTreeMap::new());
         for topic in image.topics.iter() {
             for (index, partition) in &topic.partitions {
                 let name = TopicPartition::new(&topic.name, *index);
                 let copy = |log: &mut Log, leader_epoch| copy(&name, log, leader_epoch, room);
-                let leader = brokers.get(&partition.leader);
+                // A leader that has been replaced may not know it, and lacks the newest records.
+                let mut states = known.iter().filter_map(|image| image.topics.partition(topic.id, *index));
+                let is_replaced = states.any(|state| state.leader_epoch > partition.leader_epoch);
+                let leader = brokers.get(&partition.leader).filter(|_| !is_replaced);
                 let copied =
                     leader.and_then(|leader| leader.with_still_log((&topic.name, *index), copy).ok());
                 let no_leader =

@@ -1,0 +1,108 @@
+//! Orders that meet a fault, or each other.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::thread::scope;
+
+use minikafka_tests::steered::{Steered, call};
+use protocol::ErrorCode;
+use serde_json::{Value, json};
+
+use super::set;
+use crate::leaders::{produce, wire, with_orders};
+
+minikafka_tests::steered_in_both_modes!(
+    a_snapshot_ignores_a_leader_that_is_cut_off_and_a_link_brings_it_back,
+    orders_for_one_partition_take_turns,
+);
+
+const ORDERS: &str = "topics/orders/partitions/0";
+
+fn wait_for(kafka: &Steered, subject: Value) {
+    kafka.post("expect", json!({"that": [subject], "within": "30s"}));
+}
+
+fn assert_conflict((status, problem): (u16, Value), detail: &str) {
+    assert!(status == 409 && problem["detail"].as_str().unwrap().contains(detail), "{problem}");
+}
+
+fn a_snapshot_ignores_a_leader_that_is_cut_off_and_a_link_brings_it_back(mode: &[&str]) {
+    let kafka = with_orders(mode, &[]);
+    // In ZooKeeper mode, node 3 then has heard of more changes than the nodes that have started again.
+    (0..12).for_each(|turn| drop(kafka.put(ORDERS, json!({"leader": turn % 3 + 1}))));
+    for node in [1, 2] {
+        set(&kafka, node, "stopped");
+        set(&kafka, node, "running");
+    }
+    kafka.put(ORDERS, json!({"isr": null, "leader": 3}));
+    assert_eq!(produce(&mut wire(&kafka, 3)), (ErrorCode::NONE, 0));
+    kafka.put("nodes/3/link", json!({"nodes": "drop"}));
+    wait_for(&kafka, json!({"topic": "orders", "partition": 0, "isr": [1, 2]}));
+    kafka.put(ORDERS, json!({"leader": 1}));
+    assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 1));
+    kafka.post("snapshots", json!({"name": "cut"}));
+
+    kafka.put("nodes/3/link", json!({"nodes": "up"}));
+    kafka.put("topics/everywhere", json!({"partitions": 1, "replicas": 3}));
+    assert_eq!(kafka.put(ORDERS, json!({"leader": 3}))["leader"], 3);
+
+    kafka.post("reset", json!({"to": "cut"}));
+    assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 2));
+}
+
+fn orders_for_one_partition_take_turns(mode: &[&str]) {
+    let kafka = with_orders(mode, &[]);
+    let address = kafka.address(1);
+    scope(|threads| {
+        for node in 1..=3 {
+            threads.spawn(move || {
+                let (status, roles) = call(address, "PUT", ORDERS, &json!({"isr": [node]})).unwrap();
+                assert_eq!((status, &roles["isr"]), (200, &json!([node])), "{roles}");
+                assert!(!roles["keptOut"].as_array().unwrap().contains(&json!(node)), "{roles}");
+            });
+        }
+    });
+}
+
+#[test]
+fn a_node_that_waits_for_zookeeper_is_stopped_and_reset() {
+    let kafka = with_orders(&["--zookeeper"], &[]);
+    kafka.put("zookeeper", json!({"state": "down"}));
+    assert_conflict(kafka.call("PUT", ORDERS, &json!({"leader": 1})), "it needs ZooKeeper");
+    set(&kafka, 2, "killed");
+    let (address, running) = (kafka.address(1), json!({"state": "running"}));
+    scope(|threads| {
+        let start = threads.spawn(|| call(address, "PUT", "nodes/2", &running).unwrap());
+        wait_for(&kafka, json!({"node": 2, "state": "starting"}));
+        set(&kafka, 2, "stopped");
+        assert_eq!(start.join().unwrap().0, 409);
+    });
+    assert_conflict(kafka.call("PUT", "nodes/2", &running), "ZooKeeper, which is down");
+    assert_eq!(kafka.post("reset", json!({}))["nodes"][1]["state"], "running");
+}
+
+#[test]
+fn a_disk_is_mended_beneath_a_frozen_node() {
+    let kafka = with_orders(&[], &[]);
+    kafka.put(ORDERS, json!({"leader": 1}));
+    kafka.put("nodes/1/disk", json!({"full": true}));
+    assert_eq!(produce(&mut wire(&kafka, 1)).0, ErrorCode::KAFKA_STORAGE_ERROR);
+    set(&kafka, 1, "frozen");
+    kafka.put("nodes/1/disk", json!({"full": false}));
+    set(&kafka, 1, "running");
+    kafka.put(ORDERS, json!({"leader": 1}));
+    assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 0));
+}
+
+#[test]
+fn a_node_does_not_take_the_connection_of_an_order_along() {
+    let kafka = Steered::start(&[]);
+    kafka.get("cluster");
+    let mut early = TcpStream::connect(kafka.address(1)).unwrap();
+    set(&kafka, 1, "frozen");
+    early.set_read_timeout(Some(minikafka_tests::node::PATIENCE)).unwrap();
+    early.write_all(b"GET /v1/nodes/1 HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
+    let mut answer = String::new();
+    early.read_to_string(&mut answer).unwrap();
+    assert!(answer.contains(r#""state":"frozen""#), "{answer}");
+}
