@@ -131,12 +131,30 @@ impl Cluster {
         if !is_there || wish.partitions.is_some() {
             refuse_internal(name)?;
         }
-        if is_there || !self.create_topic(name, wish).await? {
+        if is_there || !self.create_after_deletion(name, wish).await? {
             self.all_hear(|image| image.topics.by_name(name).is_some()).await;
             self.change_topic(name, wish).await?;
         }
         self.all_hear(|image| wish.has_partitions(image, name) && wish.has_configs(image, name)).await;
         Ok(())
+    }
+
+    /// Like [`Cluster::create_topic`]. In ZooKeeper mode a deleted topic keeps its name until each of its brokers has answered.
+    async fn create_after_deletion(&self, name: &str, wish: &TopicWish) -> Result<bool, Problem> {
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        while !self.create_topic(name, wish).await? {
+            if !self.setup.has_zookeeper || self.newest_metadata()?.topics.by_name(name).is_some() {
+                return Ok(false);
+            }
+            if tokio::time::Instant::now() >= deadline {
+                return Err(Problem::conflict(
+                    "the topic is being deleted. Run and connect all nodes that had it",
+                ));
+            }
+            // Nothing tells of the end of a deletion.
+            tokio::time::sleep(PATIENCE / 100).await;
+        }
+        Ok(true)
     }
 
     /// False if somebody else has just created it.

@@ -82,6 +82,18 @@ fn a_node_that_waits_for_zookeeper_is_stopped_and_reset() {
 }
 
 #[test]
+fn a_topic_is_made_again_when_the_controller_that_missed_its_deletion_is_back() {
+    let kafka = with_orders(&["--zookeeper"], &[]);
+    let controller = kafka.get("cluster")["controller"].as_i64().unwrap();
+    set(&kafka, controller, "frozen");
+    let others: Vec<i64> = (1..=3).filter(|node| *node != controller).collect();
+    wait_for(&kafka, json!({"topic": "orders", "partition": 0, "isr": others}));
+    let deleted = kafka.delete("topics/orders");
+    set(&kafka, controller, "running");
+    assert_ne!(kafka.put("topics/orders", json!({"replicas": 3}))["id"], deleted["id"]);
+}
+
+#[test]
 fn a_disk_is_mended_beneath_a_frozen_node() {
     let kafka = with_orders(&[], &[]);
     kafka.put(ORDERS, json!({"leader": 1}));
