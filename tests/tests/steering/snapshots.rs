@@ -243,6 +243,13 @@ fn a_transactional_producer_goes_on(mode: &[&str]) {
         assert_eq!(send(), Some(offset));
         runtime.block_on(producer.commit()).unwrap();
     }
+
+    // An open transaction loses its records, so it must not be committed. Its marker must not reach the next test.
+    send();
+    kafka.post("reset", json!({"to": "warm"}));
+    assert!(runtime.block_on(producer.commit()).is_err());
+    kafka.post("producers/fence", json!({"transactionalId": "tx"}));
+    kafka.post("expect", json!({"that": [{"topic": "orders", "end": 2}]}));
 }
 
 fn download(kafka: &Steered, path: &str) -> Vec<u8> {

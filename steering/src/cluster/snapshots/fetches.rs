@@ -31,7 +31,7 @@ impl Cluster {
         for group in groups {
             while Instant::now() < deadline && !self.is_fetching(group, &query).await {
                 // A client adds a partition to its fetch only when the one before has ended.
-                self.journal.hurry(&query.selector, &nodes);
+                self.journal.hurry(&query.selector, &nodes, &[]);
                 sleep(LOOK_PAUSE).await;
             }
         }

@@ -97,7 +97,8 @@ impl Cluster {
         // A response that a rule holds would keep its connection from being recalled.
         self.reset_rules();
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
-        self.wait_for_markers().await;
+        // A fault may keep a marker from its partition. The reset must end that fault all the same.
+        let _ = timeout(MARKER_PATIENCE, self.end_transactions()).await;
         let connections = self.recall_clients().await;
         let peers: HashSet<_> = connections.iter().flat_map(|(_, all)| all).map(|one| one.peer).collect();
         let replaced = self.replace_nodes(&snapshot, connections).await;
@@ -115,25 +116,31 @@ impl Cluster {
         Ok(self.view())
     }
 
-    /// Lets the transactions that are decided come to their end. Transactional ids outlive a reset, so the next coordinator
-    /// would write the missing markers into the logs of the snapshot.
-    async fn wait_for_markers(&self) {
-        let ending = ["PrepareCommit", "PrepareAbort", "PrepareEpochFence"].map(StrBytes::from_static_str);
-        let request = ListTransactionsRequest::default().with_state_filters(ending.to_vec());
-        let waits = self.slots.iter().map(|slot| {
+    /// Aborts the open transactions, and lets the decided ones come to their end. Transactional ids outlive a reset, so the next
+    /// coordinator would write their markers into the logs of the snapshot.
+    async fn end_transactions(&self) {
+        let open = self.transactions_in(&["Ongoing"]).await;
+        join_all(open.iter().map(|id| self.fence(id))).await;
+        while !self.transactions_in(&["PrepareCommit", "PrepareAbort", "PrepareEpochFence"]).await.is_empty()
+        {
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+
+    /// The transactional ids that running coordinators have in one of these states.
+    async fn transactions_in(&self, states: &[&'static str]) -> Vec<String> {
+        let states = states.iter().map(|state| StrBytes::from_static_str(state)).collect();
+        let request = ListTransactionsRequest::default().with_state_filters(states);
+        let asked = self.slots.iter().map(|slot| {
             let request = request.clone();
-            self.ask_node(slot.id(), MARKER_PATIENCE, |broker| async move {
-                while broker
-                    .request(0, request.clone())
-                    .await
-                    .is_ok_and(|all| !all.transaction_states.is_empty())
-                {
-                    tokio::time::sleep(Duration::from_millis(1)).await;
-                }
-            })
+            self.ask_node(
+                slot.id(),
+                MARKER_PATIENCE,
+                |broker| async move { broker.request(0, request).await },
+            )
         });
-        // A fault may keep a marker from its partition. The reset must end that fault all the same.
-        join_all(waits).await;
+        let listed = join_all(asked).await.into_iter().flatten().flatten();
+        listed.flat_map(|all| all.transaction_states).map(|one| one.transactional_id.to_string()).collect()
     }
 
     /// Ends the parked requests of clients, and takes their connections from the nodes.
