@@ -2,13 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
 
 use bytes::Bytes;
 use http_body_util::Full;
-use hyper::body::Incoming;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::http::request::Parts;
+use hyper::{Method, Response, StatusCode};
 use serde::Serialize;
 
 use crate::{Page, cluster, records};
@@ -46,29 +45,35 @@ const FIXED_HEADERS: [(&str, &str); 4] = [
     ("x-content-type-options", "nosniff"),
 ];
 
-/// Answers a request that has come to `reached`.
+const CLUSTER: &str = "/cluster.json";
+const RECORDS: &str = "/records.json";
+/// The paths that read the cluster.
+pub const DATA_PATHS: [&str; 2] = [CLUSTER, RECORDS];
+
+/// Answers a request that has come to `reached`. Events name topics whatever their ACLs, so not everybody gets them.
 pub async fn answer(
-    request: Request<Incoming>,
-    page: Arc<Page>,
+    request: &Parts,
+    page: &Page,
     reached: SocketAddr,
+    with_events: bool,
 ) -> Response<Full<Bytes>> {
-    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !page.is_own_host(host) {
         let reason = "open this page by an address or by a name without dots, such as localhost\n";
         return response(StatusCode::FORBIDDEN, TEXT, reason);
     }
-    if request.method() != Method::GET && request.method() != Method::HEAD {
+    if request.method != Method::GET && request.method != Method::HEAD {
         return response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
     }
-    match request.uri().path() {
-        "/cluster.json" => {
-            let events = page.timeline.lock().events();
+    match request.uri.path() {
+        CLUSTER => {
+            let events = if with_events { page.timeline.lock().events() } else { Vec::new() };
             match page.client(reached) {
                 Ok(client) => json(cluster::look(client, events).await),
                 Err(error) => failed(&error),
             }
         }
-        "/records.json" => match Asked::parse(request.uri().query().unwrap_or_default()) {
+        RECORDS => match Asked::parse(request.uri.query().unwrap_or_default()) {
             None => response(
                 StatusCode::BAD_REQUEST,
                 TEXT,

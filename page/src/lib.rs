@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The last two read the cluster like any other client, over the network, so the page falls back on them if `/v1` refuses its
-//! visitor. Only the events come from the node itself, since no client can ask for them. Nothing here changes the cluster.
+//! visitor. Only the events come from the node itself, so such a visitor gets none. Nothing here changes the cluster.
 //!
 //! Invariants: a page of another site can neither load this one in a frame nor read the data. Without visitors, nothing is
 //! asked and nothing is kept but the newest events.
@@ -25,7 +25,7 @@ use client::Client;
 use metadata::delta::MetadataDelta;
 use parking_lot::Mutex;
 
-pub use http::{answer, response};
+pub use http::{DATA_PATHS, answer, response};
 use timeline::Timeline;
 pub use timeline::told;
 

@@ -33,6 +33,7 @@ const WITHIN_MAX: Duration = Duration::from_secs(600);
 #[serde(deny_unknown_fields)]
 pub struct Expect {
     /// 1 to 100 expectations, which must hold together.
+    #[serde(deserialize_with = "super::route::at_most::<EXPECTATIONS_MAX, _, _>")]
     pub that: Vec<Expectation>,
     /// How long they may take, at most 10 minutes. Without it, they must hold now.
     pub within: Option<Span>,

@@ -2,15 +2,17 @@
 //!
 //! The same types parse a request and describe it in the OpenAPI file, so the two cannot differ.
 
+use std::fmt;
 use std::future::Future;
+use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::Method;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 use utoipa::openapi::schema::Schema;
@@ -136,6 +138,35 @@ fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
     let parsed = parsed.map_err(|error| refusal(error.path(), &error.inner().to_string()))?;
     text.end().map_err(|error| Problem::new(400, error.to_string()))?;
     Ok(parsed)
+}
+
+/// Parses an array of at most `MOST` items. An empty item has two bytes in the body and hundreds in memory, so the limit counts
+/// while they are parsed.
+pub(crate) fn at_most<'de, const MOST: usize, T: Deserialize<'de>, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    deserializer.deserialize_seq(AtMost::<MOST, T>(PhantomData))
+}
+
+struct AtMost<const MOST: usize, T>(PhantomData<T>);
+
+impl<'de, const MOST: usize, T: Deserialize<'de>> Visitor<'de> for AtMost<MOST, T> {
+    type Value = Vec<T>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut given: A) -> Result<Vec<T>, A::Error> {
+        let mut items = Vec::new();
+        while let Some(item) = given.next_element()? {
+            if items.len() == MOST {
+                return Err(A::Error::custom(format!("the array may have at most {MOST} items")));
+            }
+            items.push(item);
+        }
+        Ok(items)
+    }
 }
 
 fn refusal(path: &serde_path_to_error::Path, message: &str) -> Problem {

@@ -44,6 +44,13 @@ pub(super) fn check_visitor(setup: &Setup, is_loopback: bool, is_order: bool) ->
     Err(Problem::new(403, why))
 }
 
+/// Who may not look gets from the page what a client without credentials sees. That client runs on this machine, where ACLs
+/// may allow more, and where it reaches listeners that other machines do not.
+pub(super) fn check_client_view(is_loopback: bool) -> Result<(), Problem> {
+    let why = "the cluster has TLS, SASL or an authorizer, so another machine may look only with --steer all";
+    if is_loopback { Ok(()) } else { Err(Problem::new(403, why)) }
+}
+
 /// A form of a web page cannot send this type.
 pub(super) fn check_content_type(headers: &HeaderMap) -> Result<(), Problem> {
     let given = text(headers, &CONTENT_TYPE).and_then(|given| given.split(';').next());

@@ -8,6 +8,7 @@ mod clock;
 mod disks;
 mod expect;
 mod groups;
+mod http;
 mod journal;
 mod leaders;
 mod links;

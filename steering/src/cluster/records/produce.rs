@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,12 +10,12 @@ use metadata::image::TopicImage;
 use protocol::batch::{BatchBuilder, RecordData, record_size};
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, TopicName};
-use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use super::view::RecordHeader;
 use crate::cluster::Cluster;
+use crate::cluster::route::at_most;
 use crate::cluster::topics::asking::{ORDER_PATIENCE, check_partition, topic_in};
 use crate::cluster::topics::check_code;
 use crate::problem::Problem;
@@ -51,28 +50,9 @@ pub struct NewRecord {
 #[derive(ToSchema)]
 pub(super) struct NewRecords(pub(super) Vec<NewRecord>);
 
-// An empty record has two bytes in the body and many in memory, so the limit counts while they are parsed.
 impl<'de> Deserialize<'de> for NewRecords {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Self(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for NewRecords {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an array of records")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut records: A) -> Result<Self, A::Error> {
-        while let Some(record) = records.next_element()? {
-            if self.0.len() == RECORDS_MAX {
-                return Err(A::Error::custom(format!("a request has at most {RECORDS_MAX} records")));
-            }
-            self.0.push(record);
-        }
-        Ok(self)
+        at_most::<RECORDS_MAX, _, _>(deserializer).map(Self)
     }
 }
 

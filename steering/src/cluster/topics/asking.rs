@@ -12,6 +12,7 @@ use broker::reads::{LedLog, News};
 use futures_util::future::join_all;
 use metadata::MetadataImage;
 use metadata::image::TopicImage;
+use tokio::sync::Semaphore;
 use tokio::sync::futures::Notified;
 use tokio::time::{Instant, sleep, sleep_until};
 use uuid::Uuid;
@@ -110,10 +111,17 @@ pub(in crate::cluster) fn check_partition(topic: &TopicImage, partition: i32) ->
     topic.partition(partition).map(drop).ok_or_else(|| Problem::not_found("partition", missing()))
 }
 
-/// Runs work that reads files, so that steering goes on meanwhile.
+/// Runs work that reads files, so that steering goes on meanwhile. Work that has begun goes on if its caller leaves, so only a
+/// few run at a time.
 pub(in crate::cluster) async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
+    static TURNS: Semaphore = Semaphore::const_new(8);
+    let turn = TURNS.acquire().await;
+    let work = move || {
+        let _turn = turn;
+        work()
+    };
     tokio::task::spawn_blocking(work).await.map_err(|error| Problem::new(500, error.to_string()))
 }
 
