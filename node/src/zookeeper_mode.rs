@@ -101,17 +101,18 @@ pub(crate) async fn start(
         joining.start(&ZooKeeperArgs { node: config, zookeeper, cluster_id, leader, security, floors })?;
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let told = ToldMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);
-    let (follower, observed) = (member.clone(), told.clone());
+    // The member keeps its observer, and `told` keeps the member. In a cycle, they and the runtime would outlive the node.
+    let known = Arc::new(told.clone());
+    let (follower, observed, turn) = (member.clone(), Arc::downgrade(&known), told.turn());
     let following = control.spawn(async move {
-        let turn = observed.turn();
-        follower.follow(Arc::new(move |znodes| observed.observe(&znodes)), turn).await;
+        let observe = move |znodes: Vec<_>| observed.upgrade().map_or(-1, |told| told.observe(&znodes));
+        follower.follow(Arc::new(observe), turn).await;
     });
     following.await.map_err(std::io::Error::other)?;
     control.spawn(follow_controller(told.controller(), leader_sender));
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let millis = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let timeout = millis(settings.request_timeout_ms);
-    let known = told.clone();
     let known: Known = Arc::new(move || known.image());
     let channel = MemberChannel::new((member.clone(), known), handle.clone(), control, timeout);
     let channel = Arc::new(MemberLink { channel, timeout });
