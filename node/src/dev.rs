@@ -94,6 +94,8 @@ pub(crate) struct DevCluster {
     notice: Option<&'static str>,
     /// Whether the nodes stop in order at the end. Otherwise they are killed, which is faster.
     stops_in_order: bool,
+    /// False if the only node is only a controller.
+    has_broker: bool,
     runtime: Runtime,
     _zookeeper: Option<BuiltInZooKeeper>,
     _temporary: Option<(TemporaryDir, LogDir)>,
@@ -121,7 +123,7 @@ impl DevCluster {
         let (metadata, zookeeper) = metadata_of(&plan, &place, brokers)?;
         let notice = host::notice(&host, listeners);
         let first = Member { id: 1, brokers, host, port: plan.port, racks: plan.racks.clone(), metadata };
-        let (setup, is_kept) = setup(&plan, &place, &first)?;
+        let (setup, config) = setup(&plan, &place, &first)?;
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("minikafka-steering").enable_all().build();
         let runtime = runtime.map_err(NodeError::from)?;
@@ -129,7 +131,8 @@ impl DevCluster {
         zookeeper.iter().for_each(|server| server.join(&steering));
         Ok(Self {
             steering,
-            stops_in_order: is_kept || plan.zookeeper.is_some() && zookeeper.is_none(),
+            has_broker: config.is_broker,
+            stops_in_order: place.is_kept(&config) || plan.zookeeper.is_some() && zookeeper.is_none(),
             first,
             plan: Arc::new(plan),
             place: Arc::new(place),
@@ -151,6 +154,9 @@ impl DevCluster {
 
     /// Starts the nodes, and waits until all are ready. The text says why one has failed.
     pub(crate) async fn start(&self) -> Result<(), String> {
+        if !self.has_broker {
+            return Err("process.roles: a cluster that is steered needs a broker".to_owned());
+        }
         let (mut first, slots) = (self.first.clone(), self.steering.slots());
         // Each node must know the ports of the controllers before any of them starts.
         if let (2.., Metadata::Raft { ports, .. }) = (first.brokers, &mut first.metadata) {
@@ -164,7 +170,8 @@ impl DevCluster {
             // Only a single node can have another id than its number.
             let id = if first.brokers == 1 { 1 } else { slot.id().unsigned_abs() };
             let port = if plan.port == 0 { 0 } else { plan.port + (id - 1) as u16 };
-            run_node(&plan, &place, &Member { id, port, ..first.clone() }, slot).map_err(|e| e.to_string())
+            run_node(&plan, &place, &Member { id, port, ..first.clone() }, Some(slot))
+                .map_err(|e| e.to_string())
         };
         self.steering.start_from(self.from.clone(), Arc::new(launch)).await
     }
@@ -226,15 +233,17 @@ fn metadata_of(
     }
 }
 
-/// What steering must know before a node starts, and whether any data is kept.
-fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, bool), StartError> {
+/// What steering must know before a node starts, and the configuration of the first node.
+fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, NodeConfig), StartError> {
     let data = place.of_node(1).display().to_string();
     let mut properties = properties_of(first, &data, plan.given.clone());
     start::prepare(&mut properties, plan.metrics.as_deref())?;
     let mut config = NodeConfig::new(StaticConfig::new(properties)?)?;
     keep_whole(&mut config, &data);
-    if !config.is_broker {
-        return Err(StartError::Unsupported("process.roles: each node of dev is a broker".to_owned()));
+    if !config.is_broker && first.brokers > 1 {
+        return Err(StartError::Unsupported(
+            "process.roles: with --brokers, each node is a broker".to_owned(),
+        ));
     }
     let id_of = |id: u32| if first.brokers == 1 { config.node_id } else { id.cast_signed() };
     let is_plain = config.broker_listeners().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
@@ -248,7 +257,7 @@ fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, bool), St
         has_zookeeper: plan.zookeeper.is_some(),
         is_throw_away: !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty),
     };
-    Ok((setup, place.is_kept(&config)))
+    Ok((setup, config))
 }
 
 /// The host of the listener for clients. It is empty for all interfaces.
@@ -407,7 +416,7 @@ struct Member {
 }
 
 /// Runs one node until it is told to stop.
-fn run_node(plan: &Plan, place: &Place, member: &Member, slot: &Arc<Slot>) -> Result<(), StartError> {
+fn run_node(plan: &Plan, place: &Place, member: &Member, slot: Option<&Arc<Slot>>) -> Result<(), StartError> {
     let data = place.of_node(member.id).display().to_string();
     let mut properties = properties_of(member, &data, plan.given.clone());
     // Only the first node uses a fixed address for metrics.
@@ -421,7 +430,7 @@ fn run_node(plan: &Plan, place: &Place, member: &Member, slot: &Arc<Slot>) -> Re
     }
     let (mut dirs, cluster) = start::join(&mut config)?;
     dirs.durable = durable;
-    node::run(config, dirs, cluster, &own, Some(slot))?;
+    node::run(config, dirs, cluster, &own, slot)?;
     Ok(())
 }
 

@@ -1,7 +1,7 @@
 //! The `minikafka` command, and a cluster that runs in the process of a test.
 //!
 //! ```no_run
-//! use minikafka_node::{Cluster, steering::NodeState};
+//! use minikafka::{Cluster, steering::NodeState};
 //!
 //! # async fn test() -> Result<(), Box<dyn std::error::Error>> {
 //! let kafka = Cluster::builder().brokers(3).start().await?;

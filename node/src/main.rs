@@ -1,5 +1,5 @@
 //! The `minikafka` command.
 
 fn main() -> std::process::ExitCode {
-    minikafka_node::main()
+    minikafka::main()
 }

@@ -8,8 +8,8 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use minikafka_node::steering::{NewRecord, NodeState, TopicWish};
-use minikafka_node::{Builder, Cluster};
+use minikafka::steering::{NewRecord, NodeState, TopicWish};
+use minikafka::{Builder, Cluster};
 use serde_json::{from_value, json};
 
 /// The names of the threads, and what the descriptors refer to.

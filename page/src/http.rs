@@ -102,7 +102,9 @@ pub(crate) fn is_own_host(host: &str) -> bool {
         Some(rest) => rest.split(']').next().unwrap_or_default(),
         None => host.rsplit_once(':').map_or(host, |(name, _)| name),
     };
-    name.parse::<IpAddr>().is_ok() || !name.contains('.')
+    // Nobody can register a name below these two, such as host.docker.internal.
+    let is_reserved = [".localhost", ".internal"].iter().any(|end| name.ends_with(end));
+    name.parse::<IpAddr>().is_ok() || !name.contains('.') || is_reserved
 }
 
 /// The query of a request for records.
@@ -167,10 +169,17 @@ mod tests {
 
     #[test]
     fn only_addresses_and_local_names_open_the_page() {
-        for own in ["localhost:9092", "127.0.0.1:9092", "[::1]:9092", "kafka", "192.168.1.5"] {
+        for own in [
+            "localhost:9092",
+            "127.0.0.1:9092",
+            "[::1]:9092",
+            "kafka",
+            "192.168.1.5",
+            "host.docker.internal:9092",
+        ] {
             assert!(is_own_host(own), "{own}");
         }
-        for foreign in ["evil.example:9092", "10.0.0.1.evil.example", "a.b"] {
+        for foreign in ["evil.example:9092", "10.0.0.1.evil.example", "a.b", "a.internal.example"] {
             assert!(!is_own_host(foreign), "{foreign}");
         }
     }

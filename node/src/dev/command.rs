@@ -25,6 +25,10 @@ pub(crate) fn run(options: &DevOptions) -> ExitCode {
 
 fn dev(options: &DevOptions) -> Result<(), StartError> {
     let mut cluster = DevCluster::new(plan(options)?)?;
+    if !cluster.has_broker && !options.ready_json && !options.until_stdin_closes {
+        // It has no port for steering, so it runs as under `start`.
+        return super::run_node(&cluster.plan, &cluster.place, &cluster.first, None);
+    }
     let stdin_closed = CancellationToken::new();
     if options.until_stdin_closes {
         let closed = stdin_closed.clone().drop_guard();

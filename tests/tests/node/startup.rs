@@ -279,6 +279,21 @@ fn dev_removes_its_directory() {
 }
 
 #[test]
+fn dev_runs_a_node_that_is_only_a_controller() {
+    let (place, port) = (Place::new(), minikafka_tests::ports::free_port());
+    let keys = format!(
+        "process.roles=controller listeners=CONTROLLER://127.0.0.1:{port} controller.quorum.voters=1@127.0.0.1:{port} \
+         advertised.listeners="
+    );
+    let mut dev = place.command(&format!("dev --override {}", keys.replace(' ', " --override ")));
+    let mut node = Running { child: dev.spawn().unwrap(), seen: String::new() };
+    let mut lines = BufReader::new(node.child.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("Kafka Server started")));
+    assert_eq!(node.signal(Signal::TERM), Some(0));
+    assert_eq!(temporary_dirs(place.0.path()), 0);
+}
+
+#[test]
 fn dev_keeps_given_data() {
     let place = Place::new();
     for _ in 0..2 {

@@ -4,8 +4,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
+use minikafka_tests::needs::Need;
+use minikafka_tests::network::{self, Network};
 use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::{Steered, call};
+use minikafka_tests::wire::Wire;
 use serde_json::{Value, json};
 
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -87,5 +90,35 @@ fn events_are_only_for_those_who_may_look() {
         let seen = exchange(kafka.address(1), request.as_bytes()).unwrap().body;
         let seen: Value = serde_json::from_str(&seen).unwrap();
         assert_eq!(seen["events"] != json!([]), has_events, "{seen}");
+    }
+}
+
+#[test]
+fn another_machine_reads_no_protected_record_and_does_not_steer() {
+    Need::Root.require();
+    let network = Network::new(1).unwrap();
+    network.enter();
+    // A connection to this address comes from it too, and not from the loopback interface.
+    let host = Network::address(network::CLIENTS);
+    let authorizer =
+        "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let everyone = "--override=allow.everyone.if.no.acl.found=true";
+    for (options, statuses) in [
+        (&[][..], [200, 200, 200, 403]),
+        (&[authorizer, everyone, "--steer=loopback"], [403; 4]),
+        (&[authorizer, everyone, "--steer=all"], [200; 4]),
+    ] {
+        let kafka = Steered::start(&[&["--host", &host], options].concat());
+        Wire::connect(kafka.address(1)).unwrap().create_by_metadata("orders");
+        let asked = [
+            request("GET", "/cluster.json", ""),
+            request("GET", "/records.json?topic=orders", ""),
+            request("GET", "/v1/topics/orders/records", ""),
+            request("POST", "/v1/clock/advance", r#"{"by":"1s"}"#),
+        ];
+        assert_eq!(
+            asked.map(|request| status(&mut send(&kafka, &request))),
+            statuses.map(|code| code.to_string())
+        );
     }
 }
