@@ -38,7 +38,7 @@ pub fn run(plan: &Plan, options: &[&str]) -> io::Result<Rounds> {
 
 fn round(options: &[&str]) -> io::Result<Vec<f64>> {
     let started = Instant::now();
-    let kafka = Steered::three(options);
+    let mut kafka = Steered::three(options);
     let ready = started.elapsed();
     let mut bootstrap = Wire::connect(kafka.address(1))?;
     bootstrap.metadata(FIRST)?;
@@ -49,8 +49,12 @@ fn round(options: &[&str]) -> io::Result<Vec<f64>> {
     let began = Instant::now();
     kafka.post("reset", json!({}));
     let reset = began.elapsed();
-    let advance = advance(&kafka, &mut bootstrap)?;
-    Ok([ready, record, join, transaction, reset, advance].map(|time| time.as_secs_f64() * 1e3).to_vec())
+    let one = advance(&kafka, &mut bootstrap, 1)?;
+    kafka.post("reset", json!({}));
+    let three = advance(&kafka, &mut bootstrap, 3)?;
+    // A killed cluster would leave its files to the next start. This closes its standard input.
+    kafka.child.wait()?;
+    Ok([ready, record, join, transaction, reset, one, three].map(|time| time.as_secs_f64() * 1e3).to_vec())
 }
 
 fn timed(work: impl FnOnce() -> io::Result<()>) -> io::Result<Duration> {
@@ -101,8 +105,8 @@ fn init(coordinator: &mut Wire) -> io::Result<()> {
 }
 
 /// Writes the segments and the offsets. Returns the time of the advance that removes them all.
-fn advance(kafka: &Steered, bootstrap: &mut Wire) -> io::Result<Duration> {
-    let topic = json!({"partitions": PARTITIONS, "replicas": 3, "configs": {"segment.ms": "1"}});
+fn advance(kafka: &Steered, bootstrap: &mut Wire, replicas: i32) -> io::Result<Duration> {
+    let topic = json!({"partitions": PARTITIONS, "replicas": replicas, "configs": {"segment.ms": "1"}});
     kafka.put(&format!("topics/{OLD}"), topic);
     for partition in 0..PARTITIONS {
         let mut leader = leader(kafka, bootstrap, OLD, partition)?;

@@ -173,6 +173,7 @@ pub const DEV: Section = Section {
         column("txn ms", 1),
         column("reset ms", 1),
         column("advance ms", 0),
+        column("3 replicas", 0),
     ],
     drawn: 1,
 };
