@@ -78,7 +78,9 @@ impl Steered {
 
     /// Sends a request to `/v1/PATH` at the first port that is open. Returns the status and the body.
     pub fn call(&self, method: &str, path: &str, body: &Value) -> (u16, Value) {
-        let mut answers = self.bootstrap().split(',').filter_map(|address| call(address, method, path, body));
+        // Another order may open a port that was tried, and close the next one.
+        let twice = [self.bootstrap(); 2].into_iter().flat_map(|addresses| addresses.split(','));
+        let mut answers = twice.filter_map(|address| call(address, method, path, body));
         answers.next().expect("a port answers")
     }
 
