@@ -46,10 +46,15 @@ pub(crate) fn handle(
             Err(error) => return refusal(error),
         };
         let group: Arc<str> = request.group_id.as_str().into();
+        // Only a new state can be without a start.
+        let unset = offsets.iter().filter(|(_, start_offset)| **start_offset < 0);
+        let deletions: Vec<_> = unset.map(|(partition, _)| (*partition, StateRequest::Delete)).collect();
+        let deleted = ask_all(&shares, &group, deletions.into_iter()).await;
         let questions = offsets.into_iter().map(|(partition, start_offset)| {
             (partition, StateRequest::Initialize { state_epoch, start_offset })
         });
-        let done: BTreeMap<_, _> = ask_all(&shares, &group, questions).await.into_iter().collect();
+        let mut done: BTreeMap<_, _> = ask_all(&shares, &group, questions).await.into_iter().collect();
+        done.extend(deleted.into_iter().filter(|(_, deleted)| deleted.is_err()));
         let begun: Partitions = done.iter().filter(|(_, done)| done.is_ok()).map(|(key, _)| *key).collect();
         if let Err(error) = groups.share_states_begun(&group, &begun, true).await {
             return refusal(error);

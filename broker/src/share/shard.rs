@@ -7,6 +7,7 @@
 //! - A response that depends on a record leaves when the record is committed.
 //! - A snapshot leaves the log only when the record that replaces it is committed.
 //! - A state accepts no write of a leader or of a state epoch that it knows to be replaced.
+//! - Only a deletion makes a state forget its start.
 //! - Of two writes about the same record, the one with more deliveries counts, in whatever order they come.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -232,6 +233,10 @@ impl StateShard {
             StateRequest::Initialize { state_epoch, start_offset } => {
                 if kept.is_some_and(|kept| *state_epoch != -1 && kept.state.state_epoch > *state_epoch) {
                     return Err(ErrorCode::FENCED_STATE_EPOCH);
+                }
+                if kept.is_some() && *start_offset < 0 {
+                    // A group coordinator repeats itself, or was replaced. A new start at the log end would skip records.
+                    return Ok(PartitionState::default());
                 }
                 let state = PartitionState {
                     state_epoch: *state_epoch,

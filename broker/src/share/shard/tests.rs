@@ -177,6 +177,23 @@ fn replaced_leaders_and_states_are_refused() {
 }
 
 #[test]
+fn a_late_beginning_leaves_a_state_as_it_is() {
+    let (mut world, key) = (World::new(), key(0));
+    let begin = |state_epoch| StateRequest::Initialize { state_epoch, start_offset: -1 };
+    world.ask(&key, &begin(1)).unwrap().unwrap();
+    world.ask(&key, &write(0, 2, &[batch(3, 3, 2, 1)])).unwrap().unwrap();
+    let state = world.state(&key);
+    assert_eq!(state.start_offset, 2);
+    for state_epoch in [1, 2] {
+        world.ask(&key, &begin(state_epoch)).unwrap().unwrap();
+        assert_eq!(world.state(&key), state);
+    }
+    world.ask(&key, &StateRequest::Delete).unwrap().unwrap();
+    world.ask(&key, &begin(3)).unwrap().unwrap();
+    assert_eq!((world.state(&key).state_epoch, world.state(&key).start_offset), (3, -1));
+}
+
+#[test]
 fn answers_wait_for_the_replicas() {
     let (mut world, key) = (World::new(), key(0));
     world.log.held_at.set(Some(0));
