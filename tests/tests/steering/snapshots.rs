@@ -47,7 +47,9 @@ fn partitions(wire: &mut Wire, topic: &str) -> Vec<(i32, i32, usize)> {
 }
 
 fn end(wire: &mut Wire, partition: i32) -> i64 {
-    let (error, high_watermark, _) = wire.fetch("orders", partition, 0, 1).unwrap();
+    // A broker leaves a partition out of its response if the lock of its log is held for long, as on a busy machine.
+    let mut answers = (0..100).map(|_| wire.fetch("orders", partition, 0, 1).unwrap());
+    let (error, high_watermark, _) = answers.find(|(error, end, _)| error.is_error() || *end >= 0).unwrap();
     assert_eq!(error, ErrorCode::NONE);
     high_watermark
 }

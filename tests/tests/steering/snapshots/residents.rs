@@ -117,7 +117,8 @@ fn outlives_resets(mode: &[&str], start: impl FnOnce(&str) -> Resident) {
         firsts.push(times[0]);
         let leaders = (0_i32..).zip(partitions(&mut wires[0], "orders"));
         let ends = leaders.map(|(index, (leader, ..))| end(&mut wires[leader as usize - 1], index));
-        assert_eq!(ends.sum::<i64>(), 2 + records, "test {test}");
+        let ends: Vec<i64> = ends.collect();
+        assert_eq!(ends.iter().sum::<i64>(), 2 + records, "test {test}: {ends:?}");
     }
     let [took, firsts] = [took, firsts].map(|mut times| {
         times.sort();
