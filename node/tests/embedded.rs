@@ -28,7 +28,7 @@ async fn with_faults(builder: Builder) -> Cluster {
     let written = cluster.produce("orders", &[NewRecord::default()]).await.unwrap();
     assert_eq!(written.records[0].offset, 0);
     cluster.add_rule(from_value(json!({"then": {"hold": true}, "between": true})).unwrap()).await.unwrap();
-    cluster.set_link(3, from_value(json!({"nodes": "drop"})).unwrap()).unwrap();
+    cluster.set_link(3, from_value(json!({"nodes": "drop"})).unwrap()).await.unwrap();
     cluster.set_state(2, NodeState::Frozen).await.unwrap();
     cluster
 }
