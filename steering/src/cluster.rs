@@ -5,6 +5,7 @@ mod disks;
 mod events;
 mod expect;
 mod faults;
+mod first_coordinators;
 mod groups;
 mod journal;
 mod leaders;
@@ -109,6 +110,7 @@ pub struct Cluster {
     journal: Arc<broker::journal::Journal>,
     events: events::Events,
     links: links::Links,
+    first_coordinators: first_coordinators::FirstCoordinators,
     partition_turns: leaders::Turns,
     zookeeper: zookeeper_server::BuiltInServer,
     clock: clock::Clock,
@@ -149,6 +151,7 @@ impl Cluster {
             journal: broker::journal::Journal::new(changed),
             events: events::Events::default(),
             links: links::Links::default(),
+            first_coordinators: first_coordinators::FirstCoordinators::default(),
             partition_turns: leaders::Turns::default(),
             zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),

@@ -63,6 +63,9 @@ impl Service for SteeredService {
         {
             return outcome;
         }
+        if let Some(outcome) = from.is_none().then(|| self.cluster.hold_for_coordinators(frame)).flatten() {
+            return outcome;
+        }
 
         let first = || Requester::new(self.cluster.clone(), self.broker.clone(), self.node, from);
         connection.requester.get_or_insert_with(first).call(&mut connection.broker, frame, out)

@@ -136,6 +136,7 @@ impl Slot {
     pub fn hear(&self, delta: &MetadataDelta) {
         if let Some(cluster) = self.cluster.upgrade() {
             cluster.snapshots.heard.note(delta);
+            cluster.first_coordinators.note(delta);
             cluster.hear(self.id, delta);
         }
     }

@@ -40,6 +40,7 @@ impl Cluster {
         self.reset_links();
         self.reset_disks();
         self.reset_leaders();
+        self.first_coordinators.reset();
         self.restore_clock(clock)
     }
 

@@ -1,0 +1,94 @@
+//! Holds the requests of clients while the first coordinators of groups or transactions come up.
+//!
+//! One broker names the coordinator as soon as it knows of the new internal topic. Another one may hear of it later, and would
+//! answer NOT_COORDINATOR. A test must not see errors that it has not asked for.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use broker::reads::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
+use metadata::MetadataDelta;
+use net::RequestOutcome;
+use parking_lot::Mutex;
+use protocol::versions::ApiKey;
+use tokio::time::{Instant, sleep};
+
+use super::Cluster;
+
+/// How long clients wait for a broker that a fault keeps from the news.
+const PATIENCE: Duration = Duration::from_secs(2);
+/// The APIs with which a client begins at a coordinator.
+const FIRST_REQUESTS: [i16; 7] = [
+    ApiKey::JOIN_GROUP,
+    ApiKey::CONSUMER_GROUP_HEARTBEAT,
+    ApiKey::SHARE_GROUP_HEARTBEAT,
+    ApiKey::STREAMS_GROUP_HEARTBEAT,
+    ApiKey::OFFSET_FETCH,
+    ApiKey::OFFSET_COMMIT,
+    ApiKey::INIT_PRODUCER_ID,
+];
+
+#[derive(Default)]
+struct State {
+    /// The internal topics that some node has heard of.
+    topics: BTreeSet<&'static str>,
+    /// `None` when no request waits.
+    until: Option<Instant>,
+}
+
+#[derive(Default)]
+pub(super) struct FirstCoordinators {
+    /// Whether [`State::until`] is set. This is cheaper to read for every request.
+    is_holding: AtomicBool,
+    state: Mutex<State>,
+}
+
+impl FirstCoordinators {
+    /// A node tells a change of its metadata, before it shows it to a client.
+    pub(super) fn note(&self, delta: &MetadataDelta) {
+        let mut state = self.state.lock();
+        for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
+            if delta.after().topics.by_name(topic).is_some() && state.topics.insert(topic) {
+                state.until = Some(Instant::now() + PATIENCE);
+                self.is_holding.store(true, Ordering::Release);
+            }
+        }
+    }
+
+    /// The topics may be gone. All nodes are down.
+    pub(super) fn reset(&self) {
+        *self.state.lock() = State::default();
+    }
+}
+
+impl Cluster {
+    /// Holds the request of a client if it may be too early for its coordinator.
+    pub(super) fn hold_for_coordinators(&self, frame: &[u8]) -> Option<RequestOutcome> {
+        let is_early = self.first_coordinators.is_holding.load(Ordering::Acquire)
+            && FIRST_REQUESTS.iter().any(|api| frame.starts_with(&api.to_be_bytes()))
+            && !self.are_coordinators_up();
+        is_early.then(|| RequestOutcome::Early(Box::pin(sleep(Duration::from_millis(1)))))
+    }
+
+    fn are_coordinators_up(&self) -> bool {
+        let first = &self.first_coordinators;
+        // A broker tells its news under its own locks, so it is asked without this one.
+        let (topics, until) = {
+            let state = first.state.lock();
+            (state.topics.clone(), state.until)
+        };
+        let is_up = until.is_none_or(|until| Instant::now() >= until)
+            || self.brokers().all(|(_, broker)| {
+                let image = broker.image();
+                topics.iter().all(|topic| image.topics.by_name(topic).is_some())
+                    && broker.serves_all_it_leads()
+            });
+        let mut state = first.state.lock();
+        if is_up && state.until == until {
+            state.until = None;
+            first.is_holding.store(false, Ordering::Release);
+        }
+        is_up
+    }
+}
