@@ -216,6 +216,7 @@ impl Cluster {
         self.wait_until_started(slot).await?;
         let started = view(slot);
         self.wait_until_known(slot).await;
+        wait_for_roles(slot).await;
         self.catch_up_with_clock().await;
         Ok(started)
     }
@@ -389,6 +390,16 @@ impl Cluster {
         let voters = self.slots.iter().take(self.setup.controllers);
         2 * voters.filter(|slot| takes_part(slot)).count() > self.setup.controllers
     }
+}
+
+/// Waits until a node serves what it leads. In ZooKeeper mode it may hear of its roles after the metadata.
+async fn wait_for_roles(slot: &Slot) {
+    let served = async {
+        while slot.running().is_some_and(|node| !node.broker.serves_all_it_leads()) {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    let _ = tokio::time::timeout(LONE_START_PATIENCE, served).await;
 }
 
 fn view(slot: &Slot) -> NodeView {

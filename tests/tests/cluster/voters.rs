@@ -203,6 +203,8 @@ fn the_synced_end_is_lowered_before_the_log_is_cut() {
         std::thread::sleep(Duration::from_millis(5));
     }
     cluster.node_mut(leader).kill();
+    // With the longest log it could be elected again, and nothing would be cut.
+    cluster.node(leader).set("controller.quorum.election.timeout.ms", Some("60000"));
     cluster.node_mut(leader).start();
     let strace = Strace::attach(cluster.node(leader).pid());
     others.iter().for_each(|id| cluster.node(*id).thaw());
