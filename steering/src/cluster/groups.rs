@@ -295,7 +295,9 @@ impl Cluster {
                 |broker, id| async move { broker.seen_transaction(&id) },
             );
         let missing = || unknown(id, "no transactional id that a producer has begun to use", [""; 0]);
-        seen.await?.ok_or_else(|| Problem::not_found(field, missing()))
+        // An id has no timeout until its first InitProducerId is committed.
+        let begun = seen.await?.filter(|(_, seen)| seen.timeout_ms > 0);
+        begun.ok_or_else(|| Problem::not_found(field, missing()))
     }
 
     /// Asks the leader of the partition of `topic` that has `id`. `None` if it does not know the id.
