@@ -208,7 +208,8 @@ impl Server {
     pub fn start(side: Side) -> io::Result<Server> {
         if side == Side::Dev {
             let dir = tempfile::Builder::new().prefix("minikafka-bench-").tempdir()?;
-            let mut words = vec![format!("--data={}", dir.path().display())];
+            // The other side has no metrics either. They cost more than the journal.
+            let mut words = vec![format!("--data={}", dir.path().display()), "--metrics=off".to_owned()];
             words.extend(PROPERTIES.iter().map(|(key, value)| format!("--override={key}={value}")));
             let kafka = Steered::start(&words.iter().map(String::as_str).collect::<Vec<_>>());
             return Ok(Server { side, topics: Cell::new(0), process: Process::Dev(kafka, dir) });

@@ -14,11 +14,10 @@ use protocol::{Encodable, ErrorCode, Request, guard};
 
 /// How long a client's request waits for the controller, if the broker can also respond without it. The client's
 /// later requests wait too, so this time is short: a producer must not stop because no controller responds.
-///
-/// In `dev` it is longer. There the controller is more often slow than away, because many clusters start on one machine, and
-/// a test must not see errors that it has not asked for.
+/// A cluster that is steered knows whether its controller is slow or away.
 pub(crate) fn patience() -> Duration {
-    Duration::from_millis(if net::process::Process::current().is_some() { 2000 } else { 100 })
+    let steered = net::process::Process::current();
+    steered.map_or(Duration::from_millis(100), |process| process.place().network.patience())
 }
 
 /// The response of the controller.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -34,6 +36,7 @@ pub type Cuts = BTreeMap<(i32, Way), Cut>;
 pub struct Network {
     /// The token is cancelled when the cuts change.
     pub(crate) state: Mutex<(Cuts, CancellationToken)>,
+    has_faults: AtomicBool,
 }
 
 impl Network {
@@ -41,6 +44,22 @@ impl Network {
     pub fn set(&self, cuts: Cuts) {
         let (_, changed) = std::mem::replace(&mut *self.state.lock(), (cuts, CancellationToken::new()));
         changed.cancel();
+    }
+
+    /// A test has ordered a fault of a node, a link, a disk or ZooKeeper.
+    pub fn note_fault(&self) {
+        self.has_faults.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a test has ever ordered such a fault.
+    pub fn has_faults(&self) -> bool {
+        self.has_faults.load(Ordering::Relaxed)
+    }
+
+    /// How long a client's request waits for news from another node, rather than get a retriable error. Without a fault the
+    /// news is sure to come, however busy the machine is, and a test must not see errors that it has not asked for.
+    pub fn patience(&self) -> Duration {
+        Duration::from_secs(if self.has_faults() { 2 } else { 25 })
     }
 }
 

@@ -253,6 +253,9 @@ fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, NodeConfi
         steer: plan.steer,
         apis: plan.apis,
         is_protected: !is_plain || config.authorizer.is_some(),
+        has_only_sasl: config.broker_listeners().all(|listener| {
+            matches!(listener.protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
+        }),
         controllers: plan.controllers as usize,
         has_zookeeper: plan.zookeeper.is_some(),
         is_throw_away: !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty),

@@ -495,7 +495,7 @@ fn announce(
         listeners.into_iter().flatten().filter_map(|l| l.advertised.as_ref()).map(address).collect();
     match (broker, slot) {
         (Some(broker), Some(slot)) => {
-            let rack = BrokerSettings::of(&Layers::of(&config.properties)).broker_rack;
+            let rack = config.properties.value("broker.rack").map(|rack| rack.to_string());
             let (controller, runtime) = (controller.clone(), Handle::current());
             slot.ready(Running { broker: broker.service(), controller, runtime, addresses, rack });
         }

@@ -69,7 +69,9 @@ impl HeaderView {
 
     /// The client id. `frame` must be the frame that was parsed. Invalid UTF-8 is replaced.
     pub fn client_id<'f>(&self, frame: &'f [u8]) -> Option<Cow<'f, str>> {
-        frame.get(self.client_id.clone()?).map(String::from_utf8_lossy)
+        let id = frame.get(self.client_id.clone()?)?;
+        // The plain check is several times faster.
+        Some(str::from_utf8(id).map_or_else(|_| String::from_utf8_lossy(id), Cow::Borrowed))
     }
 }
 

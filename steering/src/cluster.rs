@@ -75,6 +75,8 @@ pub struct Setup {
     pub apis: Option<broker::refusals::Release>,
     /// Whether the cluster has TLS, SASL or an authorizer.
     pub is_protected: bool,
+    /// Whether every listener for clients asks for a login with SASL.
+    pub has_only_sasl: bool,
     /// How many of the first nodes are voters in KRaft mode.
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.
@@ -102,9 +104,7 @@ pub struct Cluster {
     turn: Mutex<()>,
     /// Notified whenever something has happened that a test may wait for.
     changed: Arc<Notify>,
-    /// Once a test has given a node or a disk a fault, a node that fails no longer ends the cluster.
-    has_faults: AtomicBool,
-    /// Why the cluster must end.
+    /// Why the cluster must end. Once a test has ordered a fault, a node that fails no longer ends it.
     failure: watch::Sender<Option<String>>,
     rules: rules::Rules,
     journal: Arc<broker::journal::Journal>,
@@ -145,7 +145,6 @@ impl Cluster {
             is_ended: AtomicBool::new(false),
             turn: Mutex::default(),
             changed: changed.clone(),
-            has_faults: AtomicBool::new(false),
             failure: watch::Sender::default(),
             rules: rules::Rules::default(),
             journal: broker::journal::Journal::new(changed),

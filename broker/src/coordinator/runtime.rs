@@ -499,8 +499,8 @@ impl<S: Shard> Cell<S> {
     /// Locks the shard. The thread that holds the lock may hang in an append to `log`, so the wait is short.
     fn lock(&self, log: &dyn TopicLog) -> Result<MutexGuard<'_, Inner<S>>, ErrorCode> {
         let wait = || {
-            let began = Instant::now();
-            let may_wait = || began.elapsed() < LOCK_PATIENCE && !log.is_stalled(self.partition);
+            let (began, longest) = (Instant::now(), LOCK_PATIENCE.max(crate::controller_channel::patience()));
+            let may_wait = || began.elapsed() < longest && !log.is_stalled(self.partition);
             patient_lock::late(&self.inner, may_wait)
         };
         let inner = patient_lock::soon(&self.inner).or_else(|| tokio::task::block_in_place(wait));

@@ -24,6 +24,8 @@ use crate::faults::Faults;
 
 /// The time between two checks. A thread that is inside for longer than two of them makes the directory stalled.
 pub(crate) const LOOK: Duration = Duration::from_millis(20);
+/// See [`Pulses::grace`].
+const STEERED_GRACE: Duration = Duration::from_secs(5);
 /// A directory with this many threads inside is stalled at once. Otherwise all threads could hang in it.
 const CROWD: usize = 256;
 /// The number of checks without any visitor after which the watcher
@@ -204,7 +206,13 @@ impl Pulses {
 
     /// Whether a directory is stalled. A thread that enters it now may hang.
     pub(crate) fn is_stalled(&self, dir: usize) -> bool {
-        self.any_stalled() && !self.stalled_for(dir).is_zero()
+        self.any_stalled() && self.stalled_for(dir) > self.grace()
+    }
+
+    /// How long a thread may be inside before others get errors. On a machine with many tests, it more likely waits for a
+    /// processor than for the disk.
+    fn grace(&self) -> Duration {
+        self.faults.get().filter(|faults| !faults.is_slow()).map_or(Duration::ZERO, |_| STEERED_GRACE)
     }
 
     /// Whether a directory stays stalled for `patience`. This blocks the thread.

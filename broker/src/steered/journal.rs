@@ -1,7 +1,8 @@
 //! The newest requests of all brokers of a process, for steering to show.
 //!
-//! Every request of `dev` passes here, so this part of steering is in a crate that every build optimises. A request costs two
-//! looks at the clock and two short locks. Once the ring is full, only a parked request allocates.
+//! Every request of `dev` passes here, so this part of steering is in a crate that every build optimises. A request costs one
+//! short lock. The requests that a connection handles in one turn have come together and are answered together, so they share
+//! the looks at the clock, and end under one more lock. Only a parked request allocates, or one with many names.
 //!
 //! Invariants: an entry is made when its request arrives, and is complete before the response is sent. A frame that is passed
 //! again has one entry. Of the bytes of a request, an entry has only the names of the client, its groups and its topics.
@@ -18,6 +19,7 @@ use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::request::HeaderView;
 use protocol::versions::ApiKey;
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use super::refusals::{Subject, with_first_error};
@@ -30,8 +32,8 @@ use crate::server::BrokerService;
 const ENTRIES: usize = 10_000;
 /// The most bytes of the names in one entry.
 const NAMES_BYTES: usize = 2048;
-/// The bytes of the names of most requests.
-const USUAL_NAMES_BYTES: usize = 64;
+/// The bytes of the names of most requests. They lie in the entry itself.
+const USUAL_NAMES_BYTES: usize = 96;
 
 /// The kinds of the items in [`Names`].
 const CLIENT: u8 = 0;
@@ -40,23 +42,19 @@ const TOPIC: u8 = 2;
 /// A partition of the last topic before it.
 const PARTITION: u8 = 3;
 
-/// The names in a request, in one buffer that later requests use again. Each item is its kind, its length and its bytes.
-/// The client comes first.
+/// The names in a request. Each item is its kind, its length and its bytes. The client comes first.
 #[derive(Clone, Default)]
 struct Names {
-    bytes: Vec<u8>,
+    bytes: SmallVec<[u8; USUAL_NAMES_BYTES]>,
     /// Something did not fit.
     is_cut: bool,
 }
 
 impl Names {
-    fn fill(&mut self, client: &str, broker: &BrokerService, frame: &[u8]) {
-        self.bytes.clear();
-        self.bytes.reserve(USUAL_NAMES_BYTES);
-        self.is_cut = false;
-        self.push_name(CLIENT, client);
+    fn fill(&mut self, broker: &BrokerService, header: &HeaderView, frame: &[u8]) {
+        self.push_name(CLIENT, &header.client_id(frame).unwrap_or_default());
         let mut last_topic = None;
-        broker.subjects(frame, &mut |subject| match subject {
+        broker.subjects_behind(header, frame, &mut |subject| match subject {
             _ if self.bytes.len() + 2 * (2 + usize::from(u8::MAX)) > NAMES_BYTES => self.is_cut = true,
             Subject::Group(group) => _ = self.push_name(GROUP, group),
             Subject::Topic(topic) => last_topic = Some(self.push_name(TOPIC, topic)),
@@ -64,8 +62,8 @@ impl Names {
                 if last_topic.clone().is_none_or(|last| &self.bytes[last] != topic.as_bytes()) {
                     last_topic = Some(self.push_name(TOPIC, topic));
                 }
-                self.bytes.extend_from_slice(&[PARTITION, 4]);
-                self.bytes.extend_from_slice(&index.to_be_bytes());
+                let [a, b, c, d] = index.to_be_bytes();
+                self.bytes.extend_from_slice(&[PARTITION, 4, a, b, c, d]);
             }
         });
     }
@@ -293,15 +291,22 @@ impl Journal {
         seqs.iter().any(|seq| ring.entry(*seq).is_some_and(|entry| entry.ending.is_none()))
     }
 
-    fn end(&self, seq: u64, error: ErrorCode, response_bytes: Option<usize>) {
-        let now = Instant::now();
-        if let Some(entry) = self.ring.lock().entry(seq) {
-            entry.ending = Some(Ending { took: now - entry.arrived, error, response_bytes });
-            entry.wait = None;
+    fn end(&self, ends: &[End]) {
+        if !ends.is_empty() {
+            let (now, mut ring) = (Instant::now(), self.ring.lock());
+            for &(seq, error, response_bytes) in ends {
+                if let Some(entry) = ring.entry(seq) {
+                    entry.ending = Some(Ending { took: now - entry.arrived, error, response_bytes });
+                    entry.wait = None;
+                }
+            }
         }
         self.changed.notify_waiters();
     }
 }
+
+/// The number of an entry, [`Ending::error`] and [`Ending::response_bytes`].
+type End = (u64, ErrorCode, Option<usize>);
 
 /// Serves a frame, as [`Service::call`] does.
 pub type Serve<'a> = &'a dyn Fn(&mut ConnectionState, &mut [u8], &mut Outbox) -> RequestOutcome;
@@ -313,8 +318,12 @@ pub struct Recorder {
     node: i32,
     /// The node that has opened the connection. Its requests get an entry only if a rule matches them.
     from: Option<i32>,
-    /// The buffer for the next entry.
-    names: Names,
+    /// Whether this turn has had a request, even one without an entry: the fetch of a follower may have committed records.
+    has_served: bool,
+    /// The arrival of the requests of this turn.
+    arrived: Option<Instant>,
+    /// The requests that have ended in this turn.
+    ends: Vec<End>,
     /// The key, version and correlation id of the frame that will be passed again, and the number of its entry.
     early: Option<([u8; 8], Option<u64>)>,
 }
@@ -322,7 +331,7 @@ pub struct Recorder {
 impl Recorder {
     /// For a connection to the broker of `node`, which the node `from` or a client has opened.
     pub fn new(journal: Arc<Journal>, broker: Arc<BrokerService>, node: i32, from: Option<i32>) -> Self {
-        Self { journal, broker, node, from, names: Names::default(), early: None }
+        Self { journal, broker, node, from, has_served: false, arrived: None, ends: Vec::new(), early: None }
     }
 
     /// Whether this frame was here before, and has got [`RequestOutcome::Early`].
@@ -338,6 +347,7 @@ impl Recorder {
         out: &mut Outbox,
         rule: Option<(u64, Serve<'_>)>,
     ) -> RequestOutcome {
+        self.has_served = true;
         let seq = if self.is_again(frame) {
             self.early.take().and_then(|(_, seq)| seq)
         } else {
@@ -362,12 +372,17 @@ impl Recorder {
                 return self.park(seq, error, waits, connection.kept.wait.as_ref().filter(|_| is_served));
             }
         };
-        match seq {
-            Some(seq) => self.journal.end(seq, error, response_bytes),
-            // The fetch of a follower may have committed records.
-            None => self.journal.changed.notify_waiters(),
-        }
+        self.ends.extend(seq.map(|seq| (seq, error, response_bytes)));
         outcome
+    }
+
+    /// Completes the entries of this turn. Its responses are sent next.
+    pub fn turn_ended(&mut self) {
+        if std::mem::take(&mut self.has_served) {
+            self.journal.end(&self.ends);
+            self.ends.clear();
+            self.arrived = None;
+        }
     }
 
     /// Makes the entry of a request, if it gets one. Returns its number.
@@ -376,12 +391,14 @@ impl Recorder {
             return None;
         }
         let header = HeaderView::parse(frame).ok()?;
-        self.names.fill(&header.client_id(frame).unwrap_or_default(), &self.broker, frame);
-        let arrived = Instant::now();
+        let mut names = Names::default();
+        names.fill(&self.broker, &header, frame);
+        let arrived = *self.arrived.get_or_insert_with(Instant::now);
         let mut ring = self.journal.ring.lock();
-        let oldest = if ring.entries.len() == ENTRIES { ring.entries.pop_front() } else { None };
-        ring.dropped = oldest.as_ref().map_or(ring.dropped, |entry| entry.seq + 1);
-        let names = std::mem::replace(&mut self.names, oldest.map(|entry| entry.names).unwrap_or_default());
+        if ring.entries.len() == ENTRIES {
+            ring.entries.pop_front();
+            ring.dropped = ring.next + 1 - ENTRIES as u64;
+        }
         let (seq, node, from) = (ring.next, self.node, self.from);
         let (api, version, request_bytes) = (header.api_key, header.api_version, frame.len());
         let (ending, wait) = (None, None);
@@ -399,7 +416,6 @@ impl Recorder {
         outcome: RequestOutcome,
         wait: Option<&Arc<dyn EarlyAnswer>>,
     ) -> RequestOutcome {
-        self.journal.changed.notify_waiters();
         let Some(seq) = seq else { return outcome };
         if wait.is_some()
             && let Some(entry) = self.journal.ring.lock().entry(seq)
@@ -418,7 +434,7 @@ impl Recorder {
     /// Ends the entry of a frame that is not passed again after all.
     fn give_up(&mut self) {
         if let Some((_, Some(seq))) = self.early.take() {
-            self.journal.end(seq, ErrorCode::NONE, None);
+            self.ends.push((seq, ErrorCode::NONE, None));
         }
     }
 }
@@ -426,6 +442,7 @@ impl Recorder {
 impl Drop for Recorder {
     fn drop(&mut self) {
         self.give_up();
+        self.journal.end(&self.ends);
     }
 }
 
@@ -450,7 +467,7 @@ impl Future for Parked {
         if let Poll::Ready(out) = &polled
             && let Some(journal) = self.journal.take()
         {
-            journal.end(self.seq, self.error, out.as_ref().map(Outbox::len));
+            journal.end(&[(self.seq, self.error, out.as_ref().map(Outbox::len))]);
         }
         polled
     }
@@ -459,7 +476,7 @@ impl Future for Parked {
 impl Drop for Parked {
     fn drop(&mut self) {
         if let Some(journal) = &self.journal {
-            journal.end(self.seq, self.error, None);
+            journal.end(&[(self.seq, self.error, None)]);
         }
     }
 }

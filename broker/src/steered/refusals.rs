@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use net::{Outbox, RequestOutcome, Service};
+use protocol::request::HeaderView;
 use protocol::versions::{self, ApiKey};
 use protocol::{ErrorCode, throttle};
 
@@ -30,8 +31,20 @@ impl BrokerService {
     /// Topic ids become names, and unknown ids are left out. A fetch in a session is also about the partitions of the
     /// session. A subject may come twice, and they have no order. A malformed request gives some or none. `found` must not call the broker.
     pub fn subjects(&self, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) {
+        if let Ok(header) = HeaderView::parse(frame) {
+            self.subjects_behind(&header, frame, found);
+        }
+    }
+
+    /// [`Self::subjects`] for a caller that has read the header.
+    pub(super) fn subjects_behind(
+        &self,
+        header: &HeaderView,
+        frame: &[u8],
+        found: &mut dyn FnMut(Subject<'_>),
+    ) {
         // The broker closes the connection of a malformed request.
-        let _ = subjects::find(&self.ctx, frame, found);
+        let _ = subjects::find(&self.ctx, header, frame, found);
     }
 
     /// Takes the place of [`net::Service::call`]: answers a request with the error `code`, and does nothing for it.

@@ -9,7 +9,6 @@ mod server;
 mod topic;
 mod zookeeper;
 
-use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use super::def::{ConfigDef, Effect};
@@ -94,7 +93,7 @@ const fn is_same(a: &str, b: &str) -> bool {
     true
 }
 
-type Table = HashMap<&'static str, &'static ConfigDef>;
+type Table = foldhash::HashMap<&'static str, &'static ConfigDef>;
 
 static BROKER: LazyLock<Table> = LazyLock::new(|| broker_keys().map(|key| (key.name, key)).collect());
 

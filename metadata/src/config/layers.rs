@@ -281,11 +281,12 @@ impl<'a> Layers<'a> {
     /// The effective value of a broker key.
     pub fn value(&self, name: &str) -> Option<Value> {
         let key = self.fixed.key(name).or_else(|| dynamic_only_key(name))?;
+        let synonyms = broker_synonyms(name);
         for layer in [self.broker, self.cluster] {
             if let Some(value) = layer.get(name).and_then(|text| parse_dynamic(key, text).ok()) {
                 return Some(value);
             }
-            if broker_synonyms(name).iter().any(|synonym| layer.get(synonym).is_some()) {
+            if synonyms.iter().any(|synonym| layer.get(synonym).is_some()) {
                 return default_of(key);
             }
         }

@@ -92,5 +92,8 @@ fn announce(cluster: &DevCluster, as_json: bool) {
     }
     node::tell_addresses(&view.bootstrap);
     tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
-    machine::unload_code();
+    // A test sends its first request at once, and would wait for the code to be loaded again.
+    if !as_json {
+        machine::unload_code();
+    }
 }

@@ -41,11 +41,12 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
         .iter()
         .map(|own| ListenerKeys::new(Layers::of(&config.properties), &own.name, own.protocol))
         .collect();
+    let right_names: Vec<String> =
+        listeners.iter().flat_map(|listener| PROTECTIONS.map(|key| listener.name_of(key))).collect();
     let set = config.properties.originals().map(|(name, value)| (name, value.trim()));
     for (name, value) in set.filter(|(_, value)| !value.is_empty()) {
         // The key of a listener `SASL_PLAIN` is no misspelt key of a listener `SASL`.
-        let is_right =
-            listeners.iter().any(|listener| PROTECTIONS.iter().any(|key| listener.name_of(key) == name));
+        let is_right = right_names.iter().any(|right| right == name);
         let reason =
             listeners.iter().filter(|_| !is_right).find_map(|listener| misspelt(listener, name, value));
         let reason = reason.or_else(|| lost_client_auth(config, &listeners, name, value));
@@ -63,6 +64,9 @@ fn squeezed(name: &str) -> String {
 
 /// Why a key is meant for this listener and does not reach it. It does no harm if the listener has the value anyway.
 fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<String> {
+    if !listener.has_tls() && !listener.has_sasl() {
+        return None;
+    }
     let written = squeezed(name);
     let key = PROTECTIONS.into_iter().find(|key| written.ends_with(&squeezed(key)))?;
     let is_of_tls = key.starts_with("ssl.");

@@ -4,7 +4,6 @@
 //! read, and then does what it does with a real one. A directory that has failed comes back only with a restart.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use hyper::Method;
 use serde::{Deserialize, Serialize};
@@ -75,7 +74,7 @@ impl Cluster {
             faults.latency = change.latency.map_or(before.latency, |latency| latency.0);
             if !faults.is_healthy() {
                 // No write meets the fault before this, because the lock is held.
-                self.has_faults.store(true, Ordering::Relaxed);
+                self.links.network.note_fault();
                 // Without a controller, the others could not go on as they do when any other disk fails.
                 faults.spares_node = self.is_only_controller_of_others(node);
             }

@@ -82,7 +82,10 @@ impl Run {
 
 impl broker::Faults for Run {
     fn before_write(&self) -> io::Result<()> {
-        if !self.faults.disk.lock().latency.is_zero() {
+        if self.faults.disk.lock().is_healthy() {
+            return Ok(());
+        }
+        if self.is_slow() {
             tokio::task::block_in_place(|| self.wait_for_disk());
         }
         self.error(true)
@@ -90,6 +93,10 @@ impl broker::Faults for Run {
 
     fn before_read(&self) -> io::Result<()> {
         self.error(false)
+    }
+
+    fn is_slow(&self) -> bool {
+        !self.faults.disk.lock().latency.is_zero()
     }
 
     fn spares_node(&self) -> bool {

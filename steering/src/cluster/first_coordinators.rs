@@ -16,8 +16,6 @@ use tokio::time::{Instant, sleep};
 
 use super::Cluster;
 
-/// How long clients wait for a broker that a fault keeps from the news.
-const PATIENCE: Duration = Duration::from_secs(2);
 /// The APIs with which a client begins at a coordinator.
 const FIRST_REQUESTS: [i16; 7] = [
     ApiKey::JOIN_GROUP,
@@ -33,13 +31,13 @@ const FIRST_REQUESTS: [i16; 7] = [
 struct State {
     /// The internal topics that some node has heard of.
     topics: BTreeSet<&'static str>,
-    /// `None` when no request waits.
-    until: Option<Instant>,
+    /// When the last of them was heard of. `None` when no request waits.
+    since: Option<Instant>,
 }
 
 #[derive(Default)]
 pub(super) struct FirstCoordinators {
-    /// Whether [`State::until`] is set. This is cheaper to read for every request.
+    /// Whether [`State::since`] is set. This is cheaper to read for every request.
     is_holding: AtomicBool,
     state: Mutex<State>,
 }
@@ -50,7 +48,7 @@ impl FirstCoordinators {
         let mut state = self.state.lock();
         for topic in [GROUPS_TOPIC, TRANSACTIONS_TOPIC] {
             if delta.after().topics.by_name(topic).is_some() && state.topics.insert(topic) {
-                state.until = Some(Instant::now() + PATIENCE);
+                state.since = Some(Instant::now());
                 self.is_holding.store(true, Ordering::Release);
             }
         }
@@ -74,19 +72,19 @@ impl Cluster {
     fn are_coordinators_up(&self) -> bool {
         let first = &self.first_coordinators;
         // A broker tells its news under its own locks, so it is asked without this one.
-        let (topics, until) = {
+        let (topics, since) = {
             let state = first.state.lock();
-            (state.topics.clone(), state.until)
+            (state.topics.clone(), state.since)
         };
-        let is_up = until.is_none_or(|until| Instant::now() >= until)
+        let is_up = since.is_none_or(|since| since.elapsed() >= self.links.network.patience())
             || self.brokers().all(|(_, broker)| {
                 let image = broker.image();
                 topics.iter().all(|topic| image.topics.by_name(topic).is_some())
                     && broker.serves_all_it_leads()
             });
         let mut state = first.state.lock();
-        if is_up && state.until == until {
-            state.until = None;
+        if is_up && state.since == since {
+            state.since = None;
             first.is_holding.store(false, Ordering::Release);
         }
         is_up

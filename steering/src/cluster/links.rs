@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use hyper::Method;
 use net::links::{Cut, Cuts, Network, Node, Way};
@@ -57,7 +56,7 @@ pub struct LinkChange {
 
 #[derive(Default)]
 pub(super) struct Links {
-    network: Arc<Network>,
+    pub(super) network: Arc<Network>,
     /// The nodes whose links were set.
     wanted: Mutex<BTreeMap<i32, LinkView>>,
 }
@@ -125,7 +124,9 @@ impl Cluster {
             link.to = to.into_iter().filter(|(_, state)| *state != LinkState::Up).collect();
         }
         let link = link.clone();
-        self.has_faults.fetch_or(link != LinkView::default(), Ordering::Relaxed);
+        if link != LinkView::default() {
+            self.links.network.note_fault();
+        }
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
         self.links.network.set(cuts(&wanted, &nodes, &self.listening_ports()));
         self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));

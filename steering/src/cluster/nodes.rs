@@ -181,7 +181,7 @@ impl Cluster {
             }
             (now, wanted) if now == wanted => return Ok(view(slot)),
             (NodeState::Running, NodeState::Frozen) => {
-                self.has_faults.store(true, Ordering::Relaxed);
+                self.links.network.note_fault();
                 slot.enter(NodeState::Frozen);
                 if let Some(process) = process_of(slot) {
                     let _ = spawn_blocking(move || process.freeze()).await;
@@ -200,7 +200,7 @@ impl Cluster {
                 return Err(Problem::conflict("the node has ended without a stop; run it first"));
             }
             (_, NodeState::Killed | NodeState::Stopped) => {
-                self.has_faults.store(true, Ordering::Relaxed);
+                self.links.network.note_fault();
                 self.end_node(slot, state).await?;
                 self.end_zookeeper_sessions(node).await;
                 self.arrange_ports(slot).await?;
@@ -216,7 +216,8 @@ impl Cluster {
         self.wait_until_started(slot).await?;
         let started = view(slot);
         self.wait_until_known(slot).await;
-        wait_for_roles(slot).await;
+        let serves = || slot.running().is_none_or(|node| node.broker.serves_all_it_leads());
+        wait_for_roles(LONE_START_PATIENCE, serves).await;
         self.catch_up_with_clock().await;
         Ok(started)
     }
@@ -262,7 +263,7 @@ impl Cluster {
         let Err(why) = ended else { return slot.enter(NodeState::Stopped) };
         slot.life.lock().failure = Some(why.clone());
         slot.enter(NodeState::Failed);
-        if self.has_faults.load(Ordering::Relaxed) {
+        if self.links.network.has_faults() {
             tracing::error!("Node {} has failed: {why}", slot.id());
             let (cluster, slot) = (self.clone(), slot.clone());
             self.runtime.spawn(async move {
@@ -392,14 +393,15 @@ impl Cluster {
     }
 }
 
-/// Waits until a node serves what it leads. In ZooKeeper mode it may hear of its roles after the metadata.
-async fn wait_for_roles(slot: &Slot) {
+/// Waits until brokers have taken their roles, as `is_so` finds. False if they have not after `patience`. In ZooKeeper mode a
+/// broker may hear of its roles after the metadata, and nothing tells when a coordinator has read its log. So this polls.
+pub(super) async fn wait_for_roles(patience: Duration, is_so: impl Fn() -> bool) -> bool {
     let served = async {
-        while slot.running().is_some_and(|node| !node.broker.serves_all_it_leads()) {
+        while !is_so() {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    let _ = tokio::time::timeout(LONE_START_PATIENCE, served).await;
+    tokio::time::timeout(patience, served).await.is_ok()
 }
 
 fn view(slot: &Slot) -> NodeView {

@@ -31,6 +31,8 @@ const RULES_MAX: usize = 1000;
 const HURRY_PATIENCE: Duration = Duration::from_secs(2);
 /// Requests of these APIs name topics that do not exist yet.
 const CREATING: [i16; 2] = [ApiKey::CREATE_TOPICS, ApiKey::METADATA];
+/// Requests of these APIs end before a listener with SASL passes anything to its broker.
+const LOGIN: [i16; 2] = [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE];
 
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -147,7 +149,9 @@ impl Cluster {
             Ok(added)
         })?;
         let view = added.view();
-        if !added.rule.between {
+        if added.rule.between {
+            self.links.network.note_fault();
+        } else {
             self.hurry_fetches(&added.selector).await;
         }
         Ok(view)
@@ -185,6 +189,9 @@ impl Cluster {
     fn check_selector(&self, selector: &Selector) -> Result<(), Problem> {
         selector.node.map(|node| self.slot(node)).transpose()?;
         let apis = selector.apis.as_deref();
+        if self.setup.has_only_sasl && apis.is_some_and(|apis| apis.iter().all(|api| LOGIN.contains(api))) {
+            return Err(Problem::invalid("api", "rules do not see the requests of a login"));
+        }
         match &selector.topic {
             Some(topic) if !apis.is_some_and(|apis| apis.iter().any(|api| CREATING.contains(api))) => {
                 self.check_topic_pattern(&topic.0, selector.partition)

@@ -92,6 +92,9 @@ impl Service for SteeredService {
     }
 
     fn turn_ended(&self, connection: &mut SteeredConnection) {
+        if let Some(requester) = &mut connection.requester {
+            requester.turn_ended();
+        }
         self.broker.turn_ended(&mut connection.broker);
     }
 

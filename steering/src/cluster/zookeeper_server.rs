@@ -123,7 +123,9 @@ impl Cluster {
         let is_down = state == ZooKeeperState::Down;
         let switched = self.zookeeper.get()?.0.set_up(!is_down).await;
         switched.map_err(|error| Problem::conflict(format!("ZooKeeper cannot be switched: {error}")))?;
-        self.has_faults.fetch_or(is_down, Ordering::Relaxed);
+        if is_down {
+            self.links.network.note_fault();
+        }
         self.zookeeper.is_down.store(is_down, Ordering::Relaxed);
         self.changed.notify_waiters();
         Ok(())
@@ -135,7 +137,7 @@ impl Cluster {
         self.zookeeper.get()?;
         self.slot(node)?;
         let before = self.known_to_controller().filter(|(_, image)| epoch_of(image, node).is_some());
-        self.has_faults.store(true, Ordering::Relaxed);
+        self.links.network.note_fault();
         self.end_zookeeper_sessions(node).await;
         if let Some((controller, before)) = before.filter(|_| !self.zookeeper.is_down()) {
             // A controller that is cut off never hears of it.

@@ -100,10 +100,16 @@ fn new_start_offsets_create_a_share_group() {
     let altered = wire.call(0, &alter).expect("an answer");
     assert_eq!(ErrorCode(altered.error_code), ErrorCode::NONE);
     assert_eq!(ErrorCode(altered.responses[0].partitions[0].error_code), ErrorCode::NONE);
-    let group = DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None };
-    let described =
-        wire.call(0, &DescribeShareGroupOffsetsRequest { groups: vec![group] }).expect("an answer");
-    assert_eq!(described.groups[0].topics[0].partitions[0].start_offset, 8);
+    let start = |wire: &mut Wire| {
+        let group = DescribeShareGroupOffsetsRequestGroup { group_id: "g".into(), topics: None };
+        let described = wire.call(0, &DescribeShareGroupOffsetsRequest { groups: vec![group] });
+        described.expect("an answer").groups[0].topics[0].partitions[0].start_offset
+    };
+    assert_eq!(start(&mut wire), 8);
+    let mut unset = alter.clone();
+    unset.topics[0].partitions[0].start_offset = -1;
+    assert_eq!(wire.call(0, &unset).expect("an answer").responses[0].partitions[0].error_code, 0);
+    assert_eq!(start(&mut wire), -1);
 
     assert_eq!(wire.call(1, &joining("other", "m", &["t".into()])).expect("an answer").error_code, 0);
     let refused = wire.call(0, &alter.with_group_id(GroupId(text("other")))).expect("an answer");

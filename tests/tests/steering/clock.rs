@@ -351,6 +351,8 @@ fn tokens_end_earlier(mode: &[&str]) {
             "delegation.token.max.lifetime.ms=172800000",
         ],
     );
+    let never = json!({"when": {"api": "SaslAuthenticate"}, "then": {"close": true}});
+    assert_eq!(kafka.call("POST", "rules", &never).1["field"], "when.api", "it could never fire");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let keys = [
             ("security.protocol", "SASL_PLAINTEXT"),

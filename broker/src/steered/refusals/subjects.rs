@@ -72,8 +72,12 @@ struct Finder<'a> {
 }
 
 /// Passes the subjects of a request to `found`. `None` if the request is malformed.
-pub(super) fn find(ctx: &Context, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) -> Option<()> {
-    let header = HeaderView::parse(frame).ok()?;
+pub(super) fn find(
+    ctx: &Context,
+    header: &HeaderView,
+    frame: &[u8],
+    found: &mut dyn FnMut(Subject<'_>),
+) -> Option<()> {
     let (key, version) = (header.api_key, header.api_version);
     let load = || ctx.metadata.image();
     let mut finder = Finder { ctx, image: LazyCell::new(&load), found };

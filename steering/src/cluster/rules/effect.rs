@@ -71,6 +71,11 @@ impl Requester {
         self.recorder.call(connection, frame, out, Some((hit.rule.number, &serve)))
     }
 
+    /// [`Service::turn_ended`].
+    pub(in crate::cluster) fn turn_ended(&mut self) {
+        self.recorder.turn_ended();
+    }
+
     /// Adds to what the broker keeps for the last request: its rule must hear when the peer leaves.
     pub(in crate::cluster) fn kept(&self, kept: Kept) -> Kept {
         match &self.last {

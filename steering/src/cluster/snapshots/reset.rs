@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::snapshot::{BYTES_MAX, Snapshot};
 use crate::cluster::node_state::NodeState;
-use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_threads};
+use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_roles, wait_for_threads};
 use crate::cluster::{Cluster, Launcher};
 use crate::problem::Problem;
 
@@ -192,15 +192,10 @@ impl Cluster {
 
     /// Waits until all brokers know of each other, and have taken their roles.
     async fn wait_until_all_serve(&self) -> Result<(), Problem> {
-        let deadline = Instant::now() + KNOWN_PATIENCE;
-        // Nothing tells when a coordinator has read its log.
-        while !self.do_all_serve() {
-            if Instant::now() >= deadline {
-                return Err(Problem::conflict("the brokers have not taken their roles. Reset again"));
-            }
-            sleep(Duration::from_millis(1)).await;
+        if wait_for_roles(KNOWN_PATIENCE, || self.do_all_serve()).await {
+            return Ok(());
         }
-        Ok(())
+        Err(Problem::conflict("the brokers have not taken their roles. Reset again"))
     }
 
     fn do_all_serve(&self) -> bool {
