@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use metadata::config::listeners::SecurityProtocol;
 
 use crate::health;
 use crate::keys;
@@ -187,6 +188,9 @@ pub(crate) struct DevOptions {
     /// Who may steer the cluster by HTTP; default: loopback, but nobody with TLS, SASL or an authorizer
     #[arg(long, value_enum, value_name = "WHO")]
     pub(crate) steer: Option<SteerOption>,
+    /// Protect the listener with new users and a new certificate: SSL, SASL_PLAINTEXT or SASL_SSL; --ready-json tells them
+    #[arg(long, value_name = "PROTOCOL", default_value = "PLAINTEXT", value_parser = security_protocol)]
+    pub(crate) security_protocol: SecurityProtocol,
     /// Print the addresses as one line of JSON when the cluster is ready; the log goes to standard error
     #[arg(long)]
     pub(crate) ready_json: bool,
@@ -205,6 +209,10 @@ pub(crate) struct DevOptions {
     /// The log options.
     #[command(flatten)]
     pub(crate) log: LogOptions,
+}
+
+fn security_protocol(name: &str) -> Result<SecurityProtocol, &'static str> {
+    SecurityProtocol::for_name(name).ok_or("give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 }
 
 /// The values of `--steer`.

@@ -13,6 +13,7 @@ mod built_in_zookeeper;
 mod command;
 mod host;
 mod old_quorum;
+mod security;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -22,7 +23,7 @@ use broker::RACK_AWARE_SELECTOR;
 use metadata::config::StaticConfig;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
-use steering::{NodeState, Setup, Slot, Snapshot, Steer};
+use steering::{Access, NodeState, Setup, Slot, Snapshot, Steer};
 use storage::dirs::{DirError, LogDir, MetaProperties};
 use tokio::runtime::{Builder, Runtime};
 
@@ -56,6 +57,7 @@ pub(crate) struct Plan {
     pub(crate) zookeeper: Option<String>,
     pub(crate) metrics: Option<String>,
     pub(crate) steer: Option<Steer>,
+    pub(crate) security_protocol: SecurityProtocol,
     /// The properties for all nodes.
     pub(crate) given: BTreeMap<String, String>,
 }
@@ -76,6 +78,7 @@ impl Default for Plan {
             zookeeper,
             metrics,
             steer,
+            security_protocol: SecurityProtocol::Plaintext,
             given,
         }
     }
@@ -107,6 +110,9 @@ impl DevCluster {
         let from = read_snapshot(&mut plan)?;
         let listeners = plan.given.get("listeners").map(String::as_str);
         let host = host_of(&plan, listeners)?;
+        let notice = host::notice(&host, listeners);
+        let access = security::protect(plan.security_protocol, &host, &mut plan.given)
+            .map_err(|why| StartError::Unsupported(format!("--security-protocol: {why}")))?;
         let temporary = plan.data.is_none().then(|| TemporaryDir::create(node::random_id));
         let temporary = temporary.transpose().map_err(log_dirs::OpenError::from)?;
         let data =
@@ -121,9 +127,8 @@ impl DevCluster {
         }
         place.check_controllers(&plan, brokers)?;
         let (metadata, zookeeper) = metadata_of(&plan, &place, brokers)?;
-        let notice = host::notice(&host, listeners);
         let first = Member { id: 1, brokers, host, port: plan.port, racks: plan.racks.clone(), metadata };
-        let (setup, config) = setup(&plan, &place, &first)?;
+        let (setup, config) = setup(&plan, &place, &first, access)?;
         let mut runtime = Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).thread_name("minikafka-steering").enable_all().build();
         let runtime = runtime.map_err(NodeError::from)?;
@@ -234,7 +239,12 @@ fn metadata_of(
 }
 
 /// What steering must know before a node starts, and the configuration of the first node.
-fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, NodeConfig), StartError> {
+fn setup(
+    plan: &Plan,
+    place: &Place,
+    first: &Member,
+    access: Access,
+) -> Result<(Setup, NodeConfig), StartError> {
     let data = place.of_node(1).display().to_string();
     let mut properties = properties_of(first, &data, plan.given.clone());
     start::prepare(&mut properties, plan.metrics.as_deref())?;
@@ -252,6 +262,7 @@ fn setup(plan: &Plan, place: &Place, first: &Member) -> Result<(Setup, NodeConfi
         host: first.host.clone(),
         steer: plan.steer,
         apis: plan.apis,
+        access,
         is_protected: !is_plain || config.authorizer.is_some(),
         has_only_sasl: config.broker_listeners().all(|listener| {
             matches!(listener.protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)

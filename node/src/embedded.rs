@@ -4,6 +4,9 @@ use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use broker::refusals::Release;
+use metadata::config::listeners::SecurityProtocol;
+use steering::Steer;
 use tokio::sync::oneshot;
 
 use crate::dev::{DevCluster, Plan};
@@ -52,6 +55,24 @@ impl Builder {
     /// Starts with the data, the brokers and the mode of the snapshot in this archive.
     pub fn from_snapshot(mut self, archive: impl Into<PathBuf>) -> Self {
         self.0.from = Some(archive.into());
+        self
+    }
+
+    /// Protects the listener with new users and a new certificate. [`steering::Cluster::view`] tells them.
+    pub fn security_protocol(mut self, protocol: SecurityProtocol) -> Self {
+        self.0.security_protocol = protocol;
+        self
+    }
+
+    /// Offers clients only the versions of the APIs that an older release has.
+    pub fn apis(mut self, release: Release) -> Self {
+        self.0.apis = Some(release);
+        self
+    }
+
+    /// Says who may steer by HTTP.
+    pub fn steer(mut self, steer: Steer) -> Self {
+        self.0.steer = Some(steer);
         self
     }
 

@@ -51,6 +51,8 @@ use clap::Parser;
 use crate::cli::{Cli, Command, ContainerCommand};
 pub use crate::embedded::{Builder, Cluster, StartError};
 use crate::names::Called;
+pub use broker::refusals::Release;
+pub use metadata::config::listeners::SecurityProtocol;
 pub use steering;
 
 /// Runs the command line of this process.

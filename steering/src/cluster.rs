@@ -1,5 +1,6 @@
 //! The cluster: its nodes, and what each area of steering keeps.
 
+mod access;
 mod clock;
 mod disks;
 mod events;
@@ -32,6 +33,7 @@ use page::Page;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, mpsc, watch};
 
+pub use self::access::*;
 pub use self::clock::*;
 pub use self::disks::*;
 pub use self::events::*;
@@ -77,6 +79,8 @@ pub struct Setup {
     pub is_protected: bool,
     /// Whether every listener for clients asks for a login with SASL.
     pub has_only_sasl: bool,
+    /// The secrets of `--security-protocol`.
+    pub access: Access,
     /// How many of the first nodes are voters in KRaft mode.
     pub controllers: usize,
     /// Whether the metadata is in ZooKeeper.

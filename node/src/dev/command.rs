@@ -75,6 +75,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
             SteerOption::All => Steer::All,
             SteerOption::Off => Steer::Off,
         }),
+        security_protocol: options.security_protocol,
         given: properties::load(None, properties::process_environment(), &options.overrides)?,
     })
 }
@@ -83,7 +84,10 @@ fn announce(cluster: &DevCluster, as_json: bool) {
     let view = cluster.steering().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
     if as_json {
-        let line = json!({"bootstrap": view.bootstrap, "url": url, "brokers": view.nodes});
+        let line = json!({
+            "bootstrap": view.bootstrap, "url": url, "brokers": view.nodes,
+            "version": view.version, "client": view.client, "admin": view.admin,
+        });
         // A parent that has gone does not read it.
         let _ = writeln!(io::stdout(), "{line}");
     }

@@ -15,6 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 use utoipa::{IntoParams, ToSchema};
 
+use super::access::ClientSettings;
 use super::node_state::NodeState;
 use super::route::{NoParameters, Route};
 use super::slot::Slot;
@@ -34,10 +35,16 @@ const SETTLE_PATIENCE: Duration = Duration::from_secs(5);
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterView {
+    /// The version of minikafka.
+    pub version: &'static str,
     /// `kraft` or `zookeeper`.
     pub mode: &'static str,
     /// The addresses for `bootstrap.servers`.
     pub bootstrap: String,
+    /// The settings for a client.
+    pub client: ClientSettings,
+    /// With SASL, those for the super user. Otherwise the same.
+    pub admin: ClientSettings,
     /// The node with the active controller, if a running node knows one that runs.
     pub controller: Option<i32>,
     /// All nodes, whatever their state.
@@ -96,9 +103,14 @@ pub(super) fn routes() -> Vec<Route> {
 impl Cluster {
     /// The nodes and the controller.
     pub fn view(&self) -> ClusterView {
+        let bootstrap = self.bootstrap();
+        let (client, admin) = self.setup.access.settings(&bootstrap);
         ClusterView {
+            version: env!("CARGO_PKG_VERSION"),
             mode: if self.setup.has_zookeeper { "zookeeper" } else { "kraft" },
-            bootstrap: self.bootstrap(),
+            bootstrap,
+            client,
+            admin,
             controller: self.controller().map(|slot| slot.id()),
             nodes: self.slots.iter().map(|slot| view(slot)).collect(),
         }

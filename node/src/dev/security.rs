@@ -1,0 +1,99 @@
+//! `dev --security-protocol`: makes the users and the certificate of a cluster, and says how clients get in.
+//!
+//! All secrets are new at each start, and are in no file and no log. Steering tells them, to those who may steer.
+
+use std::collections::BTreeMap;
+
+use metadata::config::listeners::SecurityProtocol;
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+    KeyUsagePurpose,
+};
+use steering::{Access, Login};
+
+use crate::node::random_id;
+
+/// The user of clients, and that of the brokers themselves.
+const USER: &str = "test";
+const ADMIN: &str = "admin";
+/// The keys that would undo the option, besides those that it sets.
+const DECIDED: [&str; 2] = ["listeners", "security.inter.broker.protocol"];
+
+/// Adds the keys for `protocol` to those of the user. `host` is where the cluster listens. The text says why that cannot be.
+pub(super) fn protect(
+    protocol: SecurityProtocol,
+    host: &str,
+    given: &mut BTreeMap<String, String>,
+) -> Result<Access, String> {
+    if protocol == SecurityProtocol::Plaintext {
+        return Ok(Access::default());
+    }
+    if let Some(key) = DECIDED.iter().find(|key| given.contains_key(**key)) {
+        return Err(format!("{key} is set too. Remove one of them"));
+    }
+    let mut access = Access::default();
+    // The listener keeps its name, so that snapshots and data directories fit a cluster with any protocol.
+    let mut keys = vec![
+        ("listener.security.protocol.map", format!("PLAINTEXT:{},CONTROLLER:PLAINTEXT", protocol.name())),
+        ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
+    ];
+    if protocol != SecurityProtocol::SaslPlaintext {
+        let advertised = given.get("advertised.listeners").into_iter().flat_map(|all| all.split(','));
+        let advertised =
+            advertised.filter_map(|address| Some(address.split_once("://")?.1.rsplit_once(':')?.0));
+        let hosts = advertised.chain([host]).map(|host| host.trim_matches(['[', ']']));
+        let (authority, certificate, key) =
+            certificates(hosts.filter(|host| !host.is_empty())).map_err(|error| error.to_string())?;
+        keys.extend([
+            ("ssl.keystore.type", "PEM".to_owned()),
+            ("ssl.keystore.key", key),
+            ("ssl.keystore.certificate.chain", certificate),
+            ("ssl.truststore.type", "PEM".to_owned()),
+            ("ssl.truststore.certificates", authority.clone()),
+        ]);
+        access.authority = Some(authority);
+    }
+    if protocol != SecurityProtocol::Ssl {
+        let [user, admin] = [USER, ADMIN]
+            .map(|name| Login { username: name.to_owned(), password: random_id().simple().to_string() });
+        let users = format!(r#"user_{USER}="{}" user_{ADMIN}="{}";"#, user.password, admin.password);
+        keys.extend([
+            ("sasl.enabled.mechanisms", "PLAIN".to_owned()),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN".to_owned()),
+            (
+                "listener.name.plaintext.plain.sasl.jaas.config",
+                admin.jaas().replace(';', &format!(" {users}")),
+            ),
+        ]);
+        if given.contains_key("authorizer.class.name") {
+            // Only the controller's listener has no login. It is on the loopback interface.
+            let others = given.remove("super.users").map(|users| format!(";{users}")).unwrap_or_default();
+            keys.push(("super.users", format!("User:{ADMIN};User:ANONYMOUS{others}")));
+        }
+        access.logins = Some((user, admin));
+    }
+    for (key, value) in keys {
+        if given.insert(key.to_owned(), value).is_some() {
+            return Err(format!("{key} is set too. Remove one of them"));
+        }
+    }
+    Ok(access)
+}
+
+/// A new authority, the certificate that it gives the brokers, and their key, as PEM.
+fn certificates<'a>(hosts: impl Iterator<Item = &'a str>) -> Result<(String, String, String), rcgen::Error> {
+    let mut authority = CertificateParams::default();
+    authority.distinguished_name.push(DnType::CommonName, "minikafka dev authority");
+    authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
+    let names: Vec<String> =
+        ["localhost", "127.0.0.1", "::1"].into_iter().chain(hosts).map(Into::into).collect();
+    let mut brokers = CertificateParams::new(names)?;
+    brokers.distinguished_name.push(DnType::CommonName, "minikafka dev");
+    brokers.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    // Python asks for it since 3.13.
+    brokers.use_authority_key_identifier_extension = true;
+    let key = KeyPair::generate()?;
+    Ok((authority.pem(), brokers.signed_by(&key, &authority)?.pem(), key.serialize_pem()))
+}
