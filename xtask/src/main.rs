@@ -9,6 +9,7 @@ mod docker;
 mod floors;
 mod fuzz;
 mod kernel_tls;
+mod kits;
 mod linters;
 #[allow(dead_code, unreachable_pub, reason = "the tests use the rest")]
 mod needs;
@@ -30,7 +31,10 @@ cargo xtask run [ARGUMENTS]           run a node that is not optimised: after a 
 cargo xtask check [NAME...]           tidy without rustdoc, and every test that needs only Rust; with names, only those tests
 cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Kafka's tools, the image
 cargo xtask test --all                also the tests beside nodes of Apache Kafka, and those of the portable node
-cargo xtask package                   write an archive with the static program to target/packages
+cargo xtask package [--profile P] [amd64] [arm64]
+                                      write the static program and the test kits to target/packages; default: dist, both
+cargo xtask kits test|verify|measure [KIT...]
+                                      test the kits; install their packages into new projects; time 200 tests
 cargo xtask docker-test [--quick]     build the container image and test it, with compose files and test libraries
 cargo xtask docker-test --arm64       compile its program for arm64, and run it in an emulator
 cargo xtask applications [NAME...]   run Kafka Connect, Flink, Spring and others against nodes that are killed (half an hour)
@@ -66,7 +70,9 @@ fn main() -> ExitCode {
         ["test"] => test::run(&shell, test::Scope::Test, &[]),
         ["test", "--all"] => test::run(&shell, test::Scope::All, &[]),
         ["test", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::All, filters),
-        ["package"] => package::run(&shell),
+        ["package", "--profile", profile, processors @ ..] => package::run(&shell, profile, processors),
+        ["package", processors @ ..] if are_names(processors) => package::run(&shell, "dist", processors),
+        ["kits", task, names @ ..] => kits::command(&shell, task, names),
         ["docker-test"] => docker::run(&shell, docker::Extent::Full),
         ["docker-test", "--quick"] => docker::run(&shell, docker::Extent::Quick),
         ["docker-test", "--arm64"] => docker::arm64::test(&shell),

@@ -3,7 +3,7 @@
 //! Processor time is what a small machine lacks, and most tests wait for their nodes. So the steps overlap:
 //!
 //! ```text
-//!   set-up ───────────────────────────┬─ tests, each in its own process ──────────────┬─ result
+//!   set-up ───────────────────────────┬─ tests, each in its own process; the kits ────┬─ result
 //!   release build ─┬─ test programs ──┤                                               │
 //!                  └─ image ──────────┴─ doc tests, other systems (lowest priority) ──┘
 //! ```
@@ -22,7 +22,7 @@ use self::programs::Test;
 use self::runner::Outcome;
 use crate::needs::Need;
 use crate::shell::{Failed, Shell, is_ci};
-use crate::{cross, docker, linters, setup, tidy};
+use crate::{cross, docker, kits, linters, setup, tidy};
 
 /// How much runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,7 +77,13 @@ pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), F
     });
     let (outcomes, beside) = thread::scope(|threads| {
         let steps = threads.spawn(|| if is_whole { beside_the_tests(shell, scope) } else { Vec::new() });
-        (runner::run(shell, &tests, &unmet.keys().copied().collect::<Vec<_>>()), joined(steps))
+        let mut kits = None;
+        let outcomes = runner::run(shell, &tests, &unmet.keys().copied().collect::<Vec<_>>(), || {
+            let test = || shell.in_background("kits", |shell| kits::test(shell, &unmet));
+            kits = (is_whole && scope != Scope::Check).then(|| threads.spawn(test));
+        });
+        let kits = kits.map(|kits| ("the test kits", joined(kits)));
+        (outcomes, joined(steps).into_iter().chain(kits).collect::<Vec<_>>())
     });
     steps.extend(beside);
     println!("\nfinished in {} s", started.elapsed().as_secs());

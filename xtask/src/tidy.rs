@@ -48,6 +48,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "steering",
         ],
     ),
+    ("kit", &["node"]),
     ("xtask", &[]),
 ];
 /// Any crate may run this server in its tests.

@@ -33,8 +33,10 @@ pub(super) enum Outcome {
     LeftOut(Need),
 }
 
-/// Runs the tests, and prints a line for each. Returns the outcomes in the order of the tests.
-pub(super) fn run(shell: &Shell, tests: &[Test], unmet: &[Need]) -> Vec<Outcome> {
+/// Runs the tests, and prints a line for each. Returns the outcomes in the order of the tests. `beside` starts other work, once
+/// the tests that need the machine for themselves have ended.
+pub(super) fn run(shell: &Shell, tests: &[Test], unmet: &[Need], beside: impl FnOnce()) -> Vec<Outcome> {
+    let mut beside = Some(beside);
     let unmet = unmet.iter().map(|need| need.name()).collect::<Vec<_>>().join(",");
     let mut outcomes = vec![Outcome::Failed; tests.len()];
     let (alone, together): (Vec<usize>, Vec<usize>) =
@@ -59,6 +61,9 @@ pub(super) fn run(shell: &Shell, tests: &[Test], unmet: &[Need]) -> Vec<Outcome>
                 outcomes[*at] = test.report(&tests[*at], code);
                 false
             });
+        }
+        if let Some(start) = beside.take() {
+            start();
         }
     }
     outcomes

@@ -1,0 +1,63 @@
+//! Runs the tasks of the test kits. Each kit has them in its `tasks.sh`, which `kits/README.md` describes.
+
+use std::collections::BTreeMap;
+
+use crate::needs::Need;
+use crate::setup;
+use crate::shell::{Failed, Shell};
+
+/// Each kit, and the tool chain that it needs besides Rust.
+const KITS: [(&str, Option<Need>); 5] = [
+    ("python", Some(Need::Python)),
+    ("java", Some(Need::Java)),
+    ("node", Some(Need::Node)),
+    ("go", Some(Need::Go)),
+    ("rust", None),
+];
+
+/// The linters and tests of the kits, with the release build. Returns why some could not run.
+pub(crate) fn test(shell: &Shell, unmet: &BTreeMap<Need, String>) -> Result<Option<String>, Failed> {
+    let (node, mut reasons) = (shell.program("release/minikafka"), Vec::new());
+    for (kit, need) in KITS {
+        match need.and_then(|need| unmet.get(&need)) {
+            Some(why) => reasons.push(format!("{kit}: {why}")),
+            None => run(shell, kit, &node, &[&["setup"], &["lint"], &["test"]])?,
+        }
+    }
+    Ok((!reasons.is_empty()).then(|| reasons.join("; ")))
+}
+
+/// `cargo xtask kits TASK [KIT...]`.
+pub(crate) fn command(shell: &Shell, task: &str, names: &[&str]) -> Result<(), Failed> {
+    if let Some(name) = names.iter().find(|name| KITS.iter().all(|(kit, _)| kit != *name)) {
+        return Err(Failed(format!("{name} is none of the kits {:?}", KITS.map(|(kit, _)| kit))));
+    }
+    let packages = shell.program("packages");
+    let given = |profile| std::env::var("MINIKAFKA_BIN").or_else(|_| shell.build_node(profile));
+    let (node, tasks): (_, &[&[&str]]) = match task {
+        "test" => (given("release")?, &[&["setup"], &["lint"], &["test"]]),
+        "measure" => (given("dist")?, &[&["setup"], &["measure"]]),
+        "verify" => (String::new(), &[&["setup"], &["verify", &packages]]),
+        _ => return Err(Failed(format!("{task} is none of test, verify and measure"))),
+    };
+    let chosen = KITS.iter().filter(|(kit, _)| names.is_empty() || names.contains(kit));
+    setup::programs(shell, &chosen.clone().filter_map(|(_, need)| *need).collect::<Vec<_>>())?;
+    chosen.into_iter().try_for_each(|(kit, _)| run(shell, kit, &node, tasks))
+}
+
+/// Writes the packages of all kits, with this program for this platform.
+pub(crate) fn package(shell: &Shell, program: &str, system: &str, processor: &str) -> Result<(), Failed> {
+    setup::programs(shell, &KITS.iter().filter_map(|(_, need)| *need).collect::<Vec<_>>())?;
+    let package = ["package", &shell.program("packages"), system, processor, program];
+    KITS.iter().try_for_each(|(kit, _)| run(shell, kit, "", &[&["setup"], &package]))
+}
+
+/// Runs tasks of one kit. `node` is the program for its tests, or empty.
+fn run(shell: &Shell, kit: &str, node: &str, tasks: &[&[&str]]) -> Result<(), Failed> {
+    let (script, work) = (format!("kits/{kit}/tasks.sh"), shell.program(&format!("kits/{kit}")));
+    let go = (kit == "go").then(|| setup::go_program(shell)).transpose()?;
+    let mut env = vec![("KIT_WORK", work.as_str())];
+    env.extend(go.as_deref().map(|go| ("GO", go)));
+    env.extend((!node.is_empty()).then_some(("MINIKAFKA_BIN", node)));
+    tasks.iter().try_for_each(|task| shell.run_with(&env, "bash", &[&[script.as_str()], *task].concat()))
+}
