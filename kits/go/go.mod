@@ -1,0 +1,3 @@
+module minikafka.invalid/minikafka.git/kits/go
+
+go 1.22

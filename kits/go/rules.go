@@ -1,0 +1,182 @@
+package minikafka
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// When says for which requests a rule fires. All that is given must hold. A name that ends in * is a prefix.
+type When struct {
+	API       string `json:"api,omitempty"` // Kafka's name, such as "Produce"
+	Topic     string `json:"topic,omitempty"`
+	Partition *int   `json:"partition,omitempty"`
+	Group     string `json:"group,omitempty"`
+	Client    string `json:"client,omitempty"`
+	Node      int    `json:"node,omitempty"`
+
+	After          int  `json:"-"` // so many matching requests pass first
+	Times          int  `json:"-"` // it fires at most so often; 0 is no limit
+	AtAnswer       bool `json:"-"` // it fires when the work is done, and not at the request's arrival
+	Between        bool `json:"-"` // it is for the requests of other brokers, and not those of clients
+	ServeAbandoned bool `json:"-"` // a request that waits is served even if its client has left
+	Optional       bool `json:"-"` // the test passes even if it never fires
+}
+
+// A Rule is a fault that waits for requests. See [Cluster.Hits], [Cluster.Release] and [Fired].
+type Rule struct {
+	id, text string
+	optional bool
+	hits     int
+	gone     bool // its id may be another rule's by now, since a reset starts the ids anew
+}
+
+// ID is the rule's name in the journal.
+func (r *Rule) ID() string { return r.id }
+
+// A ruleBook remembers hits beyond the end of a rule. Its lock guards the rules, and is held during calls about them.
+type ruleBook struct {
+	sync.Mutex
+	all []*Rule
+}
+
+// Fail answers with one of Kafka's errors, such as "NOT_ENOUGH_REPLICAS".
+func (c *Cluster) Fail(when When, errorName string) *Rule {
+	c.t.Helper()
+	return c.addRule(when, object{"error": errorName})
+}
+
+// CloseConnection closes the connection of a request.
+func (c *Cluster) CloseConnection(when When) *Rule {
+	c.t.Helper()
+	return c.addRule(when, object{"close": true})
+}
+
+// LoseResponse does the work of a request, and then closes its connection without an answer.
+func (c *Cluster) LoseResponse(when When) *Rule {
+	c.t.Helper()
+	when.AtAnswer = true
+	return c.CloseConnection(when)
+}
+
+// Delay makes a request wait, and those behind it on its connection.
+func (c *Cluster) Delay(when When, d time.Duration) *Rule {
+	c.t.Helper()
+	return c.addRule(when, object{"delay": span(d)})
+}
+
+// Throttle answers as if the client were over its quota.
+func (c *Cluster) Throttle(when When, d time.Duration) *Rule {
+	c.t.Helper()
+	return c.addRule(when, object{"throttle": span(d)})
+}
+
+// Hold makes requests wait until [Cluster.Release].
+func (c *Cluster) Hold(when When) *Rule {
+	c.t.Helper()
+	return c.addRule(when, object{"hold": true})
+}
+
+func (c *Cluster) addRule(when When, then object) *Rule {
+	c.t.Helper()
+	body := object{"when": when, "then": then, "after": when.After, "between": when.Between, "serveAbandoned": when.ServeAbandoned}
+	if when.Times != 0 {
+		body["times"] = when.Times
+	}
+	if when.AtAnswer {
+		body["at"] = "answer"
+	}
+	c.rules.Lock()
+	defer c.rules.Unlock()
+	var made struct{ ID string }
+	c.must(c.call("POST", "rules", body, &made))
+	for _, old := range c.rules.all {
+		old.gone = old.gone || old.id == made.ID
+	}
+	text, _ := json.Marshal(object{"when": when, "then": then})
+	rule := &Rule{id: made.ID, text: escaped(string(text)), optional: when.Optional}
+	c.rules.all = append(c.rules.all, rule)
+	return rule
+}
+
+// Hits tells how often a rule has fired, also after its end.
+func (c *Cluster) Hits(rule *Rule) int {
+	c.t.Helper()
+	c.rules.Lock()
+	defer c.rules.Unlock()
+	c.must(c.readRule("GET", rule))
+	return rule.hits
+}
+
+// Release deletes a rule, and lets the requests that it holds go on. It may be repeated.
+func (c *Cluster) Release(rule *Rule) {
+	c.t.Helper()
+	c.rules.Lock()
+	defer c.rules.Unlock()
+	c.must(c.readRule("DELETE", rule))
+}
+
+// readRule notes the hits that a GET or a DELETE tells. The caller has the lock.
+func (h *Handle) readRule(method string, rule *Rule) error {
+	if rule.gone {
+		return nil
+	}
+	var view struct{ Hits int }
+	err := h.call(method, "rules/"+rule.id, nil, &view)
+	if problem := (*Error)(nil); errors.As(err, &problem) && problem.Status == 404 {
+		rule.gone = true
+		return nil
+	}
+	if err == nil {
+		rule.hits, rule.gone = view.Hits, method == "DELETE"
+	}
+	return err
+}
+
+func (h *Handle) readRules(method string) error {
+	for _, rule := range h.rules.all {
+		if err := h.readRule(method, rule); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepingHits reads the hits before a call that may delete rules, and afterwards which rules are gone.
+func (h *Handle) keepingHits(call func() error) error {
+	h.rules.Lock()
+	defer h.rules.Unlock()
+	if err := h.readRules("GET"); err != nil {
+		return err
+	}
+	if err := call(); err != nil {
+		return err
+	}
+	return h.readRules("GET")
+}
+
+func (h *Handle) releaseAll() error {
+	h.rules.Lock()
+	defer h.rules.Unlock()
+	return h.readRules("DELETE")
+}
+
+func (h *Handle) checkRules() error {
+	h.rules.Lock()
+	defer h.rules.Unlock()
+	var unfired []error
+	for _, rule := range h.rules.all {
+		if rule.optional || rule.hits > 0 {
+			continue
+		}
+		if err := h.readRule("GET", rule); err != nil {
+			return err
+		}
+		if rule.hits == 0 {
+			unfired = append(unfired, fmt.Errorf("minikafka: rule %s never fired, and is not Optional: %s", rule.id, rule.text))
+		}
+	}
+	return errors.Join(unfired...)
+}
