@@ -1,0 +1,47 @@
+"""A Kafka cluster for each test, with faults on order.
+
+With pytest, ask for the fixture `kafka`. Without it::
+
+    with minikafka.Cluster(brokers=3) as kafka:
+        kafka.topic("orders", partitions=3)
+        kafka.fail("Produce", error="NOT_ENOUGH_REPLICAS", times=2)
+        start_app(kafka.bootstrap).order(7)
+        kafka.expect(topic="orders", records=1, within="5s")
+
+In a coroutine, write `async with`, and add `.aio` to a call: `await kafka.expect.aio(...)`.
+"""
+
+from ._cluster import Cluster
+from ._errors import ApiError, Error, ExpectationError
+from ._node import Node
+from ._program import VERSION as __version__
+from ._records import NewRecord, Place, Record
+from ._rules import Rule
+from ._types import Duration, Options, Subject, at_least, at_most, between
+from ._views import Advanced, Info, NodeInfo, Partition, Request, Settings, Topic
+
+__all__ = [
+    "Advanced",
+    "ApiError",
+    "Cluster",
+    "Duration",
+    "Error",
+    "ExpectationError",
+    "Info",
+    "NewRecord",
+    "Node",
+    "NodeInfo",
+    "Options",
+    "Partition",
+    "Place",
+    "Record",
+    "Request",
+    "Rule",
+    "Settings",
+    "Subject",
+    "Topic",
+    "__version__",
+    "at_least",
+    "at_most",
+    "between",
+]

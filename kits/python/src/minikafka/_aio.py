@@ -1,0 +1,35 @@
+"""Gives a blocking method a twin for asyncio, with the same signature."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial, update_wrapper
+from typing import TYPE_CHECKING, Any, Callable, Protocol, TypeVar
+
+if TYPE_CHECKING:
+    from typing_extensions import Concatenate, ParamSpec
+
+    P = ParamSpec("P")
+    R = TypeVar("R", covariant=True)
+
+    class Call(Protocol[P, R]):
+        def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
+
+        async def aio(self, *args: P.args, **kwargs: P.kwargs) -> R:
+            """The same call in a thread, so that the event loop goes on."""
+
+    def with_aio(method: Callable[Concatenate[Any, P], R]) -> Call[P, R]: ...
+
+else:
+
+    class with_aio:
+        def __init__(self, method: Callable[..., Any]) -> None:
+            self._method = method
+
+        def __get__(self, instance: object, owner: type | None = None) -> Any:
+            if instance is None:
+                return self._method
+            method = self._method.__get__(instance, owner)
+            call = update_wrapper(partial(method), method)
+            call.aio = partial(asyncio.to_thread, method)
+            return call

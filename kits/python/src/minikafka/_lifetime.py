@@ -1,0 +1,148 @@
+"""The start and the end of a cluster. Its orders are in `_cluster`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import threading
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+from ._aio import with_aio
+from ._errors import Error, ExpectationError, printable
+from ._http import Http
+from ._program import Program, check_version
+from ._report import report
+from ._rules import Rule, refresh
+from ._types import Options
+from ._views import Settings, view
+
+if TYPE_CHECKING:
+    from typing_extensions import Self, Unpack
+
+__tracebackhide__ = True
+
+
+class Lifetime:
+    bootstrap: str
+    """The addresses of all brokers, for `bootstrap.servers`."""
+    url: str
+    """For a browser, and for `attach` in another process."""
+    client: Settings
+    """The settings for the application's clients."""
+    admin: Settings
+    """The settings of a user who may do everything."""
+
+    def __init__(self, **options: Unpack[Options]) -> None:
+        self._options = options
+        self._attach_to: str | None = None
+        self._program: Program | None = None
+        self._connected: Http | None = None
+        self._rules: list[Rule] = []
+        self._changing = threading.Lock()
+
+    @classmethod
+    def attach(cls, url: str) -> Self:
+        """A cluster that runs already. Nothing is reset, and the end deletes only the rules of this handle."""
+        cluster = cls()
+        cluster._attach_to = url
+        return cluster
+
+    def start(self) -> Self:
+        """Starts the cluster, or reaches the attached one. `with` calls this and `close`."""
+        with self._changing:
+            if self._connected:
+                return self
+            if self._attach_to is None:
+                self._program = Program(self._options)
+                ready, addresses = self._program.ready, []
+                self.url = ready["url"]
+            else:
+                self.url, addresses = self._attach_to, [_address(self._attach_to)]
+                ready = Http(addresses).call("GET", "cluster")
+                check_version(f"The cluster at {self.url}", ready if isinstance(ready, dict) else {})
+            self.bootstrap = ready["bootstrap"]
+            self.client, self.admin = view(Settings, ready["client"]), view(Settings, ready["admin"])
+            self._owner = os.getpid()
+            self._connected = Http(list(dict.fromkeys(addresses + self.bootstrap.split(","))))
+            return self
+
+    @with_aio
+    def close(self, *, check: bool = True) -> None:
+        """Ends the cluster. With `check`, a rule that never fired raises `ExpectationError`."""
+        with self._changing, ExitStack() as afterwards:
+            # The child of a fork may steer its parent's cluster, but not end it.
+            if self._connected and self._owner == os.getpid():
+                afterwards.callback(self._end)
+                if check:
+                    self._check_rules(with_report=True)
+
+    @with_aio
+    def report(self) -> str:
+        """The rules, the last events and requests, and the end of the log."""
+        return report(self._http, self._rules, self._program.log() if self._program else [])
+
+    @property
+    def _http(self) -> Http:
+        if not self._connected:
+            raise Error("The cluster does not run. Use it in a `with` block, or call start().")
+        return self._connected
+
+    def _check_rules(self, with_report: bool = False) -> None:
+        needed = [rule for rule in self._rules if not rule.optional]
+        refresh(self._http, needed)
+        lines = [printable(f"{rule!r} never fired.") for rule in needed if not rule._view["hits"]]
+        if lines:
+            lines.append("So the test did not see this fault. If it need not, give the rule optional=True.")
+            raise ExpectationError("\n".join([*lines, self.report()] if with_report else lines))
+
+    def _end(self) -> None:
+        program, rules = self._program, self._rules
+        # Hits can be read after the end, and a cluster that has died must still be cleared away.
+        try:
+            with suppress(Error):
+                refresh(self._http, rules)
+                for rule in [] if program else rules:
+                    rule.release()
+        finally:
+            for rule in rules:
+                rule._gone = True
+            self._connected, self._program, self._rules = None, None, []
+            if program:
+                program.end()
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        try:
+            if isinstance(error, Exception) and self._connected:
+                print(self.report(), file=sys.stderr)
+        finally:
+            self.close(check=error is None)
+
+    async def __aenter__(self) -> Self:
+        starting = asyncio.get_running_loop().run_in_executor(None, self.start)
+        try:
+            return await asyncio.shield(starting)
+        except asyncio.CancelledError:
+            # A thread cannot be cancelled, so the cluster comes up anyway.
+            await asyncio.wait([starting])
+            await self.close.aio(check=False)
+            raise
+
+    async def __aexit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        await asyncio.shield(asyncio.to_thread(self.__exit__, kind, error, traceback))
+
+    def __repr__(self) -> str:
+        return f"<Cluster {self.bootstrap if self._connected else 'that does not run'}>"
+
+
+def _address(url: str) -> str:
+    with suppress(ValueError):
+        parts = urlsplit(url)
+        if parts.scheme == "http" and parts.hostname and parts.port and parts.username is None:
+            return parts.netloc
+    raise Error("The URL of a cluster must have the form http://HOST:PORT")

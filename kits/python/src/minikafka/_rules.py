@@ -1,0 +1,62 @@
+"""Rules, which outlive their deletion here so that their hits can still be checked."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from ._aio import with_aio
+from ._http import Http, given, route
+from ._types import Match, RuleOptions
+from ._views import camel
+
+__tracebackhide__ = True
+
+
+class Rule:
+    """A fault for requests. Unless it is optional, it fails its test if it never fires."""
+
+    def __init__(self, http: Http, api: str | None, then: dict[str, object], options: RuleOptions) -> None:
+        rest: dict[str, Any] = dict(options)
+        self.optional: bool = rest.pop("optional", False)
+        when = given(api=api, **{name: rest.pop(name, None) for name in Match.__annotations__})
+        body = {camel(name): value for name, value in rest.items()} | {"when": when, "then": then}
+        self._http = http
+        self._view: dict[str, Any] = http.call("POST", "rules", body)
+        self._gone = False
+        self.id: str = self._view["id"]
+
+    @property
+    def hits(self) -> int:
+        """How often it has fired so far. To wait for a hit, use `expect(rule=..., hits=...)`."""
+        refresh(self._http, [self])
+        return int(self._view["hits"])
+
+    @with_aio
+    def release(self) -> None:
+        """Deletes the rule, and lets the requests go that it holds. It may be called again."""
+        refresh(self._http, [self])
+        if not self._gone:
+            self._view, self._gone = self._http.call("DELETE", route("rules", self.id)), True
+
+    def __repr__(self) -> str:
+        said = {name: self._view[name] for name in ("when", "then", "at", "after", "times")}
+        return f"<Rule {self.id} {json.dumps(given(**said), ensure_ascii=False)}>"
+
+
+def refresh(http: Http, rules: list[Rule]) -> None:
+    """Reads the hits. Ids begin again after a reset, so a rule with the same id may be another one."""
+    if living := [rule for rule in rules if not rule._gone]:
+        views = {view["id"]: view for view in http.call("GET", "rules")["rules"]}
+        for rule in living:
+            view = views.get(rule.id, {})
+            if view | {"hits": 0} == rule._view | {"hits": 0}:
+                rule._view = view
+            else:
+                rule._gone = True
+
+
+def with_ids(fields: Any) -> dict[str, Any]:
+    """A subject or a filter as the API takes it."""
+    forms: dict[str, Any] = {"rule": lambda rule: getattr(rule, "id", rule), "requests": with_ids, "isr": list}
+    return {name: forms[name](value) if name in forms else value for name, value in given(**fields).items()}

@@ -1,0 +1,104 @@
+"""The fixtures. pytest finds this module by the package's entry point."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Generator, Iterator
+from contextlib import ExitStack
+from typing import Any, cast
+
+import pytest
+
+from . import Cluster, Error, Options
+
+__tracebackhide__ = True
+_CLUSTER = pytest.StashKey[Cluster]()
+_SNAPSHOT = "pytest-before-test"
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line("markers", "kafka(**options): options for the fixture kafka, such as brokers=1")
+
+
+@pytest.fixture
+def kafka_options() -> Options:
+    """Override it to give options to `kafka`. Those of `@pytest.mark.kafka(...)` win."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def kafka_session_options() -> Options:
+    """Override it to give options to `kafka_session`."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def kafka_session(kafka_session_options: Options) -> Iterator[Cluster]:
+    """One cluster for the session, or for each worker of xdist: for an application that outlives its tests."""
+    with _start(kafka_session_options) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cluster]:
+    """A cluster of three brokers for this test alone.
+
+    If the test also uses `kafka_session`, perhaps through another fixture, this is that cluster.
+    After the test it is then reset to what it was before.
+    """
+    options = kafka_options.copy()
+    for marker in reversed(list(request.node.iter_markers("kafka"))):
+        if marker.args:
+            pytest.fail("The marker kafka takes only keywords, such as brokers=1.", pytrace=False)
+        options.update(cast(Options, marker.kwargs))
+    with ExitStack() as afterwards:
+        if "kafka_session" in request.fixturenames:
+            if options:
+                pytest.fail("This test shares kafka_session, whose options are kafka_session_options.", pytrace=False)
+            cluster: Cluster = request.getfixturevalue("kafka_session")
+            cluster.snapshot(_SNAPSHOT)
+            afterwards.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
+            afterwards.callback(cluster._rules.clear)
+            afterwards.callback(cluster.reset, _SNAPSHOT)
+        else:
+            cluster = _start(options)
+            afterwards.callback(cluster.close, check=False)
+        request.node.stash[_CLUSTER] = cluster
+        yield cluster
+        del request.node.stash[_CLUSTER]
+
+
+def _start(options: Options) -> Cluster:
+    url = os.environ.get("MINIKAFKA_URL")
+    try:
+        if not url:
+            return Cluster(**options).start()
+        if options:
+            raise Error(f"With MINIKAFKA_URL, options would have no effect: {', '.join(options)}.")
+        if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)) > 1:
+            raise Error("With MINIKAFKA_URL, the workers of xdist would reset each other's cluster. Run without -n.")
+        cluster = Cluster.attach(url).start()
+        cluster.reset()
+        return cluster
+    except (Error, TypeError) as error:
+        message = str(error)
+    pytest.fail(message, pytrace=False)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_call(item: pytest.Item) -> None:
+    """Runs after the test's body, and only if that has passed. In a teardown, the test would count as passed."""
+    if cluster := _running(item):
+        cluster._check_rules()
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
+    report = (yield).get_result()
+    if report.failed and (cluster := _running(item)):
+        report.sections.append(("minikafka", cluster.report()))
+
+
+def _running(item: pytest.Item) -> Cluster | None:
+    cluster = item.stash.get(_CLUSTER, None)
+    return cluster if cluster and cluster._connected else None

@@ -1,0 +1,150 @@
+"""Runs kits/cases.json with the kit's public calls."""
+
+import dataclasses
+import json
+import re
+import socket
+import struct
+from base64 import b64decode, b64encode
+from contextlib import ExitStack, nullcontext, suppress
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from minikafka import ApiError, Cluster, Error, ExpectationError, NewRecord, Node, Record, between
+
+CASES = json.loads((Path(__file__).parents[2] / "cases.json").read_text(encoding="utf-8"))
+RULES = {"fail", "close", "lose_response", "delay", "throttle", "hold"}
+OF_NODES = {"kill", "stop", "start", "freeze", "cut_off", "reconnect", "link", "disk"}
+RENAMED = {"close": "disconnect", "ms": "by", "within_ms": "within", "stays_ms": "stays", "latency_ms": "latency"}
+
+
+def snake(name):
+    return re.sub("[A-Z]", lambda letter: "_" + letter[0].lower(), name)
+
+
+def arguments(fields):
+    named = {snake(name): value for name, value in fields.items()}
+    return {RENAMED.get(n, n): timedelta(milliseconds=v) if n.split("_")[-1] == "ms" else v for n, v in named.items()}
+
+
+def assert_part(found, wanted):
+    if isinstance(found, Node):
+        found = found.id
+    elif isinstance(found, Record):
+        headers = [{"key": key, "value": value.decode()} for key, value in found.headers]
+        value = {"value": found.text} if "value" in wanted else {"valueBase64": b64encode(found.value).decode()}
+        found = {"offset": found.offset, "key": found.key_text, "headers": headers, **value}
+    if isinstance(wanted, dict):
+        for name, value in wanted.items():
+            assert_part(getattr(found, snake(name)) if dataclasses.is_dataclass(found) else found[name], value)
+    elif isinstance(wanted, list):
+        assert len(found) == len(wanted)
+        for pair in zip(found, wanted):
+            assert_part(*pair)
+    else:
+        assert found == wanted
+
+
+class Steps:
+    """A step without a method here is the kit's call of the same name."""
+
+    def __init__(self, kafka, stack):
+        self.kafka = self.first = kafka
+        self.stack = stack
+
+    def run(self, do, fields):
+        if do in RULES:
+            self.rule = getattr(self.kafka, RENAMED.get(do, do))(**fields)
+            return self.rule
+        if do in OF_NODES:
+            if "to" in fields:
+                fields["to"] = {int(node): state for node, state in fields["to"].items()}
+            return getattr(self.kafka.node(fields.pop("node")), do)(**fields)
+        return getattr(self if hasattr(self, do) else self.kafka, do)(**fields)
+
+    def settings(self):
+        return self.kafka.client
+
+    def produce(self, topic, records):
+        def record(key=None, value=None, valueBase64=None, headers=()):
+            value = b64decode(valueBase64) if valueBase64 else value
+            return NewRecord(value, key, [(header["key"], header["value"]) for header in headers])
+
+        return self.kafka.produce(topic, *(record(**fields) for fields in records))
+
+    def produce_many(self, topic, count, bytes):
+        self.kafka.produce(topic, *["x" * bytes] * count)
+
+    def count_records(self, topic):
+        records = self.kafka.records(topic)
+        return {"count": len(records), "bytes": sum(len(record.value) for record in records)}
+
+    def expect(self, that, **times):
+        def native(name, value):
+            if isinstance(value, dict) and "atLeast" in value:
+                return between(value["atLeast"], value["atMost"])
+            return self.rule if name == "rule" else value
+
+        self.kafka.expect(*({name: native(name, value) for name, value in each.items()} for each in that), **times)
+
+    def hits(self):
+        return self.rule.hits
+
+    def release(self):
+        self.rule.release()
+
+    def attach(self):
+        self.kafka = self.stack.enter_context(Cluster.attach(self.first.url))
+
+    def detach(self):
+        self.kafka.close()
+        self.kafka = self.first
+
+    def report(self, has):
+        report = self.kafka.report()
+        assert [word for word in has if word not in report] == []
+
+    def send(self, node):
+        host, port = self.kafka.bootstrap.split(",")[node - 1].split(":")
+        self.socket = None
+        with suppress(ConnectionError):
+            self.socket = self.stack.enter_context(socket.create_connection((host, int(port)), timeout=120))
+            self.socket.sendall(struct.pack(">ihhih4s", 14, 18, 0, 1, 4, b"ping"))
+
+    def receive(self):
+        if self.socket:
+            with suppress(ConnectionError), self.socket.makefile("rb") as stream:
+                if head := stream.read(10):
+                    return struct.unpack(">iih", head)[2]
+        return "closed"
+
+    def ping(self, node):
+        self.send(node)
+        return self.receive()
+
+
+def raises(kind, says):
+    return nullcontext() if says is None else pytest.raises(kind, match=re.escape(says))
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
+def test_case(case):
+    with ExitStack() as stack:
+        kafka = Cluster(**arguments(case.get("options", {})))
+        stack.callback(kafka.close, check=False)
+        with raises(Error, case.get("startFails")):
+            kafka.start()
+        steps = Steps(kafka, stack)
+        for step in case["steps"]:
+            fields = arguments({name: value for name, value in step.items() if name not in ("do", "gives", "fails")})
+            fails = step.get("fails", {})
+            with raises(ExpectationError if fails.get("unmet") else ApiError, fails.get("says")) as raised:
+                result = steps.run(snake(step["do"]), fields)
+            if "status" in fails:
+                assert raised.value.status == fails["status"]
+            if "gives" in step:
+                assert_part(result, step["gives"])
+        with raises(ExpectationError, case.get("endFails")):
+            kafka.close()

@@ -1,0 +1,108 @@
+"""Runs small suites as a user writes them."""
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+EXAMPLE = Path(__file__).parents[3] / "examples" / "python"
+ONE_BROKER = """
+import pytest
+@pytest.fixture
+def kafka_options(): return {"brokers": 1}
+"""
+
+
+def test_failures_print_the_report_and_an_unfired_rule_is_one(pytester):
+    pytester.makeconftest(ONE_BROKER)
+    pytester.makepyfile("""
+        import pytest
+        @pytest.fixture
+        def broken(kafka): raise KeyError
+        def test_unfired(kafka): kafka.hold("Produce")
+        def test_failed(kafka): kafka.hold("Fetch"); assert 1 == 2
+        def test_skipped(kafka): kafka.hold("Fetch"); pytest.skip()
+        def test_setup(broken): pass
+        @pytest.mark.kafka(broker=1)
+        def test_option(kafka): pass
+    """)
+    result = pytester.runpytest("--strict-markers")
+    result.assert_outcomes(failed=2, skipped=1, errors=2)
+    report = ["*- minikafka -*", "Last events:", "Last lines of the log:"]
+    result.stdout.fnmatch_lines(
+        [
+            *("*setup of test_setup*", *report),
+            *("*setup of test_option*", "broker is no option of a cluster; there are: brokers, *"),
+            *("*_ test_unfired _*", "*Produce*never fired*", *report),
+            *("*_ test_failed _*", "*assert 1 == 2", *report),
+        ]
+    )
+    result.stdout.no_fnmatch_line("*Fetch*never fired*")
+
+
+def test_workers_of_xdist_have_their_own_clusters_and_the_marker_wins(pytester):
+    pytester.makeconftest(ONE_BROKER)
+    pytester.makepyfile("""
+        import pytest
+        @pytest.mark.kafka(racks=["a"])
+        def test_passes(kafka):
+            kafka.topic("orders"); kafka.produce("orders", "7"); kafka.expect(topic="orders", records=1)
+            assert [node.rack for node in kafka.info().nodes] == ["a"]
+        @pytest.mark.kafka(brokers=2)
+        def test_fails(kafka):
+            kafka.topic("orders"); kafka.produce("orders", "7"); kafka.expect(topic="orders", records=1)
+            kafka.hold("Produce", node=2)
+    """)
+    result = pytester.runpytest("-p", "xdist.plugin", "-n", "2")
+    result.assert_outcomes(passed=1, failed=1)
+    result.stdout.fnmatch_lines(["*never fired*", "*- minikafka -*"])
+
+
+def test_a_shared_cluster_goes_back_to_what_the_wider_fixtures_made(pytester):
+    pytester.makepyfile("""
+        import pytest
+        @pytest.fixture(scope="session")
+        def kafka_session_options(): return {"brokers": 1}
+        @pytest.fixture(scope="module", autouse=True)
+        def app(kafka_session):
+            kafka_session.topic("orders"); kafka_session.produce("orders", "seed")
+            return kafka_session.bootstrap
+        def test_first(kafka):
+            kafka.produce("orders", "7"); kafka.hold("Fetch")
+        def test_second(app, kafka):
+            assert kafka.bootstrap == app
+            assert [record.text for record in kafka.records("orders")] == ["seed"]
+        @pytest.mark.kafka(brokers=2)
+        def test_options(kafka): pass
+    """)
+    result = pytester.runpytest()
+    result.assert_outcomes(failed=1, passed=1, errors=1)
+    result.stdout.fnmatch_lines(["This test shares kafka_session*", "*_ test_first _*", "*never fired*"])
+
+
+@pytest.mark.kafka(brokers=1)
+def test_with_a_url_the_fixture_attaches_and_resets(kafka, pytester, monkeypatch):
+    kafka.topic("old")
+    monkeypatch.setenv("MINIKAFKA_URL", kafka.url)
+    pytester.makepyfile("""
+        import pytest
+        def test_attached(kafka): kafka.topic("new")
+        @pytest.mark.kafka(brokers=1)
+        def test_options(kafka): pass
+        def test_workers(monkeypatch, request):
+            monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", "2")
+            request.getfixturevalue("kafka")
+    """)
+    result = pytester.runpytest()
+    result.assert_outcomes(passed=1, errors=1, failed=1)
+    result.stdout.fnmatch_lines(["*options would have no effect: brokers.", "*would reset each other's cluster*"])
+    assert [each["topic"] for each in kafka.call("GET", "topics")["topics"] if not each["internal"]] == ["new"]
+
+
+def test_the_example_fails_with_its_bug(pytester):
+    shutil.copytree(EXAMPLE, pytester.path, dirs_exist_ok=True)
+    subprocess.run(["patch", "-p1", "-i", "bug.patch"], check=True)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["E *records is 2, expected 1*", "*- minikafka -*", "*Produce*closed*rule=r1*"])
