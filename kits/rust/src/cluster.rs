@@ -1,0 +1,166 @@
+//! The handle of a cluster, what concerns it as a whole, and the checks at the end of a test.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, thread};
+
+use serde_json::{Value, json};
+
+use crate::error::{Error, ErrorKind, Result, printable};
+use crate::http::{Api, escaped, span};
+use crate::ledger::Ledger;
+use crate::report::report;
+use crate::views::{Advanced, ClusterInfo, Settings};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// A cluster. Dropping it ends its nodes and deletes its folder; an attached one only loses the rules of this handle.
+///
+/// If the test has failed, the drop prints [`Cluster::report`]. A test has failed if its thread panics, or if an [`Error`] of
+/// this cluster still exists, as one does that the test returns.
+///
+/// # Panics
+///
+/// The drop panics if a rule never fired, unless the rule is optional or the test has failed already.
+pub struct Cluster {
+    pub(crate) api: Arc<Api>,
+    pub(crate) ledger: Arc<Ledger>,
+    bootstrap: String,
+    client: Settings,
+    admin: Settings,
+    own: Option<minikafka::Cluster>,
+}
+
+impl Cluster {
+    /// Attaches to a `minikafka dev` that runs, such as `http://localhost:9092`. Nothing is reset.
+    pub async fn attach(url: &str) -> Result<Self> {
+        let address = url.strip_prefix("http://").map(|rest| rest.trim_end_matches('/'));
+        let address = address.filter(|address| address.contains(':') && !address.contains(['/', '@']));
+        let wrong = || Error::start("the URL of a cluster has the form http://HOST:PORT");
+        Self::connect(address.ok_or_else(wrong)?, None).await
+    }
+
+    pub(crate) async fn connect(address: &str, own: Option<minikafka::Cluster>) -> Result<Self> {
+        let mut api = Api::new(address);
+        let view: Value = api.get("cluster").await?;
+        let version = view["version"].as_str().unwrap_or("unknown");
+        if version != VERSION {
+            let message =
+                format!("the cluster at {address} has version {version}, and this kit needs {VERSION}");
+            return Err(Error::start(message));
+        }
+        let bootstrap: String = api.field(view.clone(), "bootstrap")?;
+        let (client, admin) = (api.field(view.clone(), "client")?, api.field(view, "admin")?);
+        api.addresses.extend(bootstrap.split(',').filter(|other| *other != address).map(str::to_owned));
+        let api = Arc::new(api);
+        Ok(Self { ledger: Arc::new(Ledger::new(api.clone())), api, bootstrap, client, admin, own })
+    }
+
+    /// The value of `bootstrap.servers`.
+    pub fn bootstrap(&self) -> &str {
+        &self.bootstrap
+    }
+
+    /// The URL for [`Cluster::attach`], and for a browser.
+    pub fn url(&self) -> String {
+        format!("http://{}", self.api.addresses[0])
+    }
+
+    /// What a client needs to get in.
+    pub fn settings(&self) -> &Settings {
+        &self.client
+    }
+
+    /// The same for the super user.
+    pub fn admin_settings(&self) -> &Settings {
+        &self.admin
+    }
+
+    /// The mode, the controller and the nodes, as they are now.
+    pub async fn info(&self) -> Result<ClusterInfo> {
+        self.api.get("cluster").await
+    }
+
+    /// Makes everything that exists older by so much. Heartbeats and timestamps are untouched.
+    pub async fn advance(&self, by: Duration) -> Result<Advanced> {
+        self.api.call("POST", "clock/advance", json!({"by": span(by)})).await
+    }
+
+    /// While sessions are held, no member of a group times out. That is for a developer at a breakpoint.
+    pub async fn hold_sessions(&self, held: bool) -> Result<()> {
+        self.api.order("PUT", "clock", json!({"sessions": if held { "held" } else { "running" }})).await
+    }
+
+    /// Keeps the present state under a name.
+    pub async fn snapshot(&self, name: &str) -> Result<()> {
+        self.api.order("POST", "snapshots", json!({"name": name})).await
+    }
+
+    /// Writes a snapshot that was taken into a file, for [`Builder::from_snapshot`](crate::Builder::from_snapshot).
+    pub async fn save_snapshot(&self, name: &str, file: impl AsRef<Path>) -> Result<()> {
+        let (route, file) = (format!("snapshots/{}.tar", escaped(name)), file.as_ref());
+        let archive = self.api.bytes("GET", &route, Value::Null, Duration::ZERO).await?;
+        std::fs::write(file, archive)
+            .map_err(|why| self.api.error(ErrorKind::Io, format!("{}: {why}", file.display())))
+    }
+
+    /// Goes back to the state in which the cluster became ready, without rules and faults.
+    pub async fn reset(&self) -> Result<()> {
+        self.call("POST", "reset", json!({})).await.map(drop)
+    }
+
+    /// Goes back to a snapshot, without rules and faults.
+    pub async fn reset_to(&self, snapshot: &str) -> Result<()> {
+        self.call("POST", "reset", json!({"to": snapshot})).await.map(drop)
+    }
+
+    /// Calls any route below `/v1/`, such as `groups/billing`. [`Value::Null`] stands for no body.
+    pub async fn call(&self, method: &str, path: &str, body: Value) -> Result<Value> {
+        // The call may delete rules, and their hits with them.
+        self.ledger.refresh().await?;
+        let answer = self.api.call(method, path, body).await?;
+        self.ledger.refresh().await?;
+        Ok(answer)
+    }
+
+    /// The rules, and the last 50 events and requests.
+    pub async fn report(&self) -> String {
+        report(&self.api).await
+    }
+
+    /// Returns what fails the test, and the report if one is due.
+    async fn end(&self, has_failed: bool) -> (Vec<String>, Option<String>) {
+        let refreshed = self.ledger.refresh().await;
+        let faults = refreshed.map_or_else(|error| vec![error.to_string()], |()| self.ledger.unfired());
+        let report = if has_failed || !faults.is_empty() { Some(self.report().await) } else { None };
+        let released = if self.own.is_none() { self.ledger.release_all().await } else { Ok(()) };
+        (faults.into_iter().chain(released.err().map(|error| error.to_string())).collect(), report)
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Cluster").field("bootstrap", &self.bootstrap).finish_non_exhaustive()
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        let has_failed = thread::panicking() || self.api.has_living_error();
+        // A drop cannot await, and a thread of the test's runtime may not run a second runtime.
+        let end = || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
+            Some(runtime.block_on(self.end(has_failed)))
+        };
+        let ended =
+            thread::scope(|scope| thread::Builder::new().spawn_scoped(scope, end).ok()?.join().ok()?);
+        let (faults, report) =
+            ended.unwrap_or_else(|| (vec!["the rules could not be checked".to_owned()], None));
+        drop(self.own.take());
+        if let Some(report) = report {
+            eprintln!("{report}");
+        }
+        assert!(has_failed || faults.is_empty(), "{}", printable(&faults.join("; ")));
+    }
+}

@@ -1,0 +1,57 @@
+//! A Kafka cluster for each test, in the test's own process. It works with any Kafka client.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//! use minikafka_kit::{Cluster, Result, topic};
+//!
+//! # async fn order(_: &str, _: u32) {}
+//! async fn one_order_though_the_response_is_lost() -> Result<()> {
+//!     let kafka = Cluster::builder().brokers(3).start().await?;
+//!     kafka.topic("orders").partitions(3).await?;
+//!     kafka.when("Produce").topic("orders").times(1).lose_response().await?;
+//!     order(kafka.bootstrap(), 7).await;
+//!     kafka.expect(topic("orders").records(1)).within(Duration::from_secs(5)).await
+//! }
+//! ```
+//!
+//! When a call returns, its change is in force on every running broker. [`Cluster`] says what happens at the end of a test.
+
+/// Methods of a builder that each set one field of its JSON, in `self.fields`.
+macro_rules! setters {
+    ($($(#[$doc:meta])+ $name:ident: $type:ty => $($key:literal).+;)+) => {
+        $($(#[$doc])+
+        pub fn $name(mut self, $name: $type) -> Self {
+            self.fields$([$key])+ = serde_json::json!($name);
+            self
+        })+
+    };
+}
+
+mod builder;
+mod cluster;
+mod error;
+mod expect;
+mod faults;
+mod http;
+mod ledger;
+mod records;
+mod report;
+mod rules;
+mod topics;
+mod views;
+
+pub use minikafka::SecurityProtocol;
+pub use minikafka::steering::{LinkState, NodeState};
+pub use serde_json::{Value, json};
+
+pub use self::builder::Builder;
+pub use self::cluster::Cluster;
+pub use self::error::{Error, ErrorKind, Result};
+pub use self::expect::{
+    Amount, Expect, Expectation, Filter, group, node, requests, rule, topic, transaction,
+};
+pub use self::faults::{Group, Node, ZooKeeper};
+pub use self::records::{Header, Record, StoredRecord};
+pub use self::rules::{Rule, When};
+pub use self::topics::{Partition, TopicChange};
+pub use self::views::*;

@@ -1,0 +1,121 @@
+//! The calls that the table does not have.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::thread;
+
+use minikafka_kit::{Cluster, ErrorKind, Result, SecurityProtocol, Value, group, requests, topic};
+
+use crate::{PATIENCE, client_of, round_trip};
+
+async fn one_broker() -> Result<Cluster> {
+    let kafka = Cluster::builder().brokers(1).start().await?;
+    kafka.topic("orders").await?;
+    Ok(kafka)
+}
+
+#[tokio::test]
+async fn a_client_gets_in_with_sasl_ssl_and_no_secret_is_shown() -> Result<()> {
+    let kafka = Cluster::builder().security_protocol(SecurityProtocol::SaslSsl).start().await?;
+    kafka.topic("orders").await?;
+    round_trip(kafka.settings()).await;
+    let shown =
+        format!("{kafka:?} {:?} {:?} {}", kafka.settings(), kafka.admin_settings(), kafka.report().await);
+    for settings in [kafka.settings(), kafka.admin_settings()] {
+        assert!(!shown.contains(settings.password.as_ref().unwrap()));
+    }
+    kafka.expect(group("billing").topic("orders").lag(0).members(..=1)).within(PATIENCE).await
+}
+
+#[tokio::test]
+async fn a_cluster_starts_from_a_saved_snapshot() -> Result<()> {
+    let (kafka, dir) = (one_broker().await?, tempfile::tempdir().unwrap());
+    kafka.produce("orders", ["7"]).await?;
+    kafka.snapshot("warm").await?;
+    kafka.save_snapshot("warm", dir.path().join("warm.tar")).await?;
+    let second = Cluster::builder().from_snapshot(dir.path().join("warm.tar")).start().await?;
+    assert_eq!(second.info().await?.nodes.len(), 1);
+    assert_eq!(second.records("orders").await?[0].value_text(), Some("7"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_older_release_has_older_apis() -> Result<()> {
+    let wrong = Cluster::builder().apis("1.0").start().await.unwrap_err();
+    assert!(wrong.kind() == ErrorKind::Start && wrong.to_string().contains("2.8"), "{wrong}");
+    let kafka = Cluster::builder().brokers(1).apis("2.8").start().await?;
+    kafka.topic("orders").await?;
+    round_trip(kafka.settings()).await;
+    assert_eq!(kafka.requests(requests().api("Produce").node(1)).await?[0].version, 9);
+    Ok(())
+}
+
+#[tokio::test]
+async fn records_leaves_out_open_and_aborted_ones() -> Result<()> {
+    let kafka = one_broker().await?;
+    let producer = client_of(kafka.settings()).transactional_id("tx-1").build().unwrap().producer().unwrap();
+    producer.init_transactions().await.unwrap();
+    producer.begin().unwrap();
+    producer.send(client::Record::to("orders").value("7")).await.unwrap().await.unwrap();
+    assert_eq!(kafka.records("orders").await?, []);
+    kafka.fence("tx-1").await?;
+    kafka.produce("orders", ["8"]).await?;
+    kafka.expect(topic("orders").records(1..)).within(PATIENCE).await?;
+    let records = kafka.records("orders").await?;
+    assert_eq!(records.iter().map(|record| record.value_text()).collect::<Vec<_>>(), [Some("8")]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn records_never_returns_a_part() -> Result<()> {
+    let kafka = Cluster::builder().brokers(2).property("message.max.bytes", 2_000_000).start().await?;
+    kafka.topic("large").await?;
+    kafka.produce("large", [vec![b'x'; 1_048_577]]).await?;
+    assert!(kafka.records("large").await.unwrap_err().to_string().contains("too large"));
+    kafka.topic("orders").partitions(2).replicas(1).await?;
+    kafka.node(2).kill().await?;
+    assert!(kafka.records("orders").await.unwrap_err().to_string().contains("unavailable"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_rule_keeps_its_hits_when_its_id_goes_to_another() -> Result<()> {
+    let kafka = one_broker().await?;
+    let old = kafka.when("*").times(1).delay(std::time::Duration::from_millis(1)).await?;
+    round_trip(kafka.settings()).await;
+    kafka.reset().await?;
+    let new = kafka.when("DeleteAcls").optional().hold().await?;
+    old.release().await?;
+    assert_eq!((old.id(), old.hits().await?, new.hits().await?), (new.id(), 1, 0));
+    kafka.call("GET", &format!("rules/{}", new.id()), Value::Null).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_end_of_an_attached_handle_deletes_only_its_rules() -> Result<()> {
+    let kafka = one_broker().await?;
+    let own = kafka.when("Produce").optional().hold().await?;
+    let attached = Cluster::attach(&format!("{}/", kafka.url())).await?;
+    attached.when("Fetch").optional().hold().await?;
+    drop(attached);
+    let left = kafka.call("GET", "rules", Value::Null).await?;
+    assert_eq!(
+        left["rules"].as_array().unwrap().iter().map(|rule| &rule["id"]).collect::<Vec<_>>(),
+        [own.id()]
+    );
+    Ok(())
+}
+
+#[tokio::test]
+async fn attach_refuses_another_version_and_a_wrong_url() {
+    let server = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = server.local_addr().unwrap();
+    thread::spawn(move || {
+        let (mut stream, _) = server.accept().unwrap();
+        BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+        stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 19\r\n\r\n{\"version\":\"0.0.1\"}").unwrap();
+    });
+    let other = Cluster::attach(&format!("http://{address}")).await.unwrap_err().to_string();
+    assert!(other.contains("0.0.1") && other.contains(env!("CARGO_PKG_VERSION")), "{other}");
+    let wrong = Cluster::attach(&address.to_string()).await.unwrap_err().to_string();
+    assert!(wrong.contains("http://HOST:PORT"), "{wrong}");
+}

@@ -1,0 +1,129 @@
+//! What a user sees of a test, and what it leaves. Each test runs itself again as a child, which plays the user's test.
+
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
+use std::{env, fs, thread};
+
+use minikafka_kit::{Cluster, Result, Value, topic};
+use tempfile::TempDir;
+
+fn is_child() -> bool {
+    env::var_os("KIT_CHILD").is_some()
+}
+
+fn child(temporary: &TempDir) -> Command {
+    let mut command = Command::new(env::current_exe().unwrap());
+    command.args(["--exact", thread::current().name().unwrap()]);
+    command.env("KIT_CHILD", "1").env("TMPDIR", temporary.path());
+    command
+}
+
+fn leftovers(temporary: &TempDir) -> usize {
+    fs::read_dir(temporary.path()).unwrap().count()
+}
+
+/// The output of the child, which must end with this code and leave no folder.
+fn run_child(code: i32, variables: &[(&str, &str)]) -> String {
+    let temporary = TempDir::new().unwrap();
+    let output = child(&temporary).envs(variables.iter().copied()).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.code() == Some(code) && text.contains("running 1 test"), "{text}");
+    assert_eq!(leftovers(&temporary), 0);
+    text
+}
+
+async fn with_an_unfired_rule() -> Result<Cluster> {
+    let kafka = Cluster::builder().brokers(1).start().await?;
+    kafka.topic("orders").await?;
+    kafka.when("Produce").hold().await?;
+    Ok(kafka)
+}
+
+#[tokio::test]
+async fn a_panic_shows_the_report_and_is_the_only_one() -> Result<()> {
+    if is_child() {
+        let kafka = with_an_unfired_rule().await?;
+        let client = crate::client_of(kafka.settings()).client_id("red\u{1b}[31m").build().unwrap();
+        client.topic("orders").await.unwrap();
+        panic!("the test's own reason");
+    }
+    let text = run_child(101, &[]);
+    assert!(text.contains("own reason") && text.contains("Rule r1 was added"), "{text}");
+    assert!(text.contains(r"client=red\u{1b}[31m api=Metadata") && !text.contains("never fired"), "{text}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_returned_error_shows_the_report() -> Result<()> {
+    if is_child() {
+        let kafka = with_an_unfired_rule().await?;
+        return kafka.expect(topic("orders").records(1)).await;
+    }
+    let text = run_child(101, &[]);
+    assert!(text.contains("Error: the expectation is not met: topic orders"), "{text}");
+    assert!(text.contains("Rule r1 was added") && !text.contains("panicked"), "{text}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_unfired_rule_fails_the_test_also_after_an_error_that_was_handled() -> Result<()> {
+    if is_child() {
+        let kafka = with_an_unfired_rule().await?;
+        let handled = kafka.records("unknown").await;
+        assert!(handled.is_err());
+        return Ok(());
+    }
+    let text = run_child(101, &[]);
+    assert!(text.contains("rule r1 never fired") && text.contains("minikafka: events"), "{text}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn with_minikafka_url_a_test_resets_that_cluster_and_takes_no_options() -> Result<()> {
+    if is_child() {
+        let refused = Cluster::builder().brokers(1).start().await.unwrap_err();
+        assert!(refused.to_string().contains("MINIKAFKA_URL"), "{refused}");
+        return Cluster::builder().start().await?.topic("new").await.map(drop);
+    }
+    let kafka = Cluster::builder().brokers(1).start().await?;
+    kafka.topic("old").await?;
+    run_child(0, &[("MINIKAFKA_URL", &kafka.url())]);
+    assert!(kafka.records("old").await.is_err());
+    kafka.call("GET", "topics/new", Value::Null).await.map(drop)
+}
+
+#[tokio::test]
+async fn the_variables_of_the_application_have_no_effect() -> Result<()> {
+    if is_child() {
+        let kafka = Cluster::builder().brokers(1).start().await?;
+        assert_eq!(kafka.topic("orders").await?.partitions.len(), 1);
+        return Ok(());
+    }
+    let proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", proxy.local_addr().unwrap());
+    run_child(0, &[("KAFKA_NUM_PARTITIONS", "5"), ("HTTP_PROXY", &url), ("http_proxy", &url)]);
+    proxy.set_nonblocking(true).unwrap();
+    assert!(proxy.accept().is_err());
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_next_start_deletes_the_folder_of_a_killed_test() -> Result<()> {
+    if is_child() {
+        let _kafka = Cluster::builder().brokers(1).start().await?;
+        println!("ready");
+        std::io::stdin().read_to_end(&mut Vec::new()).unwrap();
+        return Ok(());
+    }
+    let temporary = TempDir::new().unwrap();
+    let mut killed =
+        child(&temporary).arg("--nocapture").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(killed.stdout.take().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().ends_with("ready")));
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    assert_eq!(leftovers(&temporary), 1);
+    assert!(child(&temporary).output().unwrap().status.success());
+    assert_eq!(leftovers(&temporary), 0);
+    Ok(())
+}
