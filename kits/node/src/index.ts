@@ -1,0 +1,103 @@
+import { Cluster } from './cluster'
+import { Http, MiniKafkaError } from './http'
+import { checkVersion, Program, type Ready } from './program'
+import type { Options } from './types'
+
+export { Cluster, type Expectation } from './cluster'
+export { Broker, Group, Rule } from './handles'
+export { type Method, MiniKafkaError } from './http'
+export type * from './types'
+
+/** What the kit needs of the argument of a test of node:test. */
+export interface NodeTestContext { after(hook: () => unknown, options?: object): void; diagnostic(message: string): void; readonly passed?: boolean }
+/** What the kit needs of the argument of a test of vitest. */
+export interface VitestContext { onTestFinished(hook: () => Promise<void>, timeout?: number): void; readonly task: { result?: { state: string } } }
+export type TestContext = NodeTestContext | VitestContext
+
+const urls = ({ bootstrap }: Ready): string[] => bootstrap.split(',').map((address) => `http://${address}`)
+const isTest = (it: object): it is TestContext => 'after' in it || 'onTestFinished' in it
+
+/**
+ * Starts a cluster for a test of node:test or vitest. It ends after the test's own hooks. A failed test prints the report, and a rule
+ * that never fired fails the test. With `MINIKAFKA_URL`, it attaches to that cluster and resets it.
+ * @example test('orders', async (t) => { const kafka = await start(t) })
+ */
+export function start(t: TestContext, options?: Options): Promise<Cluster>
+/** Starts a cluster that ends with `stop()` or `await using`, and at the latest with this process. */
+export function start(options?: Options): Promise<Cluster>
+export async function start(first: TestContext | Options = {}, options: Options = {}): Promise<Cluster> {
+  if (typeof first === 'function' && !isTest(first)) throw new TypeError('start() takes the context of node:test or vitest. In jest, use withCluster()')
+  if (!isTest(first)) return open({ ...first, ...options })
+  // The hook is set before the wait, so that a test that times out during the start still ends its cluster.
+  const opened = open(options).then((kafka) => Object.assign(kafka, { tied: true }))
+  const finish = (failed?: boolean, print?: (text: string) => void): Promise<void> => opened.then((kafka) => kafka.finish(failed, print), () => undefined)
+  if ('onTestFinished' in first) {
+    // vitest's 10 s for a hook are less than the 30 s that the program has for its end.
+    first.onTestFinished(() => {
+      const state = first.task.result?.state
+      return state === 'skip' ? finish(true, () => undefined) : finish(state === 'fail')
+    }, 180_000)
+  } else {
+    afterAllHooks(first, () => finish(first.passed === undefined ? undefined : !first.passed, (text) => text.split('\n').forEach((line) => first.diagnostic(line))))
+  }
+  return opened
+}
+
+/**
+ * node:test runs hooks in the order of their registration, and none after one that throws. An application must stop while its cluster
+ * still runs, and also if a rule fails the test. So each later `t.after` moves this hook behind itself.
+ */
+function afterAllHooks(t: NodeTestContext, hook: () => Promise<void>): void {
+  const after = t.after.bind(t)
+  let newest = 0
+  const append = (): void => {
+    const mine = ++newest
+    after(() => (mine === newest ? hook() : undefined))
+  }
+  t.after = (...args) => {
+    after(...args)
+    append()
+  }
+  append()
+}
+
+/**
+ * Runs `body` with a cluster, and ends that as `start(t)` does. It is for jest, whose tests have no context, and works anywhere.
+ * @example test('orders', () => withCluster(async (kafka) => { await kafka.topic('orders') }))
+ */
+export async function withCluster<Result>(body: (kafka: Cluster) => Result | Promise<Result>, options: Options = {}): Promise<Result> {
+  const kafka = await open(options)
+  kafka.tied = true
+  let failed = true
+  try {
+    const result = await body(kafka)
+    failed = false
+    return result
+  } finally {
+    await kafka.finish(failed)
+  }
+}
+
+/** Attaches to a cluster that runs, such as `http://127.0.0.1:9092`. It resets nothing, and `stop()` deletes only its own rules. */
+export async function attach(url: string): Promise<Cluster> {
+  if (!url.startsWith('http://')) throw new TypeError("The URL of a cluster begins with http://, and has a broker's host and port")
+  const http = new Http([new URL(url).origin])
+  const ready = await http.json<Ready>('GET', 'cluster')
+  checkVersion(`The cluster at ${http.urls[0]}`, ready)
+  http.urls = [...new Set([...http.urls, ...urls(ready)])]
+  return new Cluster(http, ready)
+}
+
+async function open(options: Options): Promise<Cluster> {
+  const url = process.env.MINIKAFKA_URL
+  if (!url) {
+    const program = new Program(options)
+    const ready = await program.ready()
+    return new Cluster(new Http(urls(ready)), ready, program)
+  }
+  const given = Object.entries(options).filter(([, value]) => value !== undefined).map(([key]) => key)
+  if (given.length > 0) throw new MiniKafkaError(`MINIKAFKA_URL is set, so these options would have no effect: ${given.join(', ')}`)
+  const kafka = await attach(url)
+  await kafka.reset()
+  return kafka
+}
