@@ -1,0 +1,56 @@
+package minikafka;
+
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+
+/** The options of a new cluster. */
+public final class ClusterBuilder {
+  private final Map<String, String> flags = new LinkedHashMap<>();
+  private final Map<String, String> properties = new LinkedHashMap<>();
+
+  ClusterBuilder() {}
+
+  /** The number of brokers. The default is three, or as many as the snapshot has. */
+  public ClusterBuilder brokers(int count) { return flag("--brokers", count); }
+  /** How many brokers are controllers too: one, or three to let any node die. */
+  public ClusterBuilder controllers(int count) { return flag("--controllers", count); }
+  /** Racks, which the brokers get in turn. */
+  public ClusterBuilder racks(String... racks) { return flag("--racks", String.join(",", racks)); }
+  /** Keeps the metadata in a built-in ZooKeeper. */
+  public ClusterBuilder zookeeper() { return flag("--zookeeper", null); }
+  public ClusterBuilder securityProtocol(SecurityProtocol protocol) { return flag("--security-protocol", protocol); }
+  /** Offers only the API versions of this release of Apache Kafka, such as "2.8". */
+  public ClusterBuilder apis(String release) { return flag("--apis", release); }
+  /** Starts with the data of a file that {@link Cluster#saveSnapshot} has written. */
+  public ClusterBuilder from(Path snapshot) { return flag("--from", snapshot); }
+
+  /** Sets a key of {@code server.properties}. */
+  public ClusterBuilder property(String key, Object value) {
+    properties.put(key, value.toString());
+    return this;
+  }
+
+  /** Starts the cluster, and returns when it is ready. */
+  public Cluster start() {
+    List<String> arguments = arguments();
+    if (!flags.containsKey("--brokers") && !flags.containsKey("--from")) arguments.add("--brokers=3");
+    DevProcess process = new DevProcess(arguments);
+    Json ready = process.awaitReady();
+    return new Cluster(ready.get("url").text(), ready, process);
+  }
+
+  List<String> arguments() {
+    List<String> arguments = new ArrayList<>();
+    flags.forEach((flag, value) -> arguments.add(flag + value));
+    properties.forEach((key, value) -> arguments.add("--override=" + key + "=" + value));
+    return arguments;
+  }
+
+  private ClusterBuilder flag(String name, Object value) {
+    flags.put(name, value == null ? "" : "=" + value);
+    return this;
+  }
+}

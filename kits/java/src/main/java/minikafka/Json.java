@@ -1,0 +1,142 @@
+package minikafka;
+
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.OptionalInt;
+import java.util.function.Function;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Collectors;
+
+/** A JSON value, as {@link Cluster#call} returns it. A field that is missing is like one that is null. */
+public final class Json {
+  private static final Pattern LITERAL = Pattern.compile("true|false|null|-?\\d+([.eE][-+.eE\\d]+)?");
+  private final Object value;
+
+  Json(Object value) { this.value = value; }
+
+  /** A field of this object. */
+  public Json get(String field) { return new Json(value == null ? null : ((Map<?, ?>) value).get(field)); }
+
+  /** The fields of this object, in their order. */
+  public <T> Map<String, T> fields(Function<Json, T> convert) {
+    Map<String, T> fields = new LinkedHashMap<>();
+    if (value != null) ((Map<?, ?>) value).forEach((key, field) -> fields.put((String) key, convert.apply(new Json(field))));
+    return fields;
+  }
+
+  /** The items of this list. */
+  public <T> List<T> items(Function<Json, T> convert) {
+    return value == null ? List.of() : ((List<?>) value).stream().map(Json::new).map(convert).collect(Collectors.toList());
+  }
+
+  /** The items of this list. */
+  public List<Json> items() { return items(item -> item); }
+  /** This string, or null. */
+  public String text() { return (String) value; }
+  public int asInt() { return Math.toIntExact(asLong()); }
+  public long asLong() { return ((Number) value).longValue(); }
+  public boolean isTrue() { return Boolean.TRUE.equals(value); }
+  public boolean isNull() { return value == null; }
+  /** This as a Map, List, String, Long, Double, Boolean or null. */
+  public Object value() { return value; }
+  @Override public String toString() { return write(value); }
+
+  OptionalInt optionalInt() { return value == null ? OptionalInt.empty() : OptionalInt.of(asInt()); }
+
+  /** A copy with one field changed. Null removes it. */
+  static Map<String, Object> with(Map<String, Object> fields, String field, Object value) {
+    Map<String, Object> copy = new LinkedHashMap<>(fields);
+    copy.compute(field, (name, old) -> value);
+    return copy;
+  }
+
+  static String write(Object value) {
+    if (value instanceof Json || value instanceof Number || value instanceof Boolean || value == null) return String.valueOf(value);
+    if (value instanceof Duration) return write(((Duration) value).plusNanos(999_999).toMillis() + "ms");
+    if (value instanceof Enum) return write(((Enum<?>) value).name().toLowerCase(Locale.ROOT));
+    if (value instanceof Collection) return ((Collection<?>) value).stream().map(Json::write).collect(Collectors.joining(",", "[", "]"));
+    if (value instanceof Map) {
+      return ((Map<?, ?>) value).entrySet().stream()
+          .map(field -> write(field.getKey().toString()) + ":" + write(field.getValue())).collect(Collectors.joining(",", "{", "}"));
+    }
+    if (!(value instanceof String)) throw new IllegalArgumentException("JSON has no form for a " + value.getClass().getName());
+    return '"' + escape(((String) value).replace("\\", "\\\\").replace("\"", "\\\"")) + '"';
+  }
+
+  /** Escapes control characters, for JSON and for terminals. */
+  static String escape(String text) {
+    StringBuilder out = new StringBuilder();
+    for (char c : text.toCharArray()) {
+      if (Character.isISOControl(c)) out.append(String.format("\\u%04x", (int) c));
+      else out.append(c);
+    }
+    return out.toString();
+  }
+
+  /** The exception never quotes the text, which may have passwords. */
+  static Json parse(String text) {
+    try {
+      Reader reader = new Reader(text);
+      Object value = reader.value();
+      if (text.substring(reader.at).isBlank()) return new Json(value);
+    } catch (IndexOutOfBoundsException | ClassCastException | IllegalArgumentException e) {
+      throw new IllegalArgumentException("not JSON");
+    }
+    throw new IllegalArgumentException("not JSON");
+  }
+
+  private static final class Reader {
+    private final String text;
+    private int at;
+
+    Reader(String text) { this.text = text; }
+
+    Object value() {
+      if (takes('"')) return string();
+      if (takes('[')) {
+        List<Object> items = new ArrayList<>();
+        while (!takes(']')) items.add(items.isEmpty() ? value() : valueAfter(','));
+        return items;
+      }
+      if (takes('{')) {
+        Map<String, Object> fields = new LinkedHashMap<>();
+        while (!takes('}')) fields.put((String) (fields.isEmpty() ? value() : valueAfter(',')), valueAfter(':'));
+        return fields;
+      }
+      Matcher literal = LITERAL.matcher(text).region(at, text.length());
+      if (!literal.lookingAt()) throw new IllegalArgumentException();
+      at = literal.end();
+      String word = literal.group();
+      if (Character.isLetter(word.charAt(0))) return word.equals("null") ? null : Boolean.valueOf(word);
+      return literal.group(1) == null ? (Object) Long.valueOf(word) : (Object) Double.valueOf(word);
+    }
+
+    private Object valueAfter(char separator) {
+      if (!takes(separator)) throw new IllegalArgumentException();
+      return value();
+    }
+
+    private boolean takes(char c) {
+      while (Character.isWhitespace(text.charAt(at))) at++;
+      if (text.charAt(at) != c) return false;
+      at++;
+      return true;
+    }
+
+    private String string() {
+      StringBuilder out = new StringBuilder();
+      for (char c = text.charAt(at++); c != '"'; c = text.charAt(at++)) {
+        if (c != '\\') out.append(c);
+        else if ((c = text.charAt(at++)) == 'u') out.append((char) Integer.parseInt(text.substring(at, at += 4), 16));
+        else out.append("\"\\/\b\f\n\r\t".charAt("\"\\/bfnrt".indexOf(c)));
+      }
+      return out.toString();
+    }
+  }
+}

@@ -1,0 +1,80 @@
+package minikafka;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.TestFactory;
+
+/** Runs the table that all kits share. */
+class CasesTest {
+  @TestFactory Stream<DynamicTest> cases() throws IOException {
+    Json cases = Json.parse(Files.readString(Path.of(System.getProperty("cases"))));
+    return cases.items().stream().map(one -> DynamicTest.dynamicTest(one.get("name").text(), () -> run(one)));
+  }
+
+  private static void run(Json test) throws IOException {
+    ClusterBuilder builder = builder(test.get("options"));
+    if (!test.get("startFails").isNull()) {
+      Support.assertHas(test.get("startFails").text(), assertThrows(MiniKafkaException.class, builder::start).getMessage());
+      return;
+    }
+    Cluster kafka = builder.start();
+    try {
+      Steps steps = new Steps(kafka);
+      for (Json step : test.get("steps").items()) check(steps, step);
+      if (test.get("endFails").isNull()) kafka.close();
+      else Support.assertHas(test.get("endFails").text(), assertThrows(AssertionError.class, kafka::close).getMessage());
+    } finally {
+      kafka.end();
+    }
+  }
+
+  private static ClusterBuilder builder(Json options) {
+    ClusterBuilder builder = Cluster.builder();
+    options.fields(value -> value).forEach((name, value) -> {
+      switch (name) {
+        case "brokers": builder.brokers(value.asInt()); break;
+        case "controllers": builder.controllers(value.asInt()); break;
+        case "racks": builder.racks(value.items(Json::text).toArray(String[]::new)); break;
+        case "properties": value.fields(Json::text).forEach(builder::property); break;
+        case "securityProtocol": builder.securityProtocol(SecurityProtocol.valueOf(value.text())); break;
+        case "zookeeper": if (value.isTrue()) builder.zookeeper(); break;
+        default: throw new IllegalArgumentException("unknown option " + name);
+      }
+    });
+    return builder;
+  }
+
+  private static void check(Steps steps, Json step) throws IOException {
+    Json fails = step.get("fails");
+    if (fails.get("unmet").isTrue()) {
+      Support.assertHas(fails.get("says").text(), assertThrows(AssertionError.class, () -> steps.run(step)).getMessage());
+    } else if (!fails.isNull()) {
+      MiniKafkaException error = assertThrows(MiniKafkaException.class, () -> steps.run(step));
+      assertEquals(fails.get("status").asInt(), error.status());
+      Support.assertHas(fails.get("says").text(), error.getMessage());
+    } else {
+      Json result = Json.parse(Json.write(steps.run(step)));
+      if (!step.get("gives").isNull()) assertTrue(isPart(step.get("gives"), result), () -> step + " gave " + result);
+    }
+  }
+
+  private static boolean isPart(Json part, Json whole) {
+    if (part.value() instanceof Map) {
+      return whole.value() instanceof Map && part.fields(Json::value).keySet().stream().allMatch(key -> isPart(part.get(key), whole.get(key)));
+    }
+    if (!(part.value() instanceof List && whole.value() instanceof List)) return Objects.equals(part.value(), whole.value());
+    List<Json> parts = part.items(), wholes = whole.items();
+    return parts.size() == wholes.size() && IntStream.range(0, parts.size()).allMatch(i -> isPart(parts.get(i), wholes.get(i)));
+  }
+}

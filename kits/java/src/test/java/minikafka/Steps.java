@@ -1,0 +1,211 @@
+package minikafka;
+
+import java.io.DataInputStream;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.net.Socket;
+import java.net.SocketTimeoutException;
+import java.net.URI;
+import java.time.Duration;
+import java.util.Base64;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.function.Function;
+import java.util.stream.Collectors;
+
+/** The kit's public calls for the steps of the table. */
+final class Steps {
+  private final Cluster started;
+  private Cluster kafka;
+  private Rule last;
+  private Socket sent;
+
+  Steps(Cluster kafka) { this.kafka = started = kafka; }
+
+  Object run(Json step) throws IOException {
+    String topic = step.get("topic").text(), name = step.get("name").text();
+    Node node = step.get("node").isNull() ? null : kafka.node(step.get("node").asInt());
+    Partition partition = step.get("partition").isNull() ? null : kafka.topic(topic).partition(step.get("partition").asInt());
+    switch (step.get("do").text()) {
+      case "info": return Map.of("mode", kafka.mode(), "controller", kafka.controller().map(Node::id).orElse(-1),
+          "nodes", map(kafka.nodes(), one -> Map.of("id", one.id(), "state", one.state(), "rack", one.rack().orElse(""))));
+      case "settings": return object("securityProtocol", kafka.client().securityProtocol().name(),
+          "saslMechanism", kafka.client().saslMechanism(), "username", kafka.client().username());
+      case "ping": return receive(send(node));
+      case "send": sent = send(node); break;
+      case "receive": return receive(sent);
+      case "topic": return topic(step);
+      case "deleteTopic": kafka.topic(name).delete(); break;
+      case "produce": return map(kafka.produce(topic, step.get("records").items(Steps::record)), Steps::show);
+      case "produceMany":
+        kafka.produce(topic, Collections.nCopies(step.get("count").asInt(), KafkaRecord.of(new byte[step.get("bytes").asInt()])));
+        break;
+      case "records": return map(kafka.records(topic), Steps::show);
+      case "countRecords":
+        List<KafkaRecord> records = kafka.records(topic);
+        return Map.of("count", records.size(), "bytes", records.stream().mapToInt(record -> record.value().length).sum());
+      case "fail": rule(step, when -> when.fail(step.get("error").text())); break;
+      case "close": rule(step, When::close); break;
+      case "loseResponse": rule(step, When::closeAfterwards); break;
+      case "delay": rule(step, when -> when.delay(millis(step.get("ms")))); break;
+      case "throttle": rule(step, when -> when.throttle(millis(step.get("ms")))); break;
+      case "hold": rule(step, When::hold); break;
+      case "hits": return last.hits();
+      case "release": last.release(); break;
+      case "expect":
+        Expectation expectation = kafka.expect(step.get("that").items(this::subject).toArray(Subject[]::new));
+        if (!step.get("staysMs").isNull()) expectation.stays(millis(step.get("staysMs")));
+        if (step.get("withinMs").isNull()) expectation.now();
+        else expectation.within(millis(step.get("withinMs")));
+        break;
+      case "requests": return map(kafka.requests(filter(step)), one -> Map.of("node", one.node(), "client", one.client(), "state", one.state()));
+      case "call": return kafka.call(step.get("method").text(), step.get("path").text(), step.get("body").value());
+      case "leader": return kafka.leader(topic, partition.id()).id();
+      case "moveLeader": partition.moveLeader(step.get("to").asInt()); break;
+      case "shrinkIsr": partition.shrinkIsr(ids(step.get("to"))); break;
+      case "restoreIsr": partition.restoreIsr(); break;
+      case "kill": node.kill(); break;
+      case "stop": node.stop(); break;
+      case "start": node.start(); break;
+      case "freeze": node.freeze(); break;
+      case "cutOff": node.cutOff(); break;
+      case "reconnect": node.reconnect(); break;
+      case "link":
+        Map<Integer, Node.Link> links = new HashMap<>();
+        step.get("to").fields(Steps::link).forEach((id, link) -> links.put(Integer.valueOf(id), link));
+        node.linkToClients(link(step.get("clients")));
+        node.linkTo(links);
+        break;
+      case "disk":
+        if (!step.get("latencyMs").isNull()) node.diskLatency(millis(step.get("latencyMs")));
+        if (!step.get("full").isNull()) node.diskFull(step.get("full").isTrue());
+        break;
+      case "moveCoordinator": kafka.group(step.get("group").text()).moveCoordinator(step.get("to").asInt()); break;
+      case "expire": return kafka.group(step.get("group").text()).expire();
+      case "fence": kafka.fence(step.get("transactionalId").text()); break;
+      case "advance": return kafka.advance(millis(step.get("ms")));
+      case "holdSessions": kafka.holdSessions(step.get("held").isTrue()); break;
+      case "snapshot": kafka.snapshot(name); break;
+      case "reset":
+        if (step.get("to").isNull()) kafka.reset();
+        else kafka.reset(step.get("to").text());
+        break;
+      case "zookeeperDown": kafka.zookeeperDown(); break;
+      case "zookeeperUp": kafka.zookeeperUp(); break;
+      case "zookeeperExpire": node.expireZookeeperSession(); break;
+      case "attach": kafka = Cluster.attach(started.url()); break;
+      case "detach": kafka.close(); kafka = started; break;
+      case "report": step.get("has").items().forEach(part -> Support.assertHas(part.text(), kafka.report())); break;
+      default: throw new IllegalArgumentException("unknown step " + step);
+    }
+    return null;
+  }
+
+  private Object topic(Json step) {
+    Topic topic = kafka.topic(step.get("name").text());
+    if (!step.get("partitions").isNull()) topic = topic.partitions(step.get("partitions").asInt());
+    if (!step.get("replicas").isNull()) topic = topic.replicas(step.get("replicas").asInt());
+    for (var config : step.get("configs").fields(Json::text).entrySet()) topic = topic.config(config.getKey(), config.getValue());
+    topic.create();
+    return Map.of("configs", topic.configs(), "partitions", map(topic.partitions(), one -> Map.of("partition", one.id())));
+  }
+
+  private void rule(Json step, Function<When, When.Then> action) {
+    When when = kafka.when(step.get("api").text());
+    if (!step.get("client").isNull()) when.client(step.get("client").text());
+    if (!step.get("topic").isNull()) when.topic(step.get("topic").text());
+    if (!step.get("group").isNull()) when.group(step.get("group").text());
+    step.get("node").optionalInt().ifPresent(when::node);
+    step.get("after").optionalInt().ifPresent(when::after);
+    if (step.get("optional").isTrue()) when.optional();
+    last = step.get("times").isNull() ? action.apply(when).always() : action.apply(when).times(step.get("times").asInt());
+  }
+
+  private Subject subject(Json that) {
+    Subject subject = null;
+    for (var field : that.fields(value -> value).entrySet()) {
+      Json value = field.getValue();
+      switch (field.getKey()) {
+        case "topic": subject = Subject.topic(value.text()); break;
+        case "node": subject = Subject.node(value.asInt()); break;
+        case "rule": subject = Subject.rule(last); break;
+        case "requests": subject = Subject.requests(filter(value)); break;
+        case "partition": subject = subject.partition(value.asInt()); break;
+        case "state": subject = subject.state(value.text()); break;
+        case "leader": subject = subject.leader(value.asInt()); break;
+        case "isr": subject = subject.isr(ids(value)); break;
+        case "start": subject = subject.start(value.asLong()); break;
+        case "end": subject = subject.end(value.asLong()); break;
+        case "hits": subject = subject.hits(value.asLong()); break;
+        case "count": subject = subject.count(value.asLong()); break;
+        case "records":
+          subject = value.value() instanceof Map
+              ? subject.records(Subject.between(value.get("atLeast").asLong(), value.get("atMost").asLong())) : subject.records(value.asLong());
+          break;
+        default: throw new IllegalArgumentException("unknown field in " + that);
+      }
+    }
+    return subject;
+  }
+
+  private static RequestFilter filter(Json fields) {
+    RequestFilter filter = RequestFilter.all();
+    if (!fields.get("api").isNull()) filter = filter.api(fields.get("api").text());
+    if (!fields.get("client").isNull()) filter = filter.client(fields.get("client").text());
+    return fields.get("error").isNull() ? filter : filter.error(fields.get("error").text());
+  }
+
+  private static KafkaRecord record(Json fields) {
+    String base64 = fields.get("valueBase64").text();
+    KafkaRecord record = base64 == null ? KafkaRecord.of(fields.get("value").text()) : KafkaRecord.of(Base64.getDecoder().decode(base64));
+    for (Json header : fields.get("headers").items()) record = record.withHeader(header.get("key").text(), header.get("value").text());
+    return record.withKey(fields.get("key").text());
+  }
+
+  private static Object show(KafkaRecord record) {
+    return object("partition", record.partition(), "offset", record.offset(), "key", record.keyText(), "value", record.valueText(),
+        "valueBase64", record.value() == null ? null : Base64.getEncoder().encodeToString(record.value()),
+        "headers", map(record.headers(), header -> object("key", header.key(), "value", header.valueText())));
+  }
+
+  /** Returns null if the node takes no request. */
+  private Socket send(Node node) throws IOException {
+    URI address = URI.create("//" + kafka.bootstrap().split(",")[node.id() - 1]);
+    Socket socket = new Socket();
+    try {
+      socket.connect(new InetSocketAddress(address.getHost(), address.getPort()));
+      socket.setSoTimeout(60_000);
+      socket.getOutputStream().write(new byte[] {0, 0, 0, 14, 0, 18, 0, 0, 0, 0, 0, 1, 0, 4, 'p', 'i', 'n', 'g'});
+      return socket;
+    } catch (IOException e) {
+      socket.close();
+      return null;
+    }
+  }
+
+  private static Object receive(Socket socket) throws IOException {
+    if (socket == null) return "closed";
+    try (DataInputStream in = new DataInputStream(socket.getInputStream())) {
+      in.readLong();
+      return in.readShort();
+    } catch (SocketTimeoutException e) {
+      throw e;
+    } catch (IOException e) {
+      return "closed";
+    }
+  }
+
+  private static Map<Object, Object> object(Object... pairs) {
+    Map<Object, Object> fields = new HashMap<>();
+    for (int i = 0; i < pairs.length; i += 2) fields.put(pairs[i], pairs[i + 1]);
+    return fields;
+  }
+
+  private static <T> List<Object> map(List<T> items, Function<T, Object> show) { return items.stream().map(show).collect(Collectors.toList()); }
+  private static Duration millis(Json count) { return Duration.ofMillis(count.asLong()); }
+  private static Integer[] ids(Json list) { return list.items(Json::asInt).toArray(Integer[]::new); }
+  private static Node.Link link(Json state) { return Node.Link.valueOf(state.text().toUpperCase(Locale.ROOT)); }
+}
