@@ -547,6 +547,7 @@ impl<S: MetadataStore> Controller<S> {
     /// Does all work that is due.
     pub(crate) fn on_timer(&mut self) -> Result<(), String> {
         self.release_held();
+        self.excuse_the_connected();
         self.look_at_the_silent();
         let now_ms = self.now_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());

@@ -107,6 +107,13 @@ impl Liveness {
         self.contacts.values_mut().for_each(|contact| contact.last_contact_ms += ms);
     }
 
+    /// Begins the sessions of the brokers that `is_alive` selects anew.
+    pub fn renew(&mut self, now_ms: i64, is_alive: impl Fn(i32) -> bool) {
+        for (_, contact) in self.contacts.iter_mut().filter(|(id, _)| is_alive(**id)) {
+            (contact.last_contact_ms, contact.suspected_at) = (now_ms, None);
+        }
+    }
+
     /// Forgets the brokers that are no longer registered.
     pub fn retain(&mut self, image: &MetadataImage) {
         self.contacts.retain(|id, _| image.cluster.brokers.contains_key(id));

@@ -28,8 +28,9 @@ impl Browser {
     /// Opens a page in a window of this size.
     pub fn open(url: &str, (width, height): (u32, u32)) -> Browser {
         Need::Chromium.require();
+        // With port 0 it takes one that is free for IPv6, and ends if a connection has that one for IPv4.
         let mut driver = dying_with_the_test("chromedriver")
-            .arg("--port=0")
+            .arg(format!("--port={}", crate::ports::free_port()))
             .stdout(Stdio::piped())
             .spawn()
             .expect("chromedriver starts; `cargo xtask test` installs it");

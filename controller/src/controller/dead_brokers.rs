@@ -1,11 +1,27 @@
 //! Chooses the brokers that the loop looks at, and acts on the results ([`crate::closer_look`]).
 
+use net::process::Process;
+
 use super::Controller;
 use crate::closer_look::{Look, Seen};
 use crate::event::{Event, Request};
 use crate::store::MetadataStore;
 
+/// Whether this is a steered cluster without a fault. A silent broker then only waits for a processor.
+fn is_undisturbed() -> bool {
+    Process::current().is_some_and(|own| !own.place().network.has_faults())
+}
+
 impl<S: MetadataStore> Controller<S> {
+    /// In a steered cluster without a fault, a connection counts as a heartbeat.
+    pub(super) fn excuse_the_connected(&mut self) {
+        let now_ms = self.now_ms();
+        let (own, connections) = (self.setup.rules.node_id, &self.setup.brokers);
+        if let Some(active) = self.active.as_mut().filter(|_| is_undisturbed()) {
+            active.liveness.renew(now_ms, |id| id == own || connections.has(id));
+        }
+    }
+
     /// Looks at the unfenced brokers that `is_meant` selects and that have no connection to this controller. This
     /// node's own broker is left out: it lives as long as the controller.
     pub(super) fn look_closer(&mut self, is_meant: impl Fn(i32) -> bool) {
@@ -45,6 +61,7 @@ impl<S: MetadataStore> Controller<S> {
         match seen {
             Seen::There if is_void => self.look_closer(|id| id == broker),
             Seen::There => {}
+            Seen::Silent if is_undisturbed() => {}
             Seen::Gone => return self.suspect(broker, epoch),
             Seen::Silent => {
                 let Some(active) = &self.active else { return Ok(()) };

@@ -1,5 +1,6 @@
 //! The start of a cluster: ready means ready, throw-away data is not synced, and no cluster outlives its parent.
 
+use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
@@ -95,26 +96,26 @@ fn clusters_are_ready_and_end_with_their_parent(mode: &[&str]) {
     let mut parent = Owned(dying_with_the_test("sleep").arg("600").stdout(Stdio::piped()).spawn().unwrap());
     let input = std::os::fd::OwnedFd::from(parent.0.stdout.take().unwrap());
     let temporary = tempfile::tempdir().unwrap();
-    let start = |_| {
+    let logs = tempfile::tempdir().unwrap();
+    let log = |number: usize| logs.path().join(number.to_string());
+    let start = |number| {
         let mut dev = Command::new(setup::minikafka());
         dev.args(["dev", "--brokers", "3", "--port", "0", "--host", "127.0.0.1"]).args(mode);
         dev.args(["--ready-json", "--until-stdin-closes"]).env("TMPDIR", temporary.path());
-        Owned(
-            dev.stdin(input.try_clone().unwrap())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::null())
-                .spawn()
-                .unwrap(),
-        )
+        dev.stdin(input.try_clone().unwrap()).stdout(Stdio::piped());
+        Owned(dev.stderr(File::create(log(number)).unwrap()).spawn().unwrap())
     };
     let mut clusters: Vec<Owned> = (0..count).map(start).collect();
     std::thread::scope(|scope| {
-        for cluster in &mut clusters {
+        let users = clusters.iter_mut().map(|cluster| {
             scope.spawn(|| {
                 let line = BufReader::new(cluster.0.stdout.take().unwrap()).lines().next().unwrap().unwrap();
                 let ready: Value = serde_json::from_str(&line).unwrap();
                 use_at_once(&ready["bootstrap"].as_str().unwrap().split(',').collect::<Vec<_>>());
-            });
+            })
+        });
+        for (number, user) in users.collect::<Vec<_>>().into_iter().enumerate() {
+            assert!(user.join().is_ok(), "{}", std::fs::read_to_string(log(number)).unwrap());
         }
     });
     drop(parent);

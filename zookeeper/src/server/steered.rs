@@ -30,6 +30,13 @@ impl Server {
         }
     }
 
+    /// Keeps the sessions of nodes whose cluster has no fault. A silent one only waits for a processor.
+    pub(super) fn excuse_the_undisturbed(&mut self, now: Now) {
+        for (session, _) in self.owners.iter().filter(|(_, owner)| !owner.network.has_faults()) {
+            self.deadlines.heard_of(*session, now.steady);
+        }
+    }
+
     /// Closes all connections. Their sessions stay.
     pub(crate) fn close_all(&mut self, out: &mut Output) {
         for id in self.connections.keys().copied().collect::<Vec<_>>() {
