@@ -52,6 +52,8 @@ def test_records_are_complete_or_an_error(kafka):
     kafka.produce("orders", NewRecord(b"", b"\xff", {"empty": "", "none": None}))
     [record] = kafka.records("orders")
     assert (record.value, record.key, record.headers) == (b"", b"\xff", [("empty", b""), ("none", None)])
+    with pytest.raises(TypeError, match="not list"):
+        kafka.produce("orders", ["7", "8"])
     with pytest.raises(ApiError) as refused:
         kafka.produce("orders", "x" * 20_000_000)
     assert refused.value.status == 413
@@ -100,6 +102,15 @@ def test_a_block_that_fails_prints_the_report_and_keeps_its_error(capsys):
     assert "hits=0" in printed
     assert "Last lines of the log" in printed
     assert not any(text in printed for text in ("\x1b", "\x9b", "\nforged"))
+
+
+def test_a_program_that_has_died_fails_the_test(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    kafka = Cluster(brokers=1).start()
+    kafka._program._process.kill()
+    kafka._program._process.wait()
+    with pytest.raises(Error, match="ended during the test, with status -9"):
+        kafka.close()
 
 
 @pytest.mark.parametrize("within", ["1h 30m", "90min", 5400])

@@ -81,6 +81,20 @@ def test_a_shared_cluster_goes_back_to_what_the_wider_fixtures_made(pytester):
     result.stdout.fnmatch_lines(["This test shares kafka_session*", "*_ test_first _*", "*never fired*"])
 
 
+def test_a_test_of_only_the_shared_cluster_answers_for_its_own_rules(pytester):
+    pytester.makepyfile("""
+        import pytest
+        @pytest.fixture(scope="session")
+        def kafka_session_options(): return {"brokers": 1}
+        def test_unfired(kafka_session): kafka_session.hold("Produce")
+        def test_next(kafka_session, kafka): pass
+        def test_failed(kafka_session): kafka_session.hold("Fetch"); assert 1 == 2
+    """)
+    result = pytester.runpytest()
+    result.assert_outcomes(failed=2, passed=1)
+    result.stdout.fnmatch_lines(["*_ test_unfired _*", "*never fired*", "*_ test_failed _*", "*- minikafka -*"])
+
+
 @pytest.mark.kafka(brokers=1)
 def test_with_a_url_the_fixture_attaches_and_resets(kafka, pytester, monkeypatch):
     kafka.topic("old")

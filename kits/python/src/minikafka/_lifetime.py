@@ -77,7 +77,7 @@ class Lifetime:
             if self._connected and self._owner == os.getpid():
                 afterwards.callback(self._end)
                 if check:
-                    self._check_rules(with_report=True)
+                    self._check(with_report=True)
 
     @with_aio
     def report(self) -> str:
@@ -90,7 +90,9 @@ class Lifetime:
             raise Error("The cluster does not run. Use it in a `with` block, or call start().")
         return self._connected
 
-    def _check_rules(self, with_report: bool = False) -> None:
+    def _check(self, with_report: bool = False) -> None:
+        if self._program:
+            self._program.check_alive()
         needed = [rule for rule in self._rules if not rule.optional]
         refresh(self._http, needed)
         lines = [printable(f"{rule!r} never fired.") for rule in needed if not rule._view["hits"]]

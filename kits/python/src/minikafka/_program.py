@@ -142,6 +142,11 @@ class Program:
         tail = os.pread(self._log.fileno(), 16384, max(0, size - 16384))
         return [line.decode(errors="replace") for line in tail.splitlines()[-20:]]
 
+    def check_alive(self) -> None:
+        if (status := self._process.poll()) is not None:
+            log = "\n".join(map(printable, self.log()))
+            raise Error(f"minikafka has ended during the test, with status {status}. Its last lines:\n{log}")
+
     def close_input(self) -> None:
         assert self._process.stdin
         self._process.stdin.close()

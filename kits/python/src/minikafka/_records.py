@@ -50,6 +50,8 @@ class Record(Place):
 def encode(record: NewRecord | str | bytes) -> dict[str, Any]:
     if isinstance(record, (str, bytes)):
         record = NewRecord(record)
+    if not isinstance(record, NewRecord):
+        raise TypeError(f"Each record is one argument, of type str, bytes or NewRecord, not {type(record).__name__}")
     headers = record.headers.items() if isinstance(record.headers, Mapping) else record.headers
     return {
         **_field("key", record.key),

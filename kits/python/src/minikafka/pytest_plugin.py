@@ -89,16 +89,21 @@ def _start(options: Options) -> Cluster:
 def pytest_runtest_call(item: pytest.Item) -> None:
     """Runs after the test's body, and only if that has passed. In a teardown, the test would count as passed."""
     if cluster := _running(item):
-        cluster._check_rules()
+        cluster._check()
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
-    if report.failed and (cluster := _running(item)):
-        report.sections.append(("minikafka", cluster.report()))
+    if cluster := _running(item):
+        if report.failed:
+            report.sections.append(("minikafka", cluster.report()))
+        if report.when == "call" or not report.passed:
+            # The rules of a shared cluster may stay, but must not fail the next test.
+            for rule in cluster._rules:
+                rule.optional = True
 
 
 def _running(item: pytest.Item) -> Cluster | None:
-    cluster = item.stash.get(_CLUSTER, None)
-    return cluster if cluster and cluster._connected else None
+    cluster = item.stash.get(_CLUSTER, None) or (getattr(item, "funcargs", None) or {}).get("kafka_session")
+    return cluster if isinstance(cluster, Cluster) and cluster._connected else None
