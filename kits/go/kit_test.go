@@ -37,7 +37,7 @@ func TestAWrongProgramGivesOneMessage(t *testing.T) {
 
 func TestASnapshotFileStartsAnotherCluster(t *testing.T) {
 	t.Parallel()
-	first, file := minikafka.Start(t, minikafka.Brokers(1), minikafka.APIs("3.9")), filepath.Join(t.TempDir(), "warm.tar")
+	first, file := minikafka.Start(t, minikafka.Brokers(2), minikafka.APIs("3.9"), minikafka.Brokers(1)), filepath.Join(t.TempDir(), "warm.tar")
 	first.Topic("orders", minikafka.TopicSpec{Partitions: 2})
 	at, headers := time.UnixMilli(time.Now().UnixMilli()-5000), []minikafka.Header{{Key: "null"}, {Key: "raw", Value: []byte{255}}}
 	first.ProduceRecords("orders", minikafka.NewRecord{Key: []byte{255}, Value: []byte{}, Headers: headers, Partition: minikafka.Ptr(1), Timestamp: at})

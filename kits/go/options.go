@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// An Option changes the cluster that [Start] or [Launch] starts.
+// An Option changes the cluster that [Start] or [Launch] starts. Of two that set the same thing, the later one wins.
 type Option struct{ flag, value string }
 
 // Brokers sets the number of brokers. The default is 3, or that of the snapshot.
@@ -41,7 +41,10 @@ func arguments(options []Option) []string {
 	if !slices.ContainsFunc(options, func(o Option) bool { return o.flag == "--brokers" || o.flag == "--from" }) {
 		args = append(args, "--brokers=3")
 	}
-	for _, o := range options {
+	for i, o := range options {
+		if o.flag != "--override" && slices.ContainsFunc(options[i+1:], func(later Option) bool { return later.flag == o.flag }) {
+			continue
+		}
 		if o == ZooKeeper() {
 			args = append(args, o.flag)
 		} else {

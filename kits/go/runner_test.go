@@ -44,6 +44,8 @@ func TestChild(t *testing.T) {
 		kafka.Expect(minikafka.Node(1).State("killed"))
 	case "skip":
 		t.Skip()
+	case "panic":
+		panic("a bug")
 	case "timeout":
 		// So does the timer of go test -timeout, but perhaps before the cluster has started.
 		go panic("test timed out")
@@ -66,6 +68,7 @@ func TestWhatGoTestPrints(t *testing.T) {
 	}{
 		{"failure", "", []string{"FAIL", "runner_test.go", "not met", `"hold":true`, "Node 1 is running", `ApiVersions v0 of red\x1b[31m`, "INFO"}, []string{"never fired", "\x1b", "expect.go", "start.go"}},
 		{"unfired", "", []string{"FAIL", "rule r1 never fired", "events:"}, nil},
+		{"panic", "", []string{"FAIL", "events:", "a bug"}, []string{"never fired"}},
 		{"skip", "", []string{"PASS"}, []string{"events:"}},
 		{"options", shared, []string{"FAIL", "options have no effect"}, nil},
 		{"twice", shared, []string{"FAIL", "another test has the cluster"}, nil},

@@ -19,6 +19,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"testing"
@@ -95,12 +96,14 @@ func bind(t testing.TB, h *Handle, err error) *Cluster {
 	c.must(err)
 	t.Cleanup(func() {
 		t.Helper()
-		if !t.Failed() && !t.Skipped() {
+		// A test that panics is marked as failed only after its cleanups.
+		panics := strings.Contains(string(debug.Stack()), "\npanic(")
+		if !panics && !t.Failed() && !t.Skipped() {
 			if err := h.checkRules(); err != nil {
 				t.Error(err)
 			}
 		}
-		if t.Failed() {
+		if panics || t.Failed() {
 			t.Log(h.Report())
 		}
 		h.closed.Do(func() { err = h.end() })
