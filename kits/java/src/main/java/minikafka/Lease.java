@@ -10,6 +10,8 @@ import java.util.function.Supplier;
 final class Lease {
   /** Tests on the cluster of MINIKAFKA_URL take turns, since each resets it. */
   static final Semaphore SHARED_TURN = new Semaphore(1, true);
+  /** Stops the listeners of the application that had the last turn there. */
+  private static Runnable lastUser;
   final Cluster cluster;
   final Runnable end;
 
@@ -19,6 +21,12 @@ final class Lease {
   }
 
   static boolean isShared() { return Program.setting("url").isPresent(); }
+
+  /** A cached Spring context keeps running, and would take the records of other tests. The caller has the shared turn. */
+  static void handOver(Runnable nextUser) {
+    if (lastUser != null && lastUser != nextUser) lastUser.run();
+    lastUser = nextUser;
+  }
 
   /** Takes the turn, and keeps it until the lease ends, or gives it back if none comes about. */
   static Lease inTurn(Semaphore turn, Supplier<Lease> begin) {
@@ -49,6 +57,7 @@ final class Lease {
     List<String> given = builder(options, Map.of()).arguments();
     if (!given.isEmpty()) throw new MiniKafkaException("MINIKAFKA_URL is set, so the options of @MiniKafka would have no effect. Unset it, or remove them");
     return inTurn(SHARED_TURN, () -> {
+      handOver(null);
       Cluster cluster = Cluster.attach(Program.setting("url").orElseThrow());
       cluster.reset();
       return owning(cluster);

@@ -3,6 +3,7 @@ package minikafka;
 import java.lang.reflect.Method;
 import java.util.Arrays;
 import java.util.Map;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeTestExecutionCallback;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -23,7 +24,8 @@ final class MiniKafkaExtension implements ParameterResolver, InvocationIntercept
   private static final ExtensionContext.Namespace NAMESPACE = ExtensionContext.Namespace.create(MiniKafkaExtension.class);
 
   @Override public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
-    return parameter.getParameter().getType() == Cluster.class && Arrays.stream(parameter.getParameter().getAnnotations())
+    return parameter.getParameter().getType() == Cluster.class
+        && Stream.of(parameter.getParameter().getAnnotations(), parameter.getDeclaringExecutable().getAnnotations()).flatMap(Arrays::stream)
         .noneMatch(annotation -> annotation.annotationType().getSimpleName().equals("Autowired"));
   }
 

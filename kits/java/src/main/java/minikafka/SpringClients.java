@@ -22,6 +22,7 @@ final class SpringClients {
   private static final Duration LAG_PATIENCE = Duration.ofSeconds(10);
   private final ApplicationContext context;
   private final Cluster cluster;
+  private List<MessageListenerContainer> stopped = List.of();
 
   SpringClients(ApplicationContext context, Cluster cluster) {
     this.context = context;
@@ -48,8 +49,16 @@ final class SpringClients {
     }
   }
 
+  /** The next {@link #awaitListeners} starts them again. */
+  void stopListeners() {
+    stopped = Stream.concat(stopped.stream(), declared().filter(MessageListenerContainer::isRunning)).collect(Collectors.toList());
+    stopped.forEach(MessageListenerContainer::stop);
+  }
+
   /** Waits until each listener fetches. One that begins at the latest offset would miss a record that is written earlier. */
   void awaitListeners() {
+    stopped.forEach(MessageListenerContainer::start);
+    stopped = List.of();
     List<MessageListenerContainer> containers = containers();
     for (MessageListenerContainer container : containers) {
       if (isMember(container)) {
@@ -85,11 +94,15 @@ final class SpringClients {
     cluster.expect(Subject.requests(fetches).count(Subject.atLeast(1))).within(PATIENCE);
   }
 
-  /** Those that run, with one consumer each. */
-  private List<MessageListenerContainer> containers() {
+  private Stream<MessageListenerContainer> declared() {
     Set<MessageListenerContainer> all = new HashSet<>(context.getBeansOfType(MessageListenerContainer.class).values());
     context.getBeansOfType(KafkaListenerEndpointRegistry.class).values().forEach(registry -> all.addAll(registry.getListenerContainers()));
-    return all.stream().<MessageListenerContainer>flatMap(one -> one instanceof ConcurrentMessageListenerContainer
+    return all.stream();
+  }
+
+  /** Those that run, with one consumer each. */
+  private List<MessageListenerContainer> containers() {
+    return declared().<MessageListenerContainer>flatMap(one -> one instanceof ConcurrentMessageListenerContainer
         ? ((ConcurrentMessageListenerContainer<?, ?>) one).getContainers().stream() : Stream.of(one))
         .filter(MessageListenerContainer::isRunning).distinct().collect(Collectors.toList());
   }

@@ -26,6 +26,8 @@ final class SpringCluster {
   private static final int RESETS_MAX = 3;
   private final Cluster cluster;
   private final Semaphore turn = Lease.isShared() ? Lease.SHARED_TURN : new Semaphore(1, true);
+  private final Runnable stopListeners = this::stopListeners;
+  private SpringClients clients;
   private String snapshot;
   private boolean isLeased;
   private boolean isContextClosed;
@@ -69,8 +71,10 @@ final class SpringCluster {
   }
 
   private synchronized Lease begin(ApplicationContext context) {
-    SpringClients clients = ClassUtils.isPresent("org.springframework.kafka.core.KafkaTemplate", SpringCluster.class.getClassLoader())
-        ? new SpringClients(context, cluster) : null;
+    if (clients == null && ClassUtils.isPresent("org.springframework.kafka.core.KafkaTemplate", SpringCluster.class.getClassLoader())) {
+      clients = new SpringClients(context, cluster);
+    }
+    if (turn == Lease.SHARED_TURN) Lease.handOver(stopListeners);
     if (snapshot == null) {
       if (clients != null) clients.awaitIdle();
       String name = "spring-" + UUID.randomUUID();
@@ -88,6 +92,10 @@ final class SpringCluster {
     }
     isLeased = true;
     return new Lease(cluster, this::testEnded);
+  }
+
+  private synchronized void stopListeners() {
+    if (clients != null && !isContextClosed) clients.stopListeners();
   }
 
   /** With DirtiesContext, the context may close before the test's checks and report. The later of the two ends the cluster. */

@@ -68,12 +68,35 @@ class SpringTest {
 
   @SpringBootTest(classes = Application.class, properties = {"spring.config.name=none", "spring.main.banner-mode=off"})
   @MiniKafka
-  static class Second extends Tests {}
+  static class Second extends Tests {
+    @Autowired Second(Cluster kafka) {}
+  }
 
   @Test void classesShareAnApplicationAndTakeTurns() {
     Tests.SEEN.clear();
     new Support.Run(true, First.class, Second.class).assertPassed(4);
     assertEquals(1, Tests.SEEN.size());
+  }
+
+  @MiniKafka
+  @SpringBootTest(classes = Application.class, properties = {"spring.config.name=kept", "spring.main.banner-mode=off"})
+  static class Kept extends Tests {}
+
+  @SpringBootTest(classes = Application.class, properties = {"spring.config.name=other", "spring.main.banner-mode=off"})
+  @DirtiesContext
+  static class Other extends Kept {
+    @BeforeEach void isAlone(Cluster kafka) { kafka.expect(Subject.group("app").members(2)).now(); }
+  }
+
+  @DirtiesContext
+  static class KeptAgain extends Kept {}
+
+  @Test void withAUrlOnlyOneApplicationListens() {
+    try (Cluster shared = Cluster.builder().start()) {
+      for (Class<?> tests : List.of(Kept.class, Other.class, KeptAgain.class)) {
+        Support.withProperty("minikafka.url", shared.url(), () -> new Support.Run(false, tests)).assertPassed(2);
+      }
+    }
   }
 
   @MiniKafka(securityProtocol = SecurityProtocol.SASL_SSL)
