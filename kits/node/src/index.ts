@@ -24,8 +24,11 @@ const isTest = (it: object): it is TestContext => 'after' in it || 'onTestFinish
  */
 export function start(t: TestContext, options?: Options): Promise<Cluster>
 /** Starts a cluster that ends with `stop()` or `await using`, and at the latest with this process. */
-export function start(options?: Options): Promise<Cluster>
-export async function start(first: TestContext | Options = {}, options: Options = {}): Promise<Cluster> {
+export function start(...options: [] | [options: Options]): Promise<Cluster>
+export async function start(...args: [(TestContext | Options)?, Options?]): Promise<Cluster> {
+  // Without its test, a cluster would check no rule.
+  if (args.length > 0 && !args[0]) throw new TypeError(`start() got ${args[0]} for a test or options. vitest's test.each gives no context: use test.for, or withCluster()`)
+  const [first = {}, options = {}] = args
   if (typeof first === 'function' && !isTest(first)) throw new TypeError('start() takes the context of node:test or vitest. In jest, use withCluster()')
   if (!isTest(first)) return open({ ...first, ...options })
   // The hook is set before the wait, so that a test that times out during the start still ends its cluster.
@@ -38,24 +41,33 @@ export async function start(first: TestContext | Options = {}, options: Options 
       return state === 'skip' ? finish(true, () => undefined) : finish(state === 'fail')
     }, 180_000)
   } else {
-    afterAllHooks(first, () => finish(first.passed === undefined ? undefined : !first.passed, (text) => text.split('\n').forEach((line) => first.diagnostic(line))))
+    const print = (text: string): void => text.split('\n').forEach((line) => first.diagnostic(line))
+    afterAllHooks(first, (threw) => finish(threw ?? (first.passed === undefined ? undefined : !first.passed), print))
   }
   return opened
 }
 
 /**
  * node:test runs hooks in the order of their registration, and none after one that throws. An application must stop while its cluster
- * still runs, and also if a rule fails the test. So each later `t.after` moves this hook behind itself.
+ * still runs, and also if a rule fails the test. So each later `t.after` moves this hook behind itself, and calls it if it throws.
  */
-function afterAllHooks(t: NodeTestContext, hook: () => Promise<void>): void {
+function afterAllHooks(t: NodeTestContext, hook: (threw?: true) => Promise<void>): void {
   const after = t.after.bind(t)
   let newest = 0
   const append = (): void => {
     const mine = ++newest
     after(() => (mine === newest ? hook() : undefined))
   }
-  t.after = (...args) => {
-    after(...args)
+  t.after = (theirs, options) => {
+    // A hook with two parameters ends by a callback.
+    after(theirs.length > 1 ? theirs : async function (this: unknown, ...args) {
+      try {
+        await theirs.apply(this, args)
+      } catch (error) {
+        await hook(true)
+        throw error
+      }
+    }, options)
     append()
   }
   append()

@@ -88,7 +88,8 @@ export class Program {
       return ready
     }
     const exit = await this.stop()
-    if (exit instanceof Error) throw this.#cannotRun(exit)
+    // In jest, the errors of Node are no instances of Error.
+    if (typeof exit === 'object') throw this.#cannotRun(exit)
     if (ready) checkVersion(this.#path, ready, ADVICE)
     const log = this.log().map(printable).join('\n')
     const unknown = /(?:unexpected argument|unrecognized subcommand) '(.*?)'/.exec(log)

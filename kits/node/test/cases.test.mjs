@@ -97,7 +97,7 @@ const says = (part) => (error) => error.message.includes(part)
 for (const it of JSON.parse(readFileSync(new URL('../../cases.json', import.meta.url), 'utf8'))) {
   test(it.name, { timeout: 180_000 }, async (t) => {
     if (it.startFails) return assert.rejects(start(t, it.options), says(it.startFails))
-    const kafka = await (it.endFails ? start(it.options) : start(t, it.options))
+    const kafka = await (it.endFails ? start({ ...it.options }) : start(t, it.options))
     const run = steps(kafka)
     for (const step of it.steps) await run(step)
     if (!it.endFails) return

@@ -151,6 +151,7 @@ test('a saved snapshot starts a cluster, and records are whole or an error', asy
 })
 
 test('what is misspelt is refused', async (t) => {
+  await assert.rejects(start(undefined), /test\.each gives no context/)
   await assert.rejects(start(t, { broker: 1 }), /no option broker/)
   const kafka = await start(t, { brokers: 1 })
   await assert.rejects(kafka.hold('Produce', { topik: 'orders' }), { status: 400 })

@@ -30,6 +30,7 @@ for (const runner of (process.env.KIT_RUNNERS ?? 'node').split(' ')) {
     has(/Topic broken-topic was created/)
     has(/never fired.*broken-topic/, false)
     has(/Topic quiet-topic was created/, false)
+    if (runner === 'node') has(/Topic hook-topic was created/)
     // Before 20.12, node:test does not tell a hook that its test has failed.
     if (runner === 'node' && 'passed' in t) has(/Topic late-topic was created/)
     assert.deepEqual(readdirSync(TMPDIR).filter((name) => name.startsWith('minikafka')), [])

@@ -16,6 +16,11 @@ test('passes: a later hook still has the cluster', async (t) => {
   t.after(() => kafka.expect({ node: 1, state: 'running' }))
 })
 
+test('fails: a hook throws', async (t) => {
+  await (await start(t, { brokers: 1 })).topic('hook-topic')
+  t.after(() => { throw new Error('in a hook') })
+})
+
 // The limit is on the inner test, so that a slow start does not count.
 test('fails: a timeout', async (t) => {
   const kafka = await start(t, { brokers: 1 })
