@@ -30,7 +30,7 @@ type Rule struct {
 	id, text string
 	optional bool
 	hits     int
-	gone     bool // its id may be another rule's by now, since a reset starts the ids anew
+	gone     bool // the cluster has deleted it
 }
 
 // ID is the rule's name in the journal.
@@ -92,9 +92,6 @@ func (c *Cluster) addRule(when When, then object) *Rule {
 	defer c.rules.Unlock()
 	var made struct{ ID string }
 	c.must(c.call("POST", "rules", body, &made))
-	for _, old := range c.rules.all {
-		old.gone = old.gone || old.id == made.ID
-	}
 	text, _ := json.Marshal(object{"when": when, "then": then})
 	rule := &Rule{id: made.ID, text: escaped(string(text)), optional: when.Optional}
 	c.rules.all = append(c.rules.all, rule)

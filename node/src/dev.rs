@@ -257,6 +257,16 @@ fn setup(
     }
     let id_of = |id: u32| if first.brokers == 1 { config.node_id } else { id.cast_signed() };
     let is_plain = config.broker_listeners().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
+    let is_throw_away = !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty);
+    // Several such brokers would never be ready. Data from before may have ACLs for them.
+    if is_plain
+        && first.brokers > 1
+        && is_throw_away
+        && plan.from.is_none()
+        && security::lets_nobody_in(&plan.given)
+    {
+        return Err(StartError::Unsupported(format!("authorizer.class.name: {}", security::NOBODY)));
+    }
     let setup = Setup {
         nodes: (1..=first.brokers).map(|id| (id_of(id), place.of_node(id))).collect(),
         host: first.host.clone(),
@@ -269,7 +279,7 @@ fn setup(
         }),
         controllers: plan.controllers as usize,
         has_zookeeper: plan.zookeeper.is_some(),
-        is_throw_away: !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty),
+        is_throw_away,
     };
     Ok((setup, config))
 }

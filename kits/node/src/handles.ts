@@ -8,7 +8,7 @@ export interface RuleView { id: string; when: object; then: object; hits: number
 export class Rule {
   readonly #http: Http
   #view: RuleView
-  /** @internal Ids begin anew after a reset, so the cluster is never asked about a rule that has gone. */
+  /** @internal The cluster has forgotten a rule that has gone, so it is never asked about one. */
   gone = false
 
   /** @internal */

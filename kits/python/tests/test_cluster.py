@@ -85,7 +85,7 @@ def test_an_attached_handle_deletes_only_its_own_rules(kafka):
         stale = other.hold("Fetch", optional=True)
         kafka.reset()
         kept = kafka.hold("Produce", optional=True)
-        assert kept.id == stale.id
+        assert kept.id != stale.id
         other.hold("Metadata", optional=True, serve_abandoned=True)
     assert [rule["when"] for rule in kafka.call("GET", "/v1/rules")["rules"]] == [{"api": "Produce"}]
 

@@ -1,4 +1,4 @@
-//! The rules that a test has added. The cluster forgets a deleted rule, and after a reset gives its id to another.
+//! The rules that a test has added. The cluster forgets a deleted rule.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -58,9 +58,7 @@ impl Ledger {
         let Some(last) = self.entries().iter().rposition(|entry| !entry.is_deleted) else { return Ok(()) };
         let views: Vec<Value> = self.api.field(self.api.get("rules").await?, "rules")?;
         for entry in self.entries()[..=last].iter_mut().filter(|entry| !entry.is_deleted) {
-            let is_same =
-                |view: &&Value| ["id", "when", "then"].iter().all(|key| view[key] == entry.view[key]);
-            match views.iter().find(is_same) {
+            match views.iter().find(|view| view["id"] == entry.view["id"]) {
                 Some(view) => entry.view = view.clone(),
                 None => entry.is_deleted = true,
             }

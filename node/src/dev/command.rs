@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 use std::process::ExitCode;
 
+use metadata::config::listeners::SecurityProtocol;
 use serde_json::json;
 use steering::Steer;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +25,12 @@ pub(crate) fn run(options: &DevOptions) -> ExitCode {
 }
 
 fn dev(options: &DevOptions) -> Result<(), StartError> {
+    let is_steered = matches!(options.steer, Some(SteerOption::Loopback | SteerOption::All));
+    let has_secrets = options.security_protocol != SecurityProtocol::Plaintext;
+    if has_secrets && !options.ready_json && !is_steered {
+        let why = "--security-protocol: nothing would tell clients the new secrets. Add --ready-json or --steer loopback";
+        return Err(StartError::Unsupported(why.to_owned()));
+    }
     let mut cluster = DevCluster::new(plan(options)?)?;
     if !cluster.has_broker && !options.ready_json && !options.until_stdin_closes {
         // It has no port for steering, so it runs as under `start`.
@@ -37,7 +44,7 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     }
     let served = async {
         cluster.start().await?;
-        announce(&cluster, options.ready_json);
+        announce(&cluster, options.ready_json, is_steered || !has_secrets);
         Err::<(), _>(cluster.steering().failed().await)
     };
     let is_signalled = cluster.block_on(async {
@@ -80,7 +87,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
     })
 }
 
-fn announce(cluster: &DevCluster, as_json: bool) {
+fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
     let view = cluster.steering().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
     if as_json {
@@ -95,7 +102,9 @@ fn announce(cluster: &DevCluster, as_json: bool) {
         tracing::info!(target: "minikafka", "{notice}");
     }
     node::tell_addresses(&view.bootstrap);
-    tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
+    if has_page {
+        tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
+    }
     // A test sends its first request at once, and would wait for the code to be loaded again.
     if !as_json {
         machine::unload_code();

@@ -19,6 +19,10 @@ const ADMIN: &str = "admin";
 /// The keys that would undo the option, besides those that it sets.
 const DECIDED: [&str; 2] = ["listeners", "security.inter.broker.protocol"];
 
+/// What to say if [`lets_nobody_in`].
+pub(super) const NOBODY: &str = "without SASL the brokers are User:ANONYMOUS, and the authorizer would deny them. \
+    Use --security-protocol SASL_SSL or SASL_PLAINTEXT, or set super.users";
+
 /// Adds the keys for `protocol` to those of the user. `host` is where the cluster listens. The text says why that cannot be.
 pub(super) fn protect(
     protocol: SecurityProtocol,
@@ -30,6 +34,14 @@ pub(super) fn protect(
     }
     if let Some(key) = DECIDED.iter().find(|key| given.contains_key(**key)) {
         return Err(format!("{key} is set too. Remove one of them"));
+    }
+    let asks_for_certificates =
+        |(key, value): &(&String, &String)| key.ends_with("ssl.client.auth") && value.trim() == "required";
+    if let Some((key, _)) = given.iter().find(asks_for_certificates) {
+        return Err(format!("{key} is required, but no certificate is made for clients. Use SASL_SSL"));
+    }
+    if protocol == SecurityProtocol::Ssl && lets_nobody_in(given) {
+        return Err(NOBODY.to_owned());
     }
     let mut access = Access::default();
     // The listener keeps its name, so that snapshots and data directories fit a cluster with any protocol.
@@ -78,6 +90,12 @@ pub(super) fn protect(
         }
     }
     Ok(access)
+}
+
+/// Whether an authorizer would deny everything to those without a login, as long as there is no ACL.
+pub(super) fn lets_nobody_in(given: &BTreeMap<String, String>) -> bool {
+    let has = |key: &str| given.get(key).is_some_and(|value| !["", "false"].contains(&value.trim()));
+    has("authorizer.class.name") && !has("super.users") && !has("allow.everyone.if.no.acl.found")
 }
 
 /// A new authority, the certificate that it gives the brokers, and their key, as PEM.

@@ -85,6 +85,7 @@ pub(super) struct Rules {
 struct List {
     /// Requests are matched against a copy, because that may have to decode them.
     rules: Arc<Vec<Arc<ActiveRule>>>,
+    /// It goes on after a reset, so that an old id never means a new rule.
     last_number: u64,
 }
 
@@ -167,15 +168,6 @@ impl Cluster {
     pub fn delete_rules(&self) -> RuleList {
         let rules = self.rules.change(|rules, _| std::mem::take(rules));
         RuleList { rules: rules.iter().map(|rule| self.end_rule(rule)).collect() }
-    }
-
-    /// Deletes all rules. The next one is `r1` again.
-    pub fn reset_rules(&self) {
-        let rules = self.rules.change(|rules, last_number| {
-            *last_number = 0;
-            std::mem::take(rules)
-        });
-        rules.iter().for_each(|rule| _ = self.end_rule(rule));
     }
 
     fn end_rule(&self, rule: &ActiveRule) -> RuleView {

@@ -16,6 +16,7 @@ mod nodes;
 mod page;
 mod readiness;
 mod rules;
+mod security_protocol;
 mod situations;
 mod snapshots;
 mod topics;

@@ -45,15 +45,11 @@ class Rule:
 
 
 def refresh(http: Http, rules: list[Rule]) -> None:
-    """Reads the hits. Ids begin again after a reset, so a rule with the same id may be another one."""
+    """Reads the hits, and notes which rules have gone."""
     if living := [rule for rule in rules if not rule._gone]:
         views = {view["id"]: view for view in http.call("GET", "rules")["rules"]}
         for rule in living:
-            view = views.get(rule.id, {})
-            if view | {"hits": 0} == rule._view | {"hits": 0}:
-                rule._view = view
-            else:
-                rule._gone = True
+            rule._view, rule._gone = views.get(rule.id, rule._view), rule.id not in views
 
 
 def with_ids(fields: Any) -> dict[str, Any]:

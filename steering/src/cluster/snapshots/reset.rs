@@ -35,7 +35,7 @@ type Connections = Vec<(Arc<Backlog>, Vec<Recalled>)>;
 impl Cluster {
     /// Takes the other areas back to no fault, and the clock to that of a snapshot. All nodes are down.
     fn reset_areas(&self, clock: &[u8]) -> Result<(), Problem> {
-        self.reset_rules();
+        self.delete_rules();
         self.reset_journal();
         self.reset_links();
         self.reset_disks();
@@ -96,7 +96,7 @@ impl Cluster {
                 .ok_or(Problem::conflict("the cluster is not ready yet"))?,
         };
         // A response that a rule holds would keep its connection from being recalled.
-        self.reset_rules();
+        self.delete_rules();
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
         // A fault may keep a marker from its partition. The reset must end that fault all the same.
         let _ = timeout(MARKER_PATIENCE, self.end_transactions()).await;

@@ -1,0 +1,59 @@
+//! `dev --security-protocol`: the settings that it tells get a client in, and a cluster that nobody could use does not start.
+
+use std::process::Command;
+
+use client::{Client, NewTopic};
+use minikafka_tests::setup;
+use minikafka_tests::steered::Steered;
+use serde_json::{Value, json};
+
+minikafka_tests::steered_in_both_modes!(each_protocol_tells_settings_that_work);
+
+const AUTHORIZER: &str =
+    "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+fn creates_topic(settings: &Value) -> bool {
+    let keys = settings["java"].as_object().unwrap().iter();
+    let builder = keys
+        .fold(Client::builder(), |builder, (key, value)| builder.set(key, value.as_str().unwrap()).unwrap());
+    let create =
+        async { builder.build().unwrap().admin().create_topics(&[NewTopic::new("orders", 1, 3)]).await };
+    tokio::runtime::Runtime::new().unwrap().block_on(create).unwrap().all().is_ok()
+}
+
+fn each_protocol_tells_settings_that_work(mode: &[&str]) {
+    for protocol in ["SSL", "SASL_PLAINTEXT", "SASL_SSL"] {
+        let kafka = Steered::three(&[mode, &["--security-protocol", protocol, "--steer=loopback"]].concat());
+        assert_eq!(kafka.ready["client"]["java"]["security.protocol"], protocol);
+        assert_eq!(kafka.get("cluster")["client"], kafka.ready["client"]);
+        assert!(creates_topic(&kafka.ready["client"]), "{protocol}");
+        kafka.post("topics/orders/records", json!([{"value": "replicated through the same listener"}]));
+    }
+}
+
+#[test]
+fn only_admin_is_a_super_user() {
+    let kafka = Steered::three(&["--security-protocol=SASL_PLAINTEXT", AUTHORIZER]);
+    assert!(!creates_topic(&kafka.ready["client"]) && creates_topic(&kafka.ready["admin"]));
+    assert!(!kafka.output.text(0).contains(kafka.ready["admin"]["password"].as_str().unwrap()));
+}
+
+#[test]
+fn a_cluster_that_nobody_could_use_is_refused() {
+    let (tls, ready) = ("--security-protocol=SSL", "--ready-json");
+    let cases: [(&[&str], &str); 5] = [
+        (&[tls], "Add --ready-json or --steer loopback"),
+        (&[tls, ready, AUTHORIZER], "or set super.users"),
+        (&["--brokers=2", AUTHORIZER], "or set super.users"),
+        (&[tls, ready, "--override=ssl.client.auth=required"], "no certificate is made for clients"),
+        (&[tls, ready, "--override=ssl.keystore.type=JKS"], "ssl.keystore.type is set too"),
+    ];
+    for (words, why) in cases {
+        let mut dev = Command::new(setup::minikafka());
+        let ended =
+            dev.args(["dev", "--port=0", "--host=127.0.0.1", "--until-stdin-closes"]).args(words).output();
+        let ended = ended.unwrap();
+        let said = String::from_utf8([ended.stdout, ended.stderr].concat()).unwrap();
+        assert!(!ended.status.success() && said.contains(why), "{words:?}: {said}");
+    }
+}
