@@ -29,6 +29,9 @@ public final class ClusterBuilder {
 
   /** Sets a key of {@code server.properties}. */
   public ClusterBuilder property(String key, Object value) {
+    if (key.equals("listeners")) {
+      throw new MiniKafkaException("The kit chooses free ports. Remove the property listeners=" + value + ", and use the bootstrap address: Cluster.bootstrap()");
+    }
     properties.put(key, value.toString());
     return this;
   }

@@ -21,13 +21,15 @@ import org.springframework.util.ClassUtils;
 final class SpringCluster {
   static final String BEAN = "minikafka.SpringCluster";
   /** A reset waits for the next heartbeat of each member. */
-  private static final String HEARTBEAT_MS = "50";
+  static final String HEARTBEAT_MS = "50";
+  private static final boolean HAS_SPRING_KAFKA = ClassUtils.isPresent("org.springframework.kafka.core.KafkaTemplate", SpringCluster.class.getClassLoader());
   /** An application that produces all the time is never quiet. */
   private static final int RESETS_MAX = 3;
   private final Cluster cluster;
   private final Semaphore turn = Lease.isShared() ? Lease.SHARED_TURN : new Semaphore(1, true);
   private final Runnable stopListeners = this::stopListeners;
   private SpringClients clients;
+  private SpringStreams streams;
   private String snapshot;
   private boolean isLeased;
   private boolean isContextClosed;
@@ -45,8 +47,11 @@ final class SpringCluster {
     return started;
   }
 
-  void configure(ConfigurableEnvironment environment) {
+  void configure(ConfigurableApplicationContext context) {
+    if (HAS_SPRING_KAFKA) context.getBeanFactory().addBeanPostProcessor(new SpringHeartbeat());
+    ConfigurableEnvironment environment = context.getEnvironment();
     Map<String, Object> properties = new HashMap<>();
+    properties.put("spring.embedded.kafka.brokers", cluster.bootstrap());
     // The application's own addresses for one kind of client would win over the common one.
     for (String kind : List.of("", "consumer.", "producer.", "streams.")) {
       properties.put("spring.kafka." + kind + "bootstrap-servers", cluster.bootstrap());
@@ -71,23 +76,29 @@ final class SpringCluster {
   }
 
   private synchronized Lease begin(ApplicationContext context) {
-    if (clients == null && ClassUtils.isPresent("org.springframework.kafka.core.KafkaTemplate", SpringCluster.class.getClassLoader())) {
-      clients = new SpringClients(context, cluster);
-    }
+    if (clients == null && HAS_SPRING_KAFKA) clients = new SpringClients(context, cluster);
+    if (streams == null) streams = new SpringStreams(context, HAS_SPRING_KAFKA);
     if (turn == Lease.SHARED_TURN) Lease.handOver(stopListeners);
-    if (snapshot == null) {
+    boolean isFirst = snapshot == null;
+    if (isFirst) streams.awaitRunning();
+    boolean hasStreams = streams.stop();
+    if (isFirst) {
       if (clients != null) clients.awaitIdle();
       String name = "spring-" + UUID.randomUUID();
       cluster.snapshot(name);
       snapshot = name;
-    } else {
+    }
+    // Kafka Streams stays in its group when it stops. Without a reset, its next start would wait for the end of that session.
+    if (!isFirst || hasStreams) {
       // What the last test has left in a producer or a listener is written after the reset, and takes another one. A flush before
       // the first reset would hang on the last test's faults.
       int resets = 0;
       do {
         cluster.reset(snapshot);
+        streams.cleanUp();
         if (clients != null) clients.flush();
       } while (++resets < RESETS_MAX && !cluster.requests(RequestFilter.all().api(Api.PRODUCE)).isEmpty());
+      streams.awaitRunning();
       if (clients != null) clients.awaitListeners();
     }
     isLeased = true;
@@ -95,7 +106,9 @@ final class SpringCluster {
   }
 
   private synchronized void stopListeners() {
-    if (clients != null && !isContextClosed) clients.stopListeners();
+    if (clients == null || isContextClosed) return;
+    clients.stopListeners();
+    streams.stop();
   }
 
   /** With DirtiesContext, the context may close before the test's checks and report. The later of the two ends the cluster. */

@@ -25,7 +25,7 @@ final class SpringCustomizerFactory implements ContextCustomizerFactory {
       // In a hierarchy of contexts, the first has the cluster for all.
       SpringCluster cluster = context.getParent() != null && context.getParent().containsBean(SpringCluster.BEAN)
           ? context.getParent().getBean(SpringCluster.class) : SpringCluster.startFor(context, options);
-      cluster.configure(context.getEnvironment());
+      cluster.configure(context);
     }
 
     @Override public boolean equals(Object other) { return other instanceof Customizer && ((Customizer) other).options.equals(options); }

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.List;
+import java.util.Map;
 import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
@@ -16,6 +17,8 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
 import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.beans.factory.annotation.Value;
+import org.springframework.beans.factory.config.AutowireCapableBeanFactory;
 import org.springframework.boot.ApplicationRunner;
 import org.springframework.boot.autoconfigure.ImportAutoConfiguration;
 import org.springframework.boot.autoconfigure.kafka.KafkaAutoConfiguration;
@@ -24,6 +27,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.config.TopicBuilder;
+import org.springframework.kafka.core.DefaultKafkaConsumerFactory;
 import org.springframework.kafka.core.KafkaTemplate;
 import org.springframework.test.annotation.DirtiesContext;
 
@@ -64,7 +68,24 @@ class SpringTest {
 
   @MiniKafka
   @SpringBootTest(classes = Application.class, properties = {"spring.config.name=none", "spring.main.banner-mode=off"})
-  static class First extends Tests {}
+  static class First extends Tests {
+    @Autowired AutowireCapableBeanFactory beans;
+    @Value("${spring.embedded.kafka.brokers}") String brokers;
+
+    @Test void anApplicationWithItsOwnSettingsIsServed() {
+      assertEquals(bean.bootstrap(), brokers);
+      assertEquals(Map.of("heartbeat.interval.ms", "50"), asBean(Map.of()));
+      for (Map<String, Object> kept : List.<Map<String, Object>>of(Map.of("heartbeat.interval.ms", 700), Map.of("group.protocol", "CONSUMER"))) {
+        assertEquals(kept, asBean(kept));
+      }
+    }
+
+    private Map<String, Object> asBean(Map<String, Object> settings) {
+      var factory = new DefaultKafkaConsumerFactory<String, String>(settings);
+      beans.initializeBean(factory, "own");
+      return factory.getConfigurationProperties();
+    }
+  }
 
   @SpringBootTest(classes = Application.class, properties = {"spring.config.name=none", "spring.main.banner-mode=off"})
   @MiniKafka
@@ -74,7 +95,7 @@ class SpringTest {
 
   @Test void classesShareAnApplicationAndTakeTurns() {
     Tests.SEEN.clear();
-    new Support.Run(true, First.class, Second.class).assertPassed(4);
+    new Support.Run(true, First.class, Second.class).assertPassed(5);
     assertEquals(1, Tests.SEEN.size());
   }
 
