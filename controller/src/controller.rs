@@ -465,7 +465,7 @@ impl<S: MetadataStore> Controller<S> {
             }
             match pending.answer {
                 Some((reply, response)) if Held::concerns(&response) => {
-                    active.held.keep(now_ms, pending.last_offset, reply, response);
+                    active.held.keep(now_ms + dead_brokers::grace_ms(), pending.last_offset, reply, response);
                 }
                 Some((reply, response)) => send(reply, response, pending.last_offset),
                 None => {}

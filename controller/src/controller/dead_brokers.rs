@@ -12,6 +12,11 @@ fn is_undisturbed() -> bool {
     Process::current().is_some_and(|own| !own.place().network.has_faults())
 }
 
+/// How much longer an answer waits until all brokers know what it says.
+pub(super) fn grace_ms() -> i64 {
+    if is_undisturbed() { 8_000 } else { 0 }
+}
+
 impl<S: MetadataStore> Controller<S> {
     /// In a steered cluster without a fault, a connection counts as a heartbeat.
     pub(super) fn excuse_the_connected(&mut self) {
