@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::needs::Need;
 use crate::setup;
-use crate::shell::{Failed, Shell};
+use crate::shell::{Failed, Shell, has};
 
 /// Each kit, and the tool chain that it needs besides Rust.
 const KITS: [(&str, Option<Need>); 5] = [
@@ -55,6 +55,10 @@ pub(crate) fn package(shell: &Shell, program: &str, system: &str, processor: &st
 /// Runs tasks of one kit. `node` is the program for its tests, or empty.
 fn run(shell: &Shell, kit: &str, node: &str, tasks: &[&[&str]]) -> Result<(), Failed> {
     let (script, work) = (format!("kits/{kit}/tasks.sh"), shell.program(&format!("kits/{kit}")));
+    // The examples get their bugs with it.
+    if !has("patch") {
+        setup::install(shell, &["patch"])?;
+    }
     let go = (kit == "go").then(|| setup::go_program(shell)).transpose()?;
     let mut env = vec![("KIT_WORK", work.as_str())];
     env.extend(go.as_deref().map(|go| ("GO", go)));
