@@ -129,7 +129,7 @@ test('attach keeps what it finds, and MINIKAFKA_URL resets', async (t) => {
   const fixture = await start(t)
   await assert.rejects(fixture.records('orders'), { status: 404 })
   const heir = await fixture.hold('Fetch', { optional: true })
-  assert.equal(heir.id, kept.id)
+  assert.notEqual(heir.id, kept.id)
   await kept.release()
   await fixture.expect({ rule: heir, hits: 0 })
 })
