@@ -79,14 +79,15 @@ async fn records_never_returns_a_part() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_rule_keeps_its_hits_when_its_id_goes_to_another() -> Result<()> {
+async fn a_rule_keeps_its_hits_and_its_id_after_a_reset() -> Result<()> {
     let kafka = one_broker().await?;
     let old = kafka.when("*").times(1).delay(std::time::Duration::from_millis(1)).await?;
     round_trip(kafka.settings()).await;
     kafka.reset().await?;
     let new = kafka.when("DeleteAcls").optional().hold().await?;
     old.release().await?;
-    assert_eq!((old.id(), old.hits().await?, new.hits().await?), (new.id(), 1, 0));
+    assert_ne!(old.id(), new.id());
+    assert_eq!((old.hits().await?, new.hits().await?), (1, 0));
     kafka.call("GET", &format!("rules/{}", new.id()), Value::Null).await.map(drop)
 }
 
