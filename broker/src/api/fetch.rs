@@ -48,9 +48,10 @@ use crate::fetch_session::{
     FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionReader, SessionRequest,
 };
 use crate::metrics::{Flow, codes};
+use crate::outside;
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
-use crate::wire::TopicKey;
+use crate::wire::{PartitionKey, TopicKey};
 
 /// The largest size of the records in one response, whatever the request allows. The size field of a frame has 31 bits.
 pub(super) const MAX_ANSWER_BYTES: usize = 1 << 30;
@@ -169,14 +170,18 @@ fn serve(received: Request<'_>, request: &FetchRequest, out: &mut Outbox) -> Req
     let results = read_all(&fetch.ctx, &fetch.session.partitions, &fetch.limits, ReadPass::First);
     let is_cold = results.iter().any(|result| result.cold.is_some());
     let may_wait = !max_wait.is_zero() && (fetch.session.has_idle || !fetch.session.partitions.is_empty());
-    if !is_cold && version >= BATCHES && (!may_wait || is_enough(&results, min_bytes)) {
+    let is_due = !may_wait || is_enough(&results, min_bytes);
+    // An answer without any partition would say that there are no records, although the disk may only be slow.
+    let is_unknown = is_due && !fetch.session.has_idle && results.iter().all(|result| result.is_left_out);
+    let stalled = results.first().filter(|_| is_unknown).map(|result| result.key.clone());
+    if is_due && !is_cold && stalled.is_none() && version >= BATCHES {
         fetch.answer(results, out);
         return RequestOutcome::Answered;
     }
     let wait = Wait::for_bytes(0);
     connection.kept.wait = Some(wait.clone());
     let max_wait = if may_wait { max_wait } else { Duration::ZERO };
-    fetch.park(wait, Instant::now() + max_wait, access)
+    fetch.park(wait, Instant::now() + max_wait, access, stalled)
 }
 
 type Resolved = (FetchContext, Vec<PartitionRequest>, Option<Box<Refused>>);
@@ -203,11 +208,21 @@ fn is_enough(results: &[ReadResult], min_bytes: usize) -> bool {
 }
 
 impl Fetch {
-    fn park(mut self, wait: Arc<Wait>, deadline: Instant, access: Option<Access>) -> RequestOutcome {
+    /// With `stalled`, the fetch first waits a little for the directory of that partition.
+    fn park(
+        mut self,
+        wait: Arc<Wait>,
+        deadline: Instant,
+        access: Option<Access>,
+        stalled: Option<PartitionKey>,
+    ) -> RequestOutcome {
         let timer = self.session.session.as_ref().and_then(|session| session.lock().park(&wait));
         let mut timer = timer.unwrap_or_else(|| Box::pin(sleep_until(deadline)));
         timer.as_mut().reset(deadline);
         RequestOutcome::Pending(Box::pin(async move {
+            if let Some(partition) = stalled.and_then(|key| self.ctx.replicas.find(&key.0, key.1).ok()) {
+                Box::pin(outside::wait_briefly_for_dir(&self.ctx.replicas, partition.log_dir())).await;
+            }
             let mut results = match self.conversion.take() {
                 None => self.wait(&wait, timer.as_mut()).await,
                 Some(conversion) => Box::pin(self.wait_for_messages(conversion, &wait, timer.as_mut())).await,

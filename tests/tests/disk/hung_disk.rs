@@ -101,6 +101,21 @@ fn longest<'scope>(
     })
 }
 
+/// The fetch allows no wait. Still it must not look as if an acknowledged record were gone while the disk may only be slow.
+#[test]
+fn a_slow_disk_does_not_look_empty() {
+    let it = Disks::start(&[]);
+    let (mut producer, mut consumer) = (it.wire(), it.wire());
+    assert_eq!(producer.produce(it.hanging, 0, batch(&["value"])).expect("an answer").0, ErrorCode::NONE);
+    let began = Instant::now();
+    it.disk.hang();
+    producer.send(9, &produce_request(it.hanging, 0, batch(&["hangs"]))).expect("the node listens");
+    while !consumer.fetch(it.hanging, 0, 0, 1 << 20).expect("an answer to Fetch").2.is_empty() {
+        assert!(began.elapsed() < PATIENCE, "the partition is never left out");
+    }
+    assert!(began.elapsed() > Duration::from_millis(900), "it was left out after {:?}", began.elapsed());
+}
+
 #[test]
 fn a_disk_that_hangs_holds_up_only_its_own_clients() {
     let it = Disks::start(&[]);
@@ -131,15 +146,8 @@ fn a_disk_that_hangs_holds_up_only_its_own_clients() {
                 let produced =
                     producer.produce(it.healthy, 0, batch(&["value"])).expect("an answer to Produce");
                 assert_eq!(produced.0, ErrorCode::NONE);
-                // The fetch can be empty while the healthy disk is slow for a moment, because a flush of the
-                // other disk slows it down.
-                loop {
-                    let fetched = consumer.fetch(it.healthy, 0, next, 1).expect("an answer to Fetch");
-                    assert_eq!(fetched.0, ErrorCode::NONE);
-                    if !fetched.2.is_empty() {
-                        break;
-                    }
-                }
+                let fetched = consumer.fetch(it.healthy, 0, next, 1).expect("an answer to Fetch");
+                assert_eq!((fetched.0, fetched.2.is_empty()), (ErrorCode::NONE, false));
                 next += 1;
             }),
             // New connections must work too.
