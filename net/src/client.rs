@@ -447,17 +447,17 @@ struct Work {
 }
 
 /// Does the work of one connection, until it breaks or the last handle is dropped.
-async fn drive(mut stream: Transport, link: Option<Link>, work: Work, closed: Closed) {
+async fn drive(mut stream: Transport, link: Option<Link>, mut work: Work, closed: Closed) {
     let in_flight: InFlight = Mutex::new(Some(VecDeque::new()));
     let exchanged = async {
         match &mut stream {
             Transport::Plain(socket) => {
                 let (reader, writer) = socket.split();
-                exchange(reader, writer, link.as_ref(), work, &in_flight).await
+                exchange(reader, writer, link.as_ref(), &mut work, &in_flight).await
             }
             Transport::Tls(stream) => {
                 let (reader, writer) = tokio::io::split(stream);
-                exchange(reader, writer, link.as_ref(), work, &in_flight).await
+                exchange(reader, writer, link.as_ref(), &mut work, &in_flight).await
             }
         }
     };
@@ -472,6 +472,8 @@ async fn drive(mut stream: Transport, link: Option<Link>, work: Work, closed: Cl
             let _ = closed.refusal.set(reason);
         }
     }
+    // Callers whose requests are still queued wake now, so the reason has to be there already.
+    drop(work);
     let is_given_up = closed.is_closed.is_cancelled();
     closed.is_closed.cancel();
     let unanswered = in_flight.lock().take().unwrap_or_default();
@@ -509,11 +511,20 @@ async fn exchange(
     reader: impl Incoming,
     writer: impl AsyncWrite + Unpin + Send,
     link: Option<&Link>,
-    work: Work,
+    work: &mut Work,
     in_flight: &InFlight,
 ) -> io::Result<()> {
     let responses = pin!(read_responses(reader, in_flight, work.limits.response_bytes));
-    Link::carry(link, pin!(write_requests(writer, work, in_flight)), responses).await
+    let requests = async {
+        match write_requests(writer, work, in_flight).await {
+            // The peer may have said why it has closed. The reader finds that, and then ends too.
+            Err(e) if matches!(e.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) => {
+                std::future::pending().await
+            }
+            ended => ended,
+        }
+    };
+    Link::carry(link, pin!(requests), responses).await
 }
 
 /// Writes requests one after the other, and numbers them.
@@ -547,7 +558,7 @@ impl<W: AsyncWrite + Unpin> RequestWriter<'_, W> {
 
 async fn write_requests(
     writer: impl AsyncWrite + Unpin + Send,
-    mut work: Work,
+    work: &mut Work,
     in_flight: &InFlight,
 ) -> io::Result<()> {
     let mut writer = RequestWriter { writer, next_id: 0, in_flight };
