@@ -243,10 +243,11 @@ fn kill_and_harm(mut cluster: Cluster, harmed: &[usize]) {
     }
     cluster.start_all();
     for ((.., topic), log) in topics.iter().zip(logs) {
-        let view = cluster.wait_partition(brokers[0], topic, 0, |view| view.isr == brokers);
         assert!(cluster.wait_identical(&brokers, topic, 0) == log, "{topic}: records are gone");
-        let leader = view.leader.expect("the partition has a leader");
+        // A broker may still show the in-sync set from before the kill. So the leader is asked for again each time.
         wait_for("all records are served", || {
+            let view = cluster.wait_partition(brokers[0], topic, 0, |view| view.isr == brokers);
+            let Some(leader) = view.leader else { return false };
             let answer = cluster.wire(leader).fetch(topic, 0, 0, 1 << 20);
             let (error, _, records) = answer.expect("an answer to Fetch");
             error == ErrorCode::NONE && batches(&records).flatten().count() == 30
