@@ -58,6 +58,8 @@ pub(crate) struct Plan {
     pub(crate) metrics: Option<String>,
     pub(crate) steer: Option<Steer>,
     pub(crate) security_protocol: SecurityProtocol,
+    /// Whether the process is a test, whose signals this program does not handle.
+    pub(crate) is_embedded: bool,
     /// The properties for all nodes.
     pub(crate) given: BTreeMap<String, String>,
 }
@@ -79,6 +81,7 @@ impl Default for Plan {
             metrics,
             steer,
             security_protocol: SecurityProtocol::Plaintext,
+            is_embedded: false,
             given,
         }
     }
@@ -114,7 +117,10 @@ impl DevCluster {
         let access = security::protect(plan.security_protocol, &host, &mut plan.given)
             .map_err(|why| StartError::Unsupported(format!("--security-protocol: {why}")))?;
         let temporary = plan.data.is_none().then(|| TemporaryDir::create(node::random_id));
-        let temporary = temporary.transpose().map_err(log_dirs::OpenError::from)?;
+        let mut temporary = temporary.transpose().map_err(log_dirs::OpenError::from)?;
+        if let Some((dir, _)) = temporary.as_mut().filter(|_| plan.is_embedded) {
+            dir.remove_after_a_kill();
+        }
         let data =
             plan.data.as_deref().or(temporary.as_ref().map(|(dir, _)| dir.path())).unwrap_or(Path::new("."));
         let place = Place { data: data.to_owned(), is_temporary: temporary.is_some() };

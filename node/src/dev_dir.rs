@@ -10,7 +10,9 @@
 use std::fs::{self, DirBuilder};
 use std::io;
 use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::thread::{self, JoinHandle};
 
 use storage::StorageError;
@@ -28,6 +30,8 @@ pub(crate) struct TemporaryDir {
     _unsynced: ThrowAway,
     /// The thread that deletes the leftovers of killed processes.
     sweeper: Option<JoinHandle<()>>,
+    /// See [`TemporaryDir::remove_after_a_kill`].
+    remover: Option<Child>,
 }
 
 impl TemporaryDir {
@@ -61,7 +65,15 @@ impl TemporaryDir {
     }
 
     fn at(path: PathBuf) -> Self {
-        Self { _unsynced: ThrowAway::at(&path), path, sweeper: None }
+        Self { _unsynced: ThrowAway::at(&path), path, sweeper: None, remover: None }
+    }
+
+    /// Starts a shell that deletes the directory if this process ends without doing so, as a test does at Ctrl-C. The shell
+    /// waits for the end of a pipe, in a process group of its own. Without a shell, the directory is left to the next start.
+    pub(crate) fn remove_after_a_kill(&mut self) {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", r#"read -r line; rm -rf -- "$0""#]).arg(&self.path).process_group(0);
+        self.remover = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().ok();
     }
 
     /// The path of the directory.
@@ -77,6 +89,10 @@ impl Drop for TemporaryDir {
             && self.path.exists()
         {
             tracing::warn!("The temporary directory {} could not be removed: {e}", self.path.display());
+        }
+        if let Some(mut remover) = self.remover.take() {
+            // Both fail only if the shell has ended already.
+            let _ = remover.kill().and_then(|()| remover.wait());
         }
     }
 }

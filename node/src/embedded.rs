@@ -109,6 +109,7 @@ impl Cluster {
         Builder(Plan {
             host: Some("127.0.0.1".to_owned()),
             metrics: Some("off".to_owned()),
+            is_embedded: true,
             ..Plan::default()
         })
     }

@@ -83,6 +83,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
             SteerOption::Off => Steer::Off,
         }),
         security_protocol: options.security_protocol,
+        is_embedded: false,
         given: properties::load(None, properties::process_environment(), &options.overrides)?,
     })
 }

@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use minikafka_kit::{Cluster, Result, Value, topic};
@@ -108,7 +109,7 @@ async fn the_variables_of_the_application_have_no_effect() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_next_start_deletes_the_folder_of_a_killed_test() -> Result<()> {
+async fn a_killed_test_leaves_no_folder() -> Result<()> {
     if is_child() {
         let _kafka = Cluster::builder().brokers(1).start().await?;
         println!("ready");
@@ -120,10 +121,13 @@ async fn the_next_start_deletes_the_folder_of_a_killed_test() -> Result<()> {
         child(&temporary).arg("--nocapture").stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(killed.stdout.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap().ends_with("ready")));
+    assert_eq!(leftovers(&temporary), 1);
     killed.kill().unwrap();
     killed.wait().unwrap();
-    assert_eq!(leftovers(&temporary), 1);
-    assert!(child(&temporary).output().unwrap().status.success());
-    assert_eq!(leftovers(&temporary), 0);
+    let began = Instant::now();
+    while leftovers(&temporary) > 0 {
+        assert!(began.elapsed() < Duration::from_secs(30), "the folder is still there");
+        thread::sleep(Duration::from_millis(10));
+    }
     Ok(())
 }
