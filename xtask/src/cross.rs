@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use crate::setup::unless_stamped;
 use crate::shell::{Failed, Shell, has};
 
-/// Each system, and the package that is checked for it.
-const CHECKS: [(&str, &str); 2] =
-    [("aarch64-apple-darwin", "minikafka-node"), ("x86_64-pc-windows-msvc", "minikafka-client")];
+/// A system, and the package that is checked for it.
+type Check = (&'static str, &'static str);
+pub(crate) const MACOS: Check = ("aarch64-apple-darwin", "minikafka-node");
+pub(crate) const CHECKS: [Check; 2] = [MACOS, ("x86_64-pc-windows-msvc", "minikafka-client")];
 /// A standard library fits only its own compiler. conda-forge has the libraries of both systems in this version.
 const CONDA_RUST: &str = "1.96.0";
 
@@ -38,8 +39,8 @@ pub(crate) fn setup(shell: &Shell) -> Result<(), Failed> {
     })
 }
 
-/// Checks both systems. A warning in a crate of the workspace is an error.
-pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
+/// A warning in a crate of the workspace is an error.
+pub(crate) fn run(shell: &Shell, checks: &[Check]) -> Result<(), Failed> {
     setup(shell)?;
     let conda_rustc = conda_dir(shell).join("rust/bin/rustc").display().to_string();
     let mut env = vec![("RUSTFLAGS", "-Dwarnings"), ("CARGO_INCREMENTAL", "0")];
@@ -49,7 +50,7 @@ pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
         env.push(("RUSTC", &conda_rustc));
         target_dir = shell.program("cross");
     }
-    for (target, package) in CHECKS {
+    for (target, package) in checks {
         let settings = without_c(shell, target)?;
         let mut words = vec!["check", "-q", "--profile", "bench", "-p", package];
         words.extend(["--target", target, "--target-dir", &target_dir]);

@@ -30,7 +30,7 @@ cargo xtask tidy                      formatting, lints, sizes, layers, and the 
 cargo xtask run [ARGUMENTS]           run a node that is not optimised: after a change, it is built in seconds
 cargo xtask check [NAME...]           tidy without rustdoc, and every test that needs only Rust; with names, only those tests
 cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Kafka's tools, the image
-cargo xtask test --all                also the tests beside nodes of Apache Kafka, and those of the portable node
+cargo xtask test --all                also the tests beside nodes of Apache Kafka, the portable node, and the types for Windows
 cargo xtask package [--profile P] [amd64] [arm64]
                                       write the static program and the test kits to target/packages; default: dist, both
 cargo xtask kits test|verify|measure [KIT...]
@@ -78,7 +78,7 @@ fn main() -> ExitCode {
         ["docker-test", "--arm64"] => docker::arm64::test(&shell),
         ["applications", names @ ..] => applications::run(&shell, names),
         ["compat", options @ ..] => compat::run(&shell, options),
-        ["cross"] => cross::run(&shell),
+        ["cross"] => cross::run(&shell, &cross::CHECKS),
         ["kernel-tls"] => kernel_tls::run(&shell),
         ["fuzz", options @ ..] => match fuzz_options(options) {
             Some(options) => fuzz::run(&shell, &options),

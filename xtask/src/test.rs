@@ -31,7 +31,7 @@ pub(crate) enum Scope {
     Check,
     /// What can be set up on this machine, and fits the time of CI on two processors.
     Test,
-    /// Also the tests beside nodes of Apache Kafka, and those of a node with the feature `portable`.
+    /// Also the tests beside nodes of Apache Kafka, those of a node with the feature `portable`, and the type check for Windows.
     All,
 }
 
@@ -147,11 +147,12 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     if scope != Scope::Check {
         steps
             .push(("shellcheck, eslint, tsc and javac -Xlint", shell.in_background("linters", linters::run)));
+        let checks: &[_] = if scope == Scope::All { &cross::CHECKS } else { &[cross::MACOS] };
         let types = shell.in_background("cross", |shell| match cross::setup(shell) {
-            Ok(()) => cross::run(shell).map(|()| None),
+            Ok(()) => cross::run(shell, checks).map(|()| None),
             Err(Failed(why)) => Ok(Some(why)),
         });
-        steps.push(("the type checks for macOS and Windows", types));
+        steps.push(("the type checks for other systems", types));
     }
     steps
 }
