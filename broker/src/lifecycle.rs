@@ -42,6 +42,8 @@ const SPACING: Duration = Duration::from_millis(50);
 /// How long a stopping broker looks for a controller that responds. A longer search is useless: a new
 /// controller has no connection from this broker, and soon treats it as dead. This also moves its leaderships.
 const CONTROLLER_LOST: Duration = Duration::from_millis(1_500);
+/// The shortest pause between two regular heartbeats in a steered cluster without a fault. It is Kafka's default.
+const UNDISTURBED_HEARTBEAT: Duration = Duration::from_secs(2);
 /// The pause between two heartbeats while the broker waits for its release.
 const SHUTDOWN_HEARTBEAT: Duration = Duration::from_millis(20);
 
@@ -203,7 +205,7 @@ impl Lifecycle {
             tokio::select! {
                 () = cancel.cancelled() => return,
                 () = self.leaving.cancelled() => return,
-                () = tokio::time::sleep(self.interval) => {}
+                () = self.next_heartbeat() => {}
                 _ = dir_failures.changed() => {}
                 () = self.applied.notified() => {}
                 () = self.lost_touch() => {}
@@ -221,6 +223,14 @@ impl Lifecycle {
                 Err(e) => tracing::warn!("heartbeat failed: {e}"),
             }
         }
+    }
+
+    /// Until a test orders a fault, the controller takes the connection for a heartbeat. Many idle clusters then cost less.
+    async fn next_heartbeat(&self) {
+        tokio::join!(
+            tokio::time::sleep(self.interval),
+            net::process::while_undisturbed(UNDISTURBED_HEARTBEAT)
+        );
     }
 
     async fn lost_touch(&self) {

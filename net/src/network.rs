@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -36,7 +35,7 @@ pub type Cuts = BTreeMap<(i32, Way), Cut>;
 pub struct Network {
     /// The token is cancelled when the cuts change.
     pub(crate) state: Mutex<(Cuts, CancellationToken)>,
-    has_faults: AtomicBool,
+    pub(crate) first_fault: CancellationToken,
 }
 
 impl Network {
@@ -48,12 +47,12 @@ impl Network {
 
     /// A test has ordered a fault of a node, a link, a disk or ZooKeeper.
     pub fn note_fault(&self) {
-        self.has_faults.store(true, Ordering::Relaxed);
+        self.first_fault.cancel();
     }
 
     /// Whether a test has ever ordered such a fault.
     pub fn has_faults(&self) -> bool {
-        self.has_faults.load(Ordering::Relaxed)
+        self.first_fault.is_cancelled()
     }
 
     /// How long a client's request waits for news from another node, rather than get a retriable error. Without a fault the

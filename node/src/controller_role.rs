@@ -13,7 +13,7 @@ use metadata::MetadataDelta;
 use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
-use net::process::Process;
+use net::process::is_undisturbed;
 use net::tasks::Tasks;
 use net::{ConnectionInfo, Kept, Outbox, Reception, RequestOutcome, Service};
 use protocol::Principal;
@@ -160,13 +160,9 @@ pub(crate) struct ControllerLink {
 impl ControllerChannel for ControllerLink {
     fn call(&self, origin: Origin, request: Bytes) -> ControllerCall {
         let active = self.active.clone();
-        // In a steered cluster without a fault, the controller is only slow.
-        let is_undisturbed = Process::current().is_some_and(|own| !own.place().network.has_faults());
         let forward_timeout = self.forward_timeout;
-        let is_for_client = [ApiKey::CREATE_TOPICS, ApiKey::ALLOCATE_PRODUCER_IDS]
-            .iter()
-            .any(|api| request.starts_with(&api.to_be_bytes()));
-        let own_timeout = if is_undisturbed && is_for_client { forward_timeout } else { self.own_timeout };
+        // A request that is given up and sent again would only add to the load of a slow controller.
+        let own_timeout = if is_undisturbed() { forward_timeout } else { self.own_timeout };
         Box::pin(async move {
             let answer = match origin {
                 Origin::Broker => active.call(request, own_timeout).await,

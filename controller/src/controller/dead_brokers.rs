@@ -1,16 +1,11 @@
 //! Chooses the brokers that the loop looks at, and acts on the results ([`crate::closer_look`]).
 
-use net::process::Process;
+use net::process::is_undisturbed;
 
 use super::Controller;
 use crate::closer_look::{Look, Seen};
 use crate::event::{Event, Request};
 use crate::store::MetadataStore;
-
-/// Whether this is a steered cluster without a fault. A silent broker then only waits for a processor.
-fn is_undisturbed() -> bool {
-    Process::current().is_some_and(|own| !own.place().network.has_faults())
-}
 
 /// How much longer an answer waits until all brokers know what it says.
 pub(super) fn grace_ms() -> i64 {

@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use broker::reads::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
 use metadata::MetadataDelta;
 use net::RequestOutcome;
 use parking_lot::Mutex;
 use protocol::versions::ApiKey;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Cluster;
+use super::nodes::pause_after;
 
 /// The APIs with which a client begins at a coordinator.
 const FIRST_REQUESTS: [i16; 7] = [
@@ -66,7 +66,8 @@ impl Cluster {
         let is_early = self.first_coordinators.is_holding.load(Ordering::Acquire)
             && FIRST_REQUESTS.iter().any(|api| frame.starts_with(&api.to_be_bytes()))
             && !self.are_coordinators_up();
-        is_early.then(|| RequestOutcome::Early(Box::pin(sleep(Duration::from_millis(1)))))
+        let began = || self.first_coordinators.state.lock().since.unwrap_or_else(Instant::now);
+        is_early.then(|| RequestOutcome::Early(Box::pin(pause_after(began()))))
     }
 
     fn are_coordinators_up(&self) -> bool {

@@ -405,12 +405,19 @@ impl Cluster {
     }
 }
 
+/// The pause before the next look at what is awaited since `began`. It grows, because the looks of many clusters would take the
+/// processors from the work that they wait for.
+pub(super) fn pause_after(began: tokio::time::Instant) -> tokio::time::Sleep {
+    tokio::time::sleep((began.elapsed() / 8).clamp(Duration::from_millis(1), Duration::from_millis(200)))
+}
+
 /// Waits until brokers have taken their roles, as `is_so` finds. False if they have not after `patience`. In ZooKeeper mode a
 /// broker may hear of its roles after the metadata, and nothing tells when a coordinator has read its log. So this polls.
 pub(super) async fn wait_for_roles(patience: Duration, is_so: impl Fn() -> bool) -> bool {
+    let began = tokio::time::Instant::now();
     let served = async {
         while !is_so() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
+            pause_after(began).await;
         }
     };
     tokio::time::timeout(patience, served).await.is_ok()
