@@ -272,7 +272,8 @@ impl Core {
         let data = self.data.insert(written?);
         if let Some(settings) = data.begin_snapshot() {
             let database = self.server.database().clone();
-            spawn_blocking(move || {
+            // A stop waits for it: the next server on these files must not see them deleted.
+            self.entrance.tasks.spawn_blocking(move || {
                 if let Err(e) = write_snapshot(&settings, &database) {
                     tracing::warn!("No snapshot was written, and the log stays as it is: {e}");
                 }
