@@ -223,13 +223,13 @@ impl Cluster {
         drop(turn);
         if state != NodeState::Running {
             self.wait_until_known(slot).await;
+            self.wait_for_leaders().await;
             return Ok(ended);
         }
         self.wait_until_started(slot).await?;
         let started = view(slot);
         self.wait_until_known(slot).await;
-        let serves = || slot.running().is_none_or(|node| node.broker.serves_all_it_leads());
-        wait_for_roles(LONE_START_PATIENCE, serves).await;
+        self.wait_for_leaders().await;
         self.catch_up_with_clock().await;
         Ok(started)
     }
@@ -389,6 +389,13 @@ impl Cluster {
                 _ = state.wait_for(|state| state.is_down() == is_up) => {}
             }
         }
+    }
+
+    /// Waits until the brokers that nothing hinders serve the partitions that they lead.
+    async fn wait_for_leaders(&self) {
+        let unhindered = || self.brokers().filter(|(slot, _)| self.is_unhindered(slot));
+        wait_for_roles(LONE_START_PATIENCE, || unhindered().all(|(_, broker)| broker.serves_all_it_leads()))
+            .await;
     }
 
     pub(super) fn may_have_controller(&self) -> bool {
