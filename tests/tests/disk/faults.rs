@@ -222,6 +222,8 @@ fn a_node_that_cannot_open_files_keeps_its_directories() {
     // Each batch of a million bytes starts a new segment, and checkpoints are written all the time.
     disks.node.set("log.segment.bytes", Some("1048576"));
     disks.node.set("replica.high.watermark.checkpoint.interval.ms", Some("20"));
+    // A log that waits for a flush does not become idle, so it keeps its files open.
+    disks.node.set("log.flush.interval.ms", Some("3600000"));
     disks.node.restart();
     let from = disks.node.output().len();
     let mut wire = disks.wire();
