@@ -246,7 +246,7 @@ pub trait TopicLog: Send + Sync + 'static {
     /// Nobody needs the records of a partition before `offset`. It need not be durable.
     fn delete_before(&self, _partition: i32, _offset: i64) {}
 
-    /// Whether an append may hang now, because the disk does not respond.
+    /// Whether an append may hang now, because the disk does not respond. This may block while the disk may only be slow.
     fn is_stalled(&self, partition: i32) -> bool;
 }
 

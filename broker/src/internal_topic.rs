@@ -37,7 +37,7 @@ impl TopicLog for InternalTopic {
             return Err(ErrorCode::KAFKA_STORAGE_ERROR);
         }
         // The log is busy for longer than a request may wait: the client gets the same error as after a late write.
-        let mut state = partition.try_enter().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+        let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
         if !state.is_leader() || state.leader_epoch != leader_epoch {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -76,7 +76,7 @@ impl TopicLog for InternalTopic {
     }
 
     fn is_stalled(&self, partition: i32) -> bool {
-        self.replicas.by_name(self.name, partition).is_ok_and(|partition| partition.is_stalled())
+        self.replicas.by_name(self.name, partition).is_ok_and(|partition| !partition.responds_soon())
     }
 }
 

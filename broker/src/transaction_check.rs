@@ -165,7 +165,7 @@ impl TransactionCheck {
             return Ok(None);
         }
         let OpenTransaction { producer_id, producer_epoch, .. } = transaction;
-        let mut state = partition.try_enter().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+        let mut state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
         if !state.is_leader() {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }

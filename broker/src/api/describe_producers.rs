@@ -52,7 +52,7 @@ pub(crate) fn handle(
 
 fn producers(replicas: &ReplicaManager, topic: &str, index: i32) -> Result<Vec<ProducerState>, ErrorCode> {
     let partition = replicas.by_name(topic, index)?;
-    let state = partition.try_enter().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     let open = |offset: Option<i64>| offset.unwrap_or(-1);
     Ok(state
         .log

@@ -149,7 +149,7 @@ impl Sources {
     /// The end of a partition that this broker leads.
     fn end_here(&self, topic: Uuid, partition: i32) -> Option<i64> {
         let partition = self.replicas.by_id(topic, partition).ok()?;
-        let is_leader = partition.try_enter().is_some_and(|state| state.is_leader());
+        let is_leader = partition.enter_soon().is_some_and(|state| state.is_leader());
         is_leader.then(|| partition.high_watermark())
     }
 }

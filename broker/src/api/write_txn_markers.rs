@@ -127,7 +127,7 @@ impl Writing {
         let args = settings.validate_args(&partition.name, now_ms);
         validate(&mut batch, &ValidateArgs { origin: AppendOrigin::Coordinator, ..args })
             .map_err(|refused| refused.code())?;
-        let mut state = partition.try_enter().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
+        let mut state = partition.enter_soon().ok_or(ErrorCode::REQUEST_TIMED_OUT)?;
         writable(&partition, &state, -1)?;
         let appended = partition.append_as_leader(&mut state, &mut batch, marker.origin(), now_ms);
         let place = match &appended {

@@ -17,10 +17,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::blocking::serving_threads;
 use crate::faults::Faults;
+use crate::outside::HANGS;
 
 /// The time between two checks. A thread that is inside for longer than two of them makes the directory stalled.
 pub(crate) const LOOK: Duration = Duration::from_millis(20);
@@ -28,6 +29,8 @@ pub(crate) const LOOK: Duration = Duration::from_millis(20);
 const STEERED_GRACE: Duration = Duration::from_secs(5);
 /// A directory with this many threads inside is stalled at once. Otherwise all threads could hang in it.
 const CROWD: usize = 256;
+/// The most threads that wait in [`Pulses::responds_soon`]. The others are needed for directories that respond.
+const WAITING_THREADS: usize = 64;
 /// The number of checks without any visitor after which the watcher
 /// sleeps. So a waiting consumer rarely wakes an idle node.
 const QUIET_LOOKS: u32 = 1;
@@ -62,6 +65,7 @@ pub(crate) struct Pulses {
     works: Mutex<Works>,
     /// See [`serving_threads`].
     serving: usize,
+    waiting_threads: Semaphore,
     /// Set only in a node that is steered.
     pub(crate) faults: OnceLock<Arc<dyn Faults>>,
 }
@@ -136,6 +140,7 @@ impl Pulses {
             awake_us: AtomicU64::new(0),
             works: Mutex::default(),
             serving: serving_threads(),
+            waiting_threads: Semaphore::new(WAITING_THREADS),
             faults: OnceLock::new(),
         }
     }
@@ -222,6 +227,16 @@ impl Pulses {
             std::thread::sleep(LOOK);
         }
         self.is_stalled(dir)
+    }
+
+    /// Whether a directory responds. While it may only be slow, or a thread inside may only lack a processor, this blocks.
+    pub(crate) fn responds_soon(&self, dir: usize) -> bool {
+        if !self.is_stalled(dir) {
+            return true;
+        }
+        let Some(left) = HANGS.checked_sub(self.stalled_for(dir)) else { return false };
+        let permit = self.waiting_threads.try_acquire();
+        permit.is_ok() && !tokio::task::block_in_place(|| self.hangs(dir, left))
     }
 
     /// How long a directory has been stalled.

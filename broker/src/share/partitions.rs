@@ -493,13 +493,13 @@ impl From<storage::ReadError> for SearchFailed {
 }
 
 fn leader_epoch(partition: &Partition) -> Result<i32, ErrorCode> {
-    let state = partition.try_enter().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     if state.is_leader() { Ok(state.leader_epoch) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
 }
 
 /// The first offset of a log.
 pub(crate) fn log_start(partition: &Partition) -> Result<i64, ErrorCode> {
-    let state = partition.try_enter().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
+    let state = partition.enter_soon().ok_or(ErrorCode::KAFKA_STORAGE_ERROR)?;
     Ok(partition.offsets(&state).log_start)
 }
 

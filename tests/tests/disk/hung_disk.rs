@@ -5,6 +5,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, ScopedJoinHandle, sleep};
 use std::time::{Duration, Instant};
@@ -114,6 +115,41 @@ fn a_slow_disk_does_not_look_empty() {
         assert!(began.elapsed() < PATIENCE, "the partition is never left out");
     }
     assert!(began.elapsed() > Duration::from_millis(900), "it was left out after {:?}", began.elapsed());
+}
+
+#[test]
+fn a_slow_disk_does_not_send_a_group_to_another_coordinator() {
+    let it = Disks::start(&[]);
+    let coordinator = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("group-0"));
+    while it.wire().call(3, &coordinator).expect("an answer to FindCoordinator").error_code != 0 {}
+    let commits = |wire: &mut Wire, n: usize| {
+        let answer = wire.call(8, &commit(&format!("group-{}", n % CLIENTS), it.healthy));
+        answer.expect("an answer to OffsetCommit").topics[0].partitions[0].error_code == 0
+    };
+    // Each group has two clients. If its offsets are on the slow disk, one may hang, and the other waits for it.
+    let mut wires: Vec<Wire> = (0..2 * CLIENTS).map(|_| it.wire()).collect();
+    for (n, wire) in wires.iter_mut().enumerate() {
+        wait_until("the group is loaded", || commits(wire, n));
+    }
+    let (began, refused_after) = (Instant::now(), OnceLock::new());
+    it.disk.hang();
+    thread::scope(|scope| {
+        for (n, wire) in wires.iter_mut().enumerate() {
+            let (commits, refused_after, disk) = (&commits, &refused_after, &it.disk);
+            scope.spawn(move || {
+                while refused_after.get().is_none() && began.elapsed() < PATIENCE && commits(wire, n) {}
+                refused_after.get_or_init(|| {
+                    disk.go_on();
+                    began.elapsed()
+                });
+            });
+        }
+    });
+    let refused_after = refused_after.get().expect("each client has ended");
+    assert!(
+        (Duration::from_millis(900)..PATIENCE).contains(refused_after),
+        "refused after {refused_after:?}"
+    );
 }
 
 #[test]

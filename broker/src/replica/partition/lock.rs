@@ -120,6 +120,24 @@ impl<L: ReplicaLog> Partition<L> {
         if self.is_stalled() { None } else { self.lock_while(|| !self.is_stalled()) }
     }
 
+    /// Like [`Partition::try_enter`], for a request that cannot wait [without a thread](crate::outside): a directory that is
+    /// only slow gives it no error.
+    pub(crate) fn enter_soon(&self) -> Option<Locked<'_, L>> {
+        loop {
+            if let Some(state) = self.try_enter() {
+                return Some(state);
+            }
+            if !self.responds_soon() {
+                return None;
+            }
+        }
+    }
+
+    /// Whether the directory responds. This blocks while it may only be slow.
+    pub(crate) fn responds_soon(&self) -> bool {
+        self.home.pulses.responds_soon(self.written_dir())
+    }
+
     /// Whether the directory does not respond now.
     pub(crate) fn is_stalled(&self) -> bool {
         self.home.pulses.is_stalled(self.written_dir())
