@@ -1,11 +1,7 @@
 //! Requests that wait for a directory that does not respond. They wait without a thread.
 
-use std::time::Duration;
-
 use crate::replica::manager::ReplicaManager;
-
-/// After this time without a response, a directory hangs. Before that, it may only be slow.
-pub(crate) const HANGS: Duration = Duration::from_secs(1);
+use crate::replica::pulse::HANGS;
 
 /// Waits for the directory of a partition, as long as it may only be slow.
 pub(crate) async fn wait_briefly(replicas: &ReplicaManager, topic: &str, index: i32) {

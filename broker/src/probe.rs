@@ -13,9 +13,9 @@ use crate::context::Context;
 use crate::metrics::{
     ApiSnapshot, CleaningCounts, ConnectionCounts, FlowCounts, Metrics, ShareSnapshot, TransactionSnapshot,
 };
-use crate::outside::HANGS;
 use crate::replica::manager::DirState;
 use crate::replica::partition::Partition;
+use crate::replica::pulse::HANGS;
 use crate::watch;
 
 /// The stage in the life of a broker.

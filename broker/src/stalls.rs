@@ -13,10 +13,7 @@ use net::tasks::Tasks;
 use tokio::runtime::Handle;
 
 use crate::replica::manager::ReplicaManager;
-use crate::replica::pulse::{DirHealth, LOOK};
-
-/// After this time without a response, the log gets a line about the directory.
-const TOLD: Duration = Duration::from_secs(1);
+use crate::replica::pulse::{DirHealth, HANGS, LOOK};
 
 /// For this long after a directory has stalled, requests for other directories
 /// are woken: the threads inside may have been about to wake them.
@@ -58,9 +55,9 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
                     if *duration <= FRESH {
                         replicas.wake_others(at);
                     }
-                    if *duration >= TOLD && !std::mem::replace(&mut told[at], true) {
+                    if *duration >= HANGS && !std::mem::replace(&mut told[at], true) {
                         let path = replicas.dirs()[at].absolute_path();
-                        tracing::warn!("{path} has not responded for {TOLD:?}: its partitions are blocked");
+                        tracing::warn!("{path} has not responded for {HANGS:?}: its partitions are blocked");
                     }
                 }
             }

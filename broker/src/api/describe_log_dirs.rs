@@ -14,6 +14,7 @@ use crate::outside;
 use crate::replica::manager::moves::Move;
 use crate::replica::manager::{DirState, ReplicaManager};
 use crate::replica::partition::Partition;
+use crate::replica::pulse::HANGS;
 
 /// Returns the sizes of partitions, by directory.
 pub(crate) async fn handle(
@@ -44,8 +45,7 @@ pub(crate) async fn handle(
             let described = describe(dir, here, coming, version);
             // The disk may have become slow after the wait. The request
             // then waits again, until the disk counts as hanging.
-            if described.is_some() || dir.is_offline() || replicas.pulses().stalled_for(at) >= outside::HANGS
-            {
+            if described.is_some() || dir.is_offline() || replicas.pulses().stalled_for(at) >= HANGS {
                 break described;
             }
         };

@@ -33,7 +33,7 @@ use super::{
 };
 
 /// How long a request waits for the lock of a shard while the disk responds. The holder may wait as long for a slow disk.
-const LOCK_PATIENCE: Duration = crate::outside::HANGS;
+const LOCK_PATIENCE: Duration = Duration::from_secs(1);
 /// When the lock of a shard is not free, its timers fire after this delay. So does a failed removal of deleted topics.
 const STUCK_MS: i64 = 1_000;
 

@@ -21,10 +21,11 @@ use tokio::sync::{Notify, Semaphore, watch};
 
 use crate::blocking::serving_threads;
 use crate::faults::Faults;
-use crate::outside::HANGS;
 
 /// The time between two checks. A thread that is inside for longer than two of them makes the directory stalled.
 pub(crate) const LOOK: Duration = Duration::from_millis(20);
+/// After this time without a response, a directory hangs. Before that, it may only be slow.
+pub(crate) const HANGS: Duration = Duration::from_secs(1);
 /// See [`Pulses::grace`].
 const STEERED_GRACE: Duration = Duration::from_secs(5);
 /// A directory with this many threads inside is stalled at once. Otherwise all threads could hang in it.

@@ -7,8 +7,8 @@ use net::{Outbox, RequestOutcome};
 use super::{ProduceRequest, Received, find, handle, undecodable};
 use crate::connection_state::Produced;
 use crate::context::Context;
-use crate::outside::HANGS;
 use crate::replica::partition::Partition;
+use crate::replica::pulse::HANGS;
 
 /// Parks a Produce request while one of its partitions is in a stalled directory. Returns `None`
 /// if it does not have to wait. Later requests on the same connection wait too, as in Kafka.

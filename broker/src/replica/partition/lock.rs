@@ -120,7 +120,7 @@ impl<L: ReplicaLog> Partition<L> {
         if self.is_stalled() { None } else { self.lock_while(|| !self.is_stalled()) }
     }
 
-    /// Like [`Partition::try_enter`], for a request that cannot wait [without a thread](crate::outside): a directory that is
+    /// Like [`Partition::try_enter`], for a request that cannot wait without a thread: a directory that is
     /// only slow gives it no error.
     pub(crate) fn enter_soon(&self) -> Option<Locked<'_, L>> {
         loop {
