@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use broker::selector::{Asked, Selector};
 use hyper::Method;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use protocol::versions::ApiKey;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -79,6 +79,8 @@ pub(super) struct Rules {
     /// Spares requests the lock while there is no rule.
     has_any: AtomicBool,
     list: Mutex<List>,
+    /// Read from the moment at which the fetch of a client is matched until it is answered or parked.
+    arriving_fetches: RwLock<()>,
 }
 
 #[derive(Default)]
@@ -199,8 +201,12 @@ impl Cluster {
         let rules = self.rules.all();
         let spared: Vec<u64> =
             rules.iter().filter(|rule| rule.rule.at == At::Answer).map(|rule| rule.number).collect();
-        let hurried = self.journal.hurry(selector, &running, &spared);
         let answered = async {
+            // One that has just missed the rule cannot be hurried yet.
+            while self.rules.arriving_fetches.try_write().is_none() {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            let hurried = self.journal.hurry(selector, &running, &spared);
             loop {
                 let changed = self.changed.notified();
                 if !self.journal.has_waiting(&hurried) {

@@ -54,6 +54,9 @@ impl Requester {
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
+        let api = frame.first_chunk().map(|key| i16::from_be_bytes(*key));
+        let is_fetch = !self.is_node && matches!(api, Some(ApiKey::FETCH | ApiKey::SHARE_FETCH));
+        let _arriving = is_fetch.then(|| self.cluster.rules.arriving_fetches.read());
         let has_rules = self.last.is_some() || self.cluster.rules.has_any.load(Ordering::Relaxed);
         if has_rules && !self.recorder.is_again(frame) {
             if let Some(throttled) = self.last.as_ref().filter(|last| last.mutes()) {
