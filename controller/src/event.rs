@@ -43,6 +43,13 @@ pub enum Event {
     },
     /// The session of a broker may have ended.
     SessionsDue,
+    /// The session of a broker has ended, and the first steps of its fencing are done.
+    SessionExpired {
+        /// Broker id.
+        broker: i32,
+        /// Broker epoch.
+        epoch: i64,
+    },
     /// A broker without a connection to this controller looks dead: nothing answers at its addresses.
     BrokerUnreachable {
         /// Broker id.

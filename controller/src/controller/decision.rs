@@ -113,7 +113,7 @@ impl<S: MetadataStore> Controller<S> {
         if wrote {
             active.liveness.retain(active.tip.image());
             active.idle_at = self.setup.periods.idle_ms.map(|period| now_ms + period);
-            if rest.is_some() || matches!(event, Event::SessionsDue) {
+            if rest.is_some() {
                 active.resume_at = last_changed(batches);
             }
             log_decision(event, batches.iter().flatten(), first_offset);
@@ -180,6 +180,7 @@ fn log_decision<'a>(event: &Event, records: impl Iterator<Item = &'a Record>, fi
         Event::Request { request, .. } => request.name(),
         Event::Activated { .. } => "Activated",
         Event::SessionsDue => "SessionsDue",
+        Event::SessionExpired { .. } => "SessionExpired",
         Event::BrokerUnreachable { .. } => "BrokerUnreachable",
         Event::ReplicasReported { .. } => "ReplicasReported",
         Event::RolesRefused { .. } => "RolesRefused",

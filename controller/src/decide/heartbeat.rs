@@ -245,13 +245,23 @@ pub(super) fn suspect(view: View<'_>, broker: i32, epoch: i64) -> Decision {
 }
 
 /// Fences the broker whose session ended first, if any has ended. One at a time, so that each decision sees the effect
-/// of the last. The session stays over until the last step is done.
+/// of the last.
 pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     let due = view.liveness.next_expiry(view.image, view.rules.session_timeout_ms);
     let broker =
         due.filter(|(at_ms, _)| *at_ms <= view.now_ms).and_then(|(_, id)| view.image.cluster.broker(id));
-    let Some(broker) = broker else { return Decision::default() };
-    let Changes { records, is_last } = fence(view, broker);
-    let liveness = if is_last { vec![LivenessUpdate::Expire(broker.id)] } else { Vec::new() };
-    Decision { records, liveness, ..Decision::default() }
+    broker.map_or_else(Decision::default, |broker| expire(view, broker.id, broker.epoch))
+}
+
+/// One step of the fencing of a silent broker. A heartbeat between two steps does not stop it: the first steps may have
+/// left partitions without a leader, and these get the broker back only when it is unfenced.
+pub(super) fn expire(view: View<'_>, broker: i32, epoch: i64) -> Decision {
+    let Some(registered) = view.broker_with_epoch(broker, epoch).ok().filter(|known| !known.fenced) else {
+        return Decision::default();
+    };
+    let Changes { records, is_last } = fence(view, registered);
+    if !is_last {
+        return Decision::step(records, Event::SessionExpired { broker, epoch });
+    }
+    Decision { records, liveness: vec![LivenessUpdate::Expire(broker)], ..Decision::default() }
 }

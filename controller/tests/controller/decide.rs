@@ -8,6 +8,7 @@ mod script;
 use std::path::Path;
 
 use minikafka_controller::decide::Rules;
+use minikafka_controller::event::Event;
 use protocol::features::MetadataVersion;
 use script::World;
 
@@ -97,6 +98,22 @@ fn a_leader_does_not_wait_for_a_broker_that_never_came() {
     ] {
         let lines = world.run(command).join("\n");
         assert!(lines.contains(expected), "{command}: {lines}");
+    }
+}
+
+#[test]
+fn a_heartbeat_between_two_steps_of_a_fencing_leaves_no_partition_without_a_leader() {
+    let mut world = World::with(Rules { partitions_per_step: 1, ..Rules::default() }, MetadataVersion(21));
+    for command in ["broker 1 unfence", "create-topic t partitions=2 factor=1", "wait 9001"] {
+        world.run(command);
+    }
+    let (_, rest) = world.step(&Event::SessionsDue);
+    assert!(world.run("show t-0").concat().contains("leader=-1"));
+    world.run("heartbeat 1");
+    world.event(&rest.expect("the fencing goes on"));
+    world.run("heartbeat 1");
+    for partition in ["show t-0", "show t-1"] {
+        assert!(world.run(partition).concat().contains("leader=1 "), "{partition}");
     }
 }
 

@@ -425,7 +425,7 @@ impl World {
     }
 
     /// Carries out all steps of a decision.
-    fn event(&mut self, event: &Event) -> Vec<String> {
+    pub(crate) fn event(&mut self, event: &Event) -> Vec<String> {
         let (mut out, mut rest) = self.step(event);
         while let Some(event) = rest {
             let (more, next) = self.step(&event);
@@ -435,7 +435,7 @@ impl World {
         out
     }
 
-    fn step(&mut self, event: &Event) -> (Vec<String>, Option<Event>) {
+    pub(crate) fn step(&mut self, event: &Event) -> (Vec<String>, Option<Event>) {
         let view = View {
             image: &self.image,
             liveness: &self.liveness,
