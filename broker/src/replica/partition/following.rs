@@ -88,9 +88,10 @@ impl<L: ReplicaLog> Partition<L> {
         };
         if committed > self.high_watermark() {
             self.high_watermark.store(committed, Ordering::Release);
-            state.log.set_high_watermark(committed);
             self.waiters.readable(i64::MAX);
         }
+        // Also if it has not risen: a log that has begun anew with a whole batch has lowered its own.
+        state.log.set_high_watermark(self.high_watermark());
         // The log start is never above the high watermark. It rises further together with the high watermark.
         if state.log.advance_log_start(leader.log_start.min(self.high_watermark())) {
             self.waiters.wake_all();
@@ -213,6 +214,23 @@ mod tests {
         let leader = LeaderOffsets { high_watermark: 6, log_start: 4 };
         partition.append_as_follower(&mut state, &batch.build(), leader, 0).unwrap();
         assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (4, 6));
+    }
+
+    /// The leader is below its `min.insync.replicas`, so it commits nothing before this replica has its log start.
+    #[test]
+    fn a_log_start_within_the_first_batch_is_reached_while_nothing_is_committed() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = partition(&dir.path().join("t-0"), i64::MAX);
+        lead(&partition, 2, 1);
+        let mut batch = protocol::batch::BatchBuilder::new(0);
+        for _ in 0..3 {
+            batch.push_pair(0, None, Some(b"v"));
+        }
+        let mut state = partition.lock();
+        partition.truncate(&mut state, Truncation::FullyAndStartAt(2)).unwrap().remove().unwrap();
+        let leader = LeaderOffsets { high_watermark: 2, log_start: 2 };
+        partition.append_as_follower(&mut state, &batch.build(), leader, 0).unwrap();
+        assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (2, 3));
     }
 
     /// The leader has deleted the first nine records of a batch. The copy of the log begins with the whole batch.
