@@ -56,6 +56,11 @@ pub fn on_damage(state: &PartitionRegistration, node_id: i32) -> OnDamage {
     load::on_damage(state, node_id)
 }
 
+/// What a new, empty log of this node lacks, and whether that must be remembered over a crash.
+pub fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
+    load::loss_of_new_log(state, node_id)
+}
+
 /// A log whose records can be read.
 pub trait ReadableLog: ReplicaLog {
     /// Whole batches from `offset` on, all below `bound`. `None` if the log does not have the offset.

@@ -26,6 +26,7 @@ use crate::store::MetadataStore as _;
 use crate::store::zookeeper::keeper::Keeper;
 use crate::store::zookeeper::keeper::rules::Input;
 pub use crate::store::zookeeper::keeper::rules::{Question, Reply};
+pub use crate::store::zookeeper::session::FOLDERS;
 use crate::store::zookeeper::session::watcher::Target;
 pub use crate::store::zookeeper::session::watcher::{Look, Seen, Watch};
 use crate::store::zookeeper::session::{Ensemble, Sessions};

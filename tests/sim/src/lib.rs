@@ -161,9 +161,11 @@ mod tests {
         // damaged after its broker has stopped in order, and a consumer reads where damage was removed. At last, a request to
         // a controller arrives after a newer one, a replica without records gives way to an old one, a wall clock jumps back
         // during the recovery of a leader, an empty log moves to another directory, and a start finds an epoch without records.
+        // Then, a broker whose log is gone dies again while it asks the others, a heartbeat arrives between two steps of
+        // a fencing, and a follower begins within a batch while its leader commits nothing.
         for seed in [
             1655, 1767, 17026, 4579, 1980, 12607, 12631, 20369, 2005034, 3001151, 5002100, 10022116,
-            10038836, 10113834, 10114402, 40012928,
+            10038836, 10113834, 10114402, 40012928, 83934, 20117, 98468,
         ] {
             runs(Kind::Cluster, seed..seed + 1);
         }

@@ -13,7 +13,7 @@ use std::thread;
 
 use metadata::image::MetadataImage;
 use metadata::local::LocalPartition;
-use metadata::partition::PartitionRegistration;
+use metadata::partition::{NO_LEADER, PartitionRegistration};
 use storage::dirs::{Checkpoint, read_partition_metadata, remove_dir};
 use storage::names::PartitionDir;
 use storage::{Log, LogConfig, OnDamage, OpenArgs, OpenError, RecoveryReport, StorageError, TopicPartition};
@@ -415,6 +415,18 @@ pub(crate) fn on_damage(state: &PartitionRegistration, node_id: i32) -> OnDamage
     if is_elsewhere(state, node_id) { OnDamage::CutOff } else { OnDamage::TakeOut }
 }
 
+/// What a new, empty log of this node lacks, and whether that must be remembered over a crash.
+///
+/// A partition that has changed since its creation may have had records here. A follower gets them again before it can be
+/// elected. Where no other replica leads, this one may be elected as it is, also after one more restart.
+pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (Loss, bool) {
+    if state.partition_epoch == 0 {
+        return (Loss::None, false);
+    }
+    let is_candidate = state.may_elect(node_id) || state.last_known_elr.contains(&node_id);
+    (Loss::From(0), is_candidate && [NO_LEADER, node_id].contains(&state.leader))
+}
+
 impl ReplicaManager {
     /// Opens a log that the start has left closed, and adds it to those that it has found.
     pub(super) fn find_late(&self, closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(), LoadError> {
@@ -479,6 +491,21 @@ mod tests {
         assert!(!may(&[], &[], &[1]), "it was killed");
         assert!(may(&[2], &[1], &[]), "its disk was replaced, and another one leads");
         assert!(may(&[], &[2], &[1]));
+    }
+
+    #[test]
+    fn a_new_log_remembers_its_loss_if_it_may_be_elected_before_it_follows() {
+        let remembers = |leader, isr: &[i32], elr: &[i32], known: &[i32]| {
+            let state = PartitionRegistration { leader, partition_epoch: 3, ..state(isr, elr, known) };
+            let (loss, remembers) = loss_of_new_log(&state, 1);
+            assert_eq!(loss, Loss::From(0));
+            remembers
+        };
+        assert!(remembers(NO_LEADER, &[], &[], &[1]));
+        assert!(remembers(NO_LEADER, &[], &[2], &[1]), "broker 2 may be dead too, and then is not eligible");
+        assert!(remembers(1, &[1], &[], &[]));
+        assert!(!remembers(2, &[2], &[1], &[]));
+        assert!(!remembers(NO_LEADER, &[], &[2], &[2]));
     }
 
     #[test]

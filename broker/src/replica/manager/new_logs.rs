@@ -19,7 +19,7 @@ use storage::{Log, LogConfig, OpenArgs, OpenError, StorageError, TopicPartition}
 use crate::clock;
 use crate::config::TopicSettings;
 use crate::replica::log::Loss;
-use crate::replica::manager::load::may_begin_anew;
+use crate::replica::manager::load::{loss_of_new_log, may_begin_anew};
 use crate::replica::manager::replaceable::is_awaited;
 use crate::replica::manager::stall_probe::Visiting;
 use crate::replica::manager::{ReplicaError, ReplicaManager, STRAY, SettingsOfTopics, Turn, random_uuid};
@@ -240,12 +240,13 @@ impl ReplicaManager {
         let topic_id = writes_topic_id.then_some(mine.topic_id);
         topic_id.map_or(Ok(()), |id| write_partition_metadata(&path, id))?;
         self.preferred_dirs.lock().remove(name);
-        // If the partition has changed since its creation, it may have had records on this node.
-        let loss = if mine.state.partition_epoch > 0 { Loss::From(0) } else { Loss::None };
+        let (loss, must_remember) = loss_of_new_log(&mine.state, self.node_id);
         if loss != Loss::None && is_awaited(&mine.state, self.node_id) {
             tracing::warn!(
                 "{name}: this replica was the last leader, and its log is gone: another replica must lead"
             );
+        }
+        if must_remember {
             log.remember_missing(0)?;
         }
         Ok(FoundLog { topic_id, log_dir, log, high_watermark: 0, loss })

@@ -35,7 +35,8 @@ pub(crate) const EPHEMERAL: CreateOptions<'static> = CreateMode::Ephemeral.with_
 
 /// The folders that every broker creates at its start. `/latest_producer_id_block` is missing: Apache Kafka cannot read it
 /// while it is empty, and this client cannot write null.
-const FOLDERS: [&str; 13] = [
+#[cfg_attr(not(feature = "simulation"), expect(unreachable_pub, reason = "the simulation begins with them"))]
+pub const FOLDERS: [&str; 13] = [
     "/consumers",
     "/brokers/ids",
     "/brokers/topics",

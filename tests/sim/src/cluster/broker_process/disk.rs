@@ -84,8 +84,8 @@ impl BrokerDisk {
 
     /// The log of a replica. The metadata says that broker `id` has this replica.
     pub(in crate::cluster) fn claim(&mut self, key: &Key, state: &PartitionRegistration, id: i32) -> DataLog {
-        let is_new = state.partition_epoch == 0;
-        let mut log = self.logs.remove(key).unwrap_or_else(|| DataLog::begun_anew(is_new));
+        let new = || DataLog::begun_anew(simulation::loss_of_new_log(state, id));
+        let mut log = self.logs.remove(key).unwrap_or_else(new);
         if log.is_damaged() {
             let known = self.checkpoints.get(key).copied().unwrap_or_default();
             log.open(known.args(false, simulation::on_damage(state, id)));

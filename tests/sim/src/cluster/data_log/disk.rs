@@ -17,9 +17,9 @@ pub(in crate::cluster) enum Harm {
 }
 
 impl DataLog {
-    /// An empty log. If the partition is not new, records may be missing.
-    pub(in crate::cluster) fn begun_anew(is_new: bool) -> DataLog {
-        DataLog { loss: if is_new { Loss::None } else { Loss::From(0) }, ..DataLog::default() }
+    /// An empty log with this loss. The next process knows of the loss only if it is remembered.
+    pub(in crate::cluster) fn begun_anew((loss, is_remembered): (Loss, bool)) -> DataLog {
+        DataLog { loss, missing_from: is_remembered.then_some(0), ..DataLog::default() }
     }
 
     /// Notes that all records are on the disk.

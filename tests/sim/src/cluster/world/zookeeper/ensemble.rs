@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use controller::simulation::zookeeper::{Look, Question, Reply, Seen, Watch};
+use controller::simulation::zookeeper::{FOLDERS, Look, Question, Reply, Seen, Watch};
 use metadata::zookeeper::znode::ControllerZnode;
 use metadata::zookeeper::{Op, OpError, Tree};
 
@@ -11,26 +11,6 @@ use crate::invariants::zookeeper::stale_write;
 
 /// A session without a sign of life ends after this time.
 pub(in crate::cluster) const SESSION_MS: i64 = 1_000;
-
-/// The folders that every broker creates at its start.
-const FOLDERS: [&str; 16] = [
-    "/admin",
-    "/brokers",
-    "/config",
-    "/brokers/ids",
-    "/brokers/topics",
-    "/brokers/seqid",
-    "/config/changes",
-    "/config/topics",
-    "/config/clients",
-    "/config/users",
-    "/config/brokers",
-    "/config/ips",
-    "/admin/delete_topics",
-    "/isr_change_notification",
-    "/log_dir_event_notification",
-    "/consumers",
-];
 
 /// A watch that has fired: the path, and whether it was on the children.
 pub(in crate::cluster) type Fired = (String, bool);
@@ -64,6 +44,7 @@ impl Ensemble {
     pub(in crate::cluster) fn new() -> Ensemble {
         let mut tree = Tree::default();
         let create = |path: &str| Op::Create { path: path.to_owned(), data: Bytes::new() };
+        tree.apply(&["/admin", "/brokers", "/config"].map(create)).unwrap();
         tree.apply(&FOLDERS.map(create)).unwrap();
         Ensemble {
             tree,
