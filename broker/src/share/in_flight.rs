@@ -152,8 +152,8 @@ struct Delivery {
 }
 
 impl Delivery {
-    fn with(&self, count: i16, phase: Phase) -> Option<Self> {
-        Some(Self { count, companions: self.companions, phase })
+    fn with(&self, phase: Phase) -> Option<Self> {
+        Some(Self { phase, ..*self })
     }
 
     fn is_available(&self) -> bool {
@@ -175,12 +175,11 @@ impl Delivery {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Phase {
     Locked(Lock),
-    /// The share coordinator writes the next state. If it fails, the lock is there again, with the count before.
+    /// The share coordinator writes the next state. If it fails, the lock is there again.
     Settling {
         write: u64,
         next: Settled,
         lock: Lock,
-        count_before: i16,
     },
     Settled(Settled),
 }
@@ -416,9 +415,7 @@ impl InFlight {
                     Outcome::Renewed => None,
                 };
                 match next {
-                    Some(next) => {
-                        self.finish(first.max(self.start), last, &mut write, |count| (next, count));
-                    }
+                    Some(next) => self.finish(first.max(self.start), last, &mut write, next),
                     None => self.renew(first.max(self.start), last, lock),
                 }
                 first = last + 1;
@@ -431,26 +428,21 @@ impl InFlight {
     /// A member keeps its records for longer.
     fn renew(&mut self, first: i64, last: i64, lock: &Lock) {
         self.records.update(first, last, |_, old| match old {
-            Some(old @ Delivery { phase: Phase::Locked(_), .. }) => {
-                old.with(old.count, Phase::Locked(lock.clone()))
-            }
+            Some(old @ Delivery { phase: Phase::Locked(_), .. }) => old.with(Phase::Locked(lock.clone())),
             other => other.cloned(),
         });
         self.expect_expiry(lock.until_ms);
     }
 
-    /// A member has gone. If it has ended its session, it has not looked at the records that it still has, so this delivery
-    /// does not count. If it `has_vanished`, one of them may have killed it.
-    pub(super) fn release(&mut self, member: &str, has_vanished: bool) -> Write {
+    /// A member has gone. The delivery counts: one of its records may have killed it, or made it close its session.
+    pub(super) fn release(&mut self, member: &str) -> Write {
         let mut write = self.begin_write();
         let own = self.records.iter().filter(
             |(_, _, delivery)| matches!(&delivery.phase, Phase::Locked(lock) if *lock.member == *member),
         );
         let own: Vec<(i64, i64)> = own.map(|(first, last, _)| (first, last)).collect();
         for (first, last) in own {
-            self.finish(first, last, &mut write, |count| {
-                (Settled::Available, count - i16::from(!has_vanished))
-            });
+            self.finish(first, last, &mut write, Settled::Available);
         }
         write.finished = self.finished();
         write
@@ -473,18 +465,16 @@ impl InFlight {
         i32::try_from(finished.map(|(first, last, _)| last - first + 1).sum::<i64>()).unwrap_or(i32::MAX)
     }
 
-    /// Marks locked records as settling. `next` gets the delivery count, and returns the next state with its count.
-    fn finish(&mut self, first: i64, last: i64, write: &mut Write, next: impl Fn(i16) -> (Settled, i16)) {
+    /// Marks locked records as settling.
+    fn finish(&mut self, first: i64, last: i64, write: &mut Write, next: Settled) {
         let (number, limit, given_up) = (write.number, self.limits.deliveries, self.given_up(false));
         self.records.update(first, last, |(first, last), old| {
             let Some(old @ Delivery { count, phase: Phase::Locked(lock), .. }) = old else {
                 return old.cloned();
             };
-            let (next, new_count) = next(*count);
-            let next = if next == Settled::Available && new_count >= limit { given_up } else { next };
-            write.batches.push(state_batch(first, last, next, new_count));
-            let phase = Phase::Settling { write: number, next, lock: lock.clone(), count_before: *count };
-            old.with(new_count, phase)
+            let next = if next == Settled::Available && *count >= limit { given_up } else { next };
+            write.batches.push(state_batch(first, last, next, *count));
+            old.with(Phase::Settling { write: number, next, lock: lock.clone() })
         });
     }
 
@@ -494,17 +484,15 @@ impl InFlight {
         let mut expiry: Option<i64> = None;
         for batch in &write.batches {
             self.records.update(batch.first_offset.max(start), batch.last_offset, |_, old| match old {
-                Some(
-                    old @ Delivery {
-                        phase: Phase::Settling { write: number, next, lock, count_before }, ..
-                    },
-                ) if *number == write.number => {
+                Some(old @ Delivery { phase: Phase::Settling { write: number, next, lock }, .. })
+                    if *number == write.number =>
+                {
                     if is_committed {
                         has_released |= *next == Settled::Available;
-                        return old.with(old.count, Phase::Settled(*next));
+                        return old.with(Phase::Settled(*next));
                     }
                     expiry = Some(expiry.map_or(lock.until_ms, |at| at.min(lock.until_ms)));
-                    old.with(*count_before, Phase::Locked(lock.clone()))
+                    old.with(Phase::Locked(lock.clone()))
                 }
                 other => other.cloned(),
             });
@@ -533,7 +521,7 @@ impl InFlight {
             }
         }
         for (first, last) in late {
-            self.finish(first, last, &mut write, |count| (Settled::Available, count));
+            self.finish(first, last, &mut write, Settled::Available);
         }
         self.settle(&write, true);
         (write.start_offset, write.finished) = (self.start, self.finished());
@@ -566,7 +554,7 @@ impl InFlight {
         self.records.update(first.max(self.start), last, |(first, last), old| match old {
             Some(old @ Delivery { phase: Phase::Settled(Settled::Archiving { .. }), .. }) => {
                 write.batches.push(state_batch(first, last, Settled::Archived, old.count));
-                old.with(old.count, Phase::Settled(Settled::Archived))
+                old.with(Phase::Settled(Settled::Archived))
             }
             other => other.cloned(),
         });
@@ -602,9 +590,7 @@ impl InFlight {
     fn archive(&mut self, first: i64, last: i64) {
         self.records.update(first, last, |_, old| match old {
             None => Some(Delivery { count: 0, companions: 0, phase: Phase::Settled(Settled::Archived) }),
-            Some(delivery) if delivery.is_available() => {
-                delivery.with(delivery.count, Phase::Settled(Settled::Archived))
-            }
+            Some(delivery) if delivery.is_available() => delivery.with(Phase::Settled(Settled::Archived)),
             other => other.cloned(),
         });
     }

@@ -425,11 +425,7 @@ impl SharePartitions {
         for (topic, partition) in self.sessions.end(member, number) {
             let key = ShareKey { group: member.group.clone(), topic, partition };
             let Some(partition) = self.get(&key) else { continue };
-            let write = partition
-                .records
-                .lock()
-                .as_mut()
-                .map(|records| records.release(&member.id, number.is_some()));
+            let write = partition.records.lock().as_mut().map(|records| records.release(&member.id));
             if let Some(write) = write.filter(|write| !write.batches.is_empty()) {
                 writes.push(self.settle_later(partition, write));
             }

@@ -102,8 +102,8 @@ impl World {
                     write!(out, "{first}-{last}x{deliveries} ").unwrap();
                 }
             }
-            how @ ("leave" | "crash") => {
-                let write = self.records.release(words[1], how == "crash");
+            "leave" => {
+                let write = self.records.release(words[1]);
                 self.writes.push(write);
             }
             "tick" => self.tick(number(1)),
@@ -200,7 +200,7 @@ fn a_last_delivery_has_no_company_from_other_partitions() {
     assert!(world.records.may_come_with(0, &other(LIMITS.deliveries - 1)));
     assert!(!world.records.may_come_with(0, &other(LIMITS.deliveries)));
     for _ in 1..LIMITS.deliveries {
-        for command in ["fetch a 10", "crash a", "commit"] {
+        for command in ["fetch a 10", "leave a", "commit"] {
             world.run(command);
         }
     }
@@ -334,7 +334,7 @@ proptest! {
                     world.tick(0);
                 }
                 Step::Leave { member } => {
-                    let write = world.records.release(&name(member), false);
+                    let write = world.records.release(&name(member));
                     for offset in write.batches.iter().flat_map(|batch| batch.first_offset..=batch.last_offset) {
                         model.told.insert(offset, Outcome::Released);
                     }
