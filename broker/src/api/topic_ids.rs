@@ -94,6 +94,8 @@ impl TopicIds for OffsetFetchRequest {
 
     fn set_ids(response: &mut OffsetFetchResponse, image: &MetadataImage, _: i16) {
         for group in &mut response.groups {
+            // The order of Apache Kafka.
+            group.topics.sort_by_key(|topic| topic.name.starts_with(UNKNOWN));
             // Among all offsets of a group, there may be some of a topic that has no id here.
             group.topics.retain_mut(|topic| {
                 let codes = topic.partitions.iter_mut().map(|partition| &mut partition.error_code);

@@ -122,7 +122,7 @@ pub(crate) struct Change<T> {
     pub(crate) noted: Noted,
     /// Look up the topics for these patterns, and pass them to [`ConsumerGroup::looked_up`].
     pub(crate) look_up: BTreeSet<Arc<str>>,
-    /// The group is a classic one from now on, and rebalances.
+    /// The group is a classic one from now on.
     pub(crate) classic: Option<Box<ClassicGroup>>,
     pub(crate) answer: T,
 }

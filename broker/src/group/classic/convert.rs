@@ -18,9 +18,11 @@ pub(in crate::group) struct Converted {
 }
 
 impl ClassicGroup {
-    /// Creates a stable group. `assignment` gets the id of a member and its metadata for the chosen protocol.
+    /// Creates a stable group. `assignment` gets the id of a member and its metadata for the chosen protocol. Without a
+    /// `leader`, the group rebalances when it is loaded.
     pub(in crate::group) fn converted(
         generation: i32,
+        leader: Option<&Arc<str>>,
         members: Vec<Converted>,
         assignment: impl Fn(&str, &Bytes) -> Bytes,
         now: Now,
@@ -44,6 +46,8 @@ impl ClassicGroup {
             };
             group.add(member.member_id, converted);
         }
+        group.must_rebalance = leader.is_none();
+        group.leader = leader.cloned().or(group.leader);
         group.protocol = group.select_protocol();
         group.subscribed = group.subscribed_topics();
         for (id, member) in &mut group.members {

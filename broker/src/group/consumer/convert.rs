@@ -3,7 +3,7 @@
 //! A classic group changes when the first member of the newer protocol joins. A consumer group
 //! changes back when the last such member leaves. All members keep their partitions.
 //!
-//! A group that has changed back must rebalance. Until then:
+//! A group that has changed back must rebalance, unless a static member has only changed its protocol. Until then:
 //! - It remembers what its members still read, not what they should have. So it can change again at once, and no
 //!   partition gets a second reader.
 //! - Its record has no leader. So a new coordinator starts the rebalance again, and no partition is left unread.
@@ -15,9 +15,6 @@
 //! A classic group may change while partitions have no reader: during a rebalance, or before its leader has heard of new ones.
 //! A static member that takes the place of its old self causes no new assignment, so the change itself must. In Apache Kafka 4.1,
 //! these partitions stay unread.
-//!
-//! One more difference from Kafka: the last member of the newer protocol may be a static one that comes back with the classic
-//! protocol. Here the group then rebalances, also if nothing else has changed.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -32,8 +29,10 @@ use protocol::messages::ConsumerProtocolAssignment;
 use uuid::Uuid;
 
 use super::classic_members::{assignment, classic_metadata, owned, subscription, version_of};
+use super::leave::stop_timers;
 use super::member::{Current, MemberMetadata, Reconciliation};
-use super::{Alarm, ConsumerGroup, MemberTimer, Partitions, Refused, Subscriptions, View, When};
+use super::view::State as GroupState;
+use super::{Alarm, Change, ConsumerGroup, MemberTimer, Partitions, Refused, Subscriptions, View, When};
 use crate::group::classic::{ClassicGroup, Converted, JoinRequest, Protocol, State};
 use crate::group::modern::ModernGroup;
 
@@ -141,9 +140,14 @@ impl ConsumerGroup {
         Upgrade { group, records, alarms }
     }
 
-    /// The classic group that is left without these members. `None` if others
-    /// speak the newer protocol, or if the group may not change back.
-    pub(super) fn to_classic(&self, gone: &[&Arc<str>], view: &View<'_>) -> Option<ClassicGroup> {
+    /// The change to the classic group that is left without these members. It rebalances, unless it is given a `leader`.
+    /// `None` if others speak the newer protocol, or if the group may not change back.
+    pub(super) fn to_classic(
+        &self,
+        gone: &[&Arc<str>],
+        leader: Option<&Arc<str>>,
+        view: &View<'_>,
+    ) -> Option<Change<()>> {
         let rest = self.members.iter().filter(|(id, _)| !gone.contains(id));
         let members: Option<Vec<Converted>> = rest
             .map(|(id, member)| {
@@ -175,18 +179,28 @@ impl ConsumerGroup {
             };
             assignment(&held.unwrap_or_default(), version_of(metadata), &view.metadata.topics)
         };
-        Some(ClassicGroup::converted(self.epoch, members, assigned, view.now))
+        let classic =
+            Some(Box::new(ClassicGroup::converted(self.epoch, leader, members, assigned, view.now)));
+        let alarms = self.members.keys().flat_map(stop_timers).collect();
+        Some(Change { records: self.tombstone_records(), alarms, classic, ..self.unchanged(()) })
     }
 
-    /// The only member of the newer protocol, if it is a static one that comes back with this JoinGroup. Then the group is a
+    /// The classic group after `member` has replaced the last member of the newer protocol. If all have their partitions,
+    /// they keep them, and `member` leads.
+    pub(crate) fn led_by(&self, member: &Arc<str>, view: &View<'_>) -> Option<Change<()>> {
+        self.to_classic(&[], (self.state() == GroupState::Stable).then_some(member), view)
+    }
+
+    /// Whether the only member of the newer protocol is a static one that comes back with this JoinGroup. Then the group is a
     /// classic one again. A request with a member id is from a process that was replaced, and must not take the place back.
-    pub(crate) fn last_replaced_by(&self, request: &JoinRequest) -> Option<&Arc<str>> {
-        let id = self.static_members.get(request.instance_id.as_ref()?)?;
+    pub(crate) fn is_last_replaced_by(&self, request: &JoinRequest) -> bool {
+        let Some(id) = request.instance_id.as_ref().and_then(|instance| self.static_members.get(instance))
+        else {
+            return false;
+        };
         let is_last =
             self.members.iter().all(|(other, member)| (other == id) == member.metadata.classic.is_none());
-        let may_join =
-            request.member_id.is_empty() && self.supports(&request.protocol_type, &request.protocols);
-        (is_last && may_join).then_some(id)
+        is_last && request.member_id.is_empty()
     }
 }
 

@@ -54,10 +54,8 @@ impl ConsumerGroup {
     /// The group without these members. Their partitions are free at once.
     /// If all others speak the classic protocol, it is a classic group again.
     pub(crate) fn without<T>(&self, gone: &[&Arc<str>], view: &View<'_>, answer: T) -> Change<T> {
-        if let Some(classic) = self.to_classic(gone, view) {
-            let alarms = self.members.keys().flat_map(stop_timers).collect();
-            let records = self.tombstone_records();
-            return Change { records, alarms, classic: Some(Box::new(classic)), ..self.unchanged(answer) };
+        if let Some(change) = self.to_classic(gone, None, view) {
+            return change.map(|()| answer);
         }
         let mut records: Vec<_> = gone.iter().flat_map(|id| self.removal(id)).collect();
         let mut noted = self.noted;

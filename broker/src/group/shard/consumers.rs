@@ -13,7 +13,7 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 
 use crate::coordinator::{Now, Token, write_error};
 
-use super::super::classic::{JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
+use super::super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
 use super::super::cluster_view::Surroundings;
 use super::super::consumer::{Change, ConsumerGroup, Matches, MemberTimer, Refused, Settings, Upgrade, View};
 use super::super::{ClientContext, records};
@@ -139,10 +139,7 @@ impl Shard {
         let is_classic = classic.map(|classic| self.groups.insert(id.clone(), *classic)).is_some();
         self.set_alarms(id, alarms, cx.now);
         if is_classic {
-            self.with_group(id, cx, |group, now, settings, out| {
-                group.loaded(now, settings, out);
-                group.prepare_rebalance(now, settings, out);
-            });
+            self.with_group(id, cx, |group, now, settings, out| group.loaded(now, settings, out));
         }
         Ok(answer)
     }
@@ -193,17 +190,42 @@ impl Shard {
         let around = self.surroundings(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
         let (id, group) = (id.clone(), &served.group);
-        if let Some(old) = group.last_replaced_by(&request).filter(|_| around.settings.may_downgrade) {
-            // Without its old self, the group is a classic one, or empty.
-            let change = group.without(&[old], &around.view(), ());
-            match self.carry_out(&id, Vec::new(), change, cx) {
+        if around.settings.may_downgrade && group.is_last_replaced_by(&request) {
+            match self.downgrade(&id, &request, &around.view(), cx) {
                 Ok(()) => self.join(group_id, request, token, cx),
-                Err(error) => cx.answers.push((token, ShardResponse::Done(Err(error)))),
+                Err(error) => {
+                    cx.answers.push((token, ShardResponse::Join(JoinReply::error("".into(), error))))
+                }
             }
             return;
         }
-        let joined = group.classic_join(&request, &around.view());
-        self.answer_later(&id, joined.map(|change| change.map(ShardResponse::Join)), token, cx);
+        match group.classic_join(&request, &around.view()) {
+            Ok(change) => self.answer_later(&id, Ok(change.map(ShardResponse::Join)), token, cx),
+            // As in Apache Kafka, a refusal has no member id.
+            Err(refused) => {
+                cx.answers.push((token, ShardResponse::Join(JoinReply::error("".into(), refused.error))))
+            }
+        }
+    }
+
+    /// The last member of the newer protocol comes back as a classic one. It takes its own place under a passing id, and the
+    /// group becomes a classic one. There it joins like any static member that has restarted, and so learns that it leads: only
+    /// a leader looks for new partitions. In Apache Kafka, no member of such a group knows that it leads.
+    fn downgrade(
+        &mut self,
+        id: &Arc<str>,
+        request: &JoinRequest,
+        view: &View<'_>,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let passing =
+            JoinRequest { new_member_id: format!("{}-0", request.new_member_id).into(), ..request.clone() };
+        let Some(served) = self.consumers.get(id) else { return Ok(()) };
+        let joined = served.group.classic_join(&passing, view).map_err(|refused| refused.error)?;
+        self.carry_out(id, Vec::new(), joined, cx)?;
+        let change =
+            self.consumers.get(id).and_then(|served| served.group.led_by(&passing.new_member_id, view));
+        change.map_or(Ok(()), |change| self.carry_out(id, Vec::new(), change, cx))
     }
 
     /// SyncGroup.

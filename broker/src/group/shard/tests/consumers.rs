@@ -324,6 +324,17 @@ fn a_replaced_classic_member_stays_fenced() {
 }
 
 #[test]
+fn a_static_member_that_returns_to_the_classic_protocol_keeps_its_partitions() {
+    let mut world = world();
+    let (epoch, _) = world.told(&static_join());
+    let joined = world.join_as("", Some("i"), &[]);
+    assert_eq!((joined.error, joined.generation), (ErrorCode::NONE, epoch));
+    assert_eq!((&*joined.leader, joined.skip_assignment), ("m", true), "it looks for new partitions");
+    assert_eq!(world.kind(), ("classic", "Stable"));
+    assert_eq!(world.sync(epoch, &Bytes::new()).assignment, assignment(1, &[0, 1]));
+}
+
+#[test]
 fn no_partition_stays_unread_when_a_static_member_changes_the_protocol() {
     // The leader has not assigned yet, has not heard of a new partition, or knows an older topic of this name.
     for assigned in [None, Some(vec![0]), Some(vec![2, 3])] {
