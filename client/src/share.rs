@@ -195,8 +195,8 @@ impl ShareConsumer {
         self.done.entry(shared.partition).or_default().add(shared.record.offset, how);
     }
 
-    /// Sends the last acknowledgements, and leaves the group. Others can get the rest of the records at once. It waits
-    /// for brokers at most 30 seconds, or `request.timeout.ms` if that is less.
+    /// Sends the last acknowledgements, and leaves the group. Others can get the rest of the records at once, and each of these
+    /// has used up one delivery. It waits for brokers at most 30 seconds, or `request.timeout.ms` if that is less.
     ///
     /// ```no_run
     /// # async fn example(client: minikafka_client::Client) -> minikafka_client::Result<()> {
