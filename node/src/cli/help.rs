@@ -58,7 +58,7 @@ mod tests {
              These keys have an effect on minikafka. Their names are those of Apache Kafka, and so are their defaults unless it says otherwise; only\n\
              `advertise.reached.address` and `metrics.listener` are minikafka's own. Apache Kafka's other keys are allowed in a server.properties, but\n\
              have no effect: a log line at the start lists them. At run time they are accepted too, with a line in the log. Only a key that\n\
-             names a Java class, or that counts only at the start, is refused then.\n\n\
+             names a Java class, or that counts only at the start, is refused then. [Security](security.md) has a few more keys, such as `super.users`.\n\n\
              A test writes this page (`cargo test -p minikafka-node keys`) from the tables in\n\
              `metadata/src/config/keys/`.\n\n\
              ## Nodes\n\n\

@@ -59,7 +59,7 @@ impl Exception {
 
     /// The failure that an error code stands for.
     pub(crate) fn of_code(code: ErrorCode, message: Option<&str>) -> Self {
-        let lines = include_str!("../exception/errors.tsv").lines();
+        let lines = include_str!("exception/errors.tsv").lines();
         let mut fields = lines.map(|line| line.splitn(3, '\t').collect::<Vec<_>>());
         let found = fields.find(|fields| fields[0].parse() == Ok(code.0));
         let (class, known) = match found.as_deref() {

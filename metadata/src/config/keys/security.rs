@@ -184,7 +184,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
     string("ssl.keystore.type")
         .or("JKS")
         .per_listener()
-        .does("`PEM`, or `JKS` and `PKCS12`, which both read either format."),
+        .does("`PEM`, or `JKS`, `JCEKS` and `PKCS12`, which all read each of the three."),
     string("ssl.principal.mapping.rules")
         .or("DEFAULT")
         .does_at_start("How the subject of a certificate becomes the name of a user."),

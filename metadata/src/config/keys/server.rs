@@ -73,7 +73,7 @@ pub(super) const KEYS: &[ConfigDef] = &[
     string("listener.security.protocol.map")
         .or("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT")
         .per_broker()
-        .does_at_start("The protocol of each listener, as NAME:PROTOCOL. Only PLAINTEXT is supported."),
+        .does_at_start("The protocol of each listener, as NAME:PROTOCOL."),
     string("listeners").shown_as_list()
         .or("PLAINTEXT://:9092")
         .per_broker()

@@ -31,7 +31,7 @@ const COMMANDS: &[Command] = &[
 ];
 
 /// An overview, and then the manual of each command. A line `== name` stands before each.
-const MANUALS: &str = include_str!("../../metadata_shell/manuals.txt");
+const MANUALS: &str = include_str!("manuals.txt");
 
 fn manual(command: &str) -> Option<&'static str> {
     let manual = MANUALS.split("== ").find_map(|part| part.strip_prefix(command)?.strip_prefix('\n'))?;
