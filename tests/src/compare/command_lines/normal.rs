@@ -29,20 +29,18 @@ const MEASURING: &[&str] = &["producer-perf", "consumer-perf", "end-to-end"];
 /// Replaces the addresses and directories of a node by their names.
 pub(super) struct Normal {
     fixed: Vec<(String, String)>,
+    /// Tables may have a port alone. It counts only as a whole word: a checksum or a time can contain its digits.
+    ports: Vec<(String, String)>,
 }
 
 impl Normal {
     /// `places` has the names and their values.
     pub(super) fn new(places: &[(&str, String)]) -> Normal {
-        let mut fixed: Vec<(String, String)> =
-            places.iter().map(|(name, value)| (value.clone(), (*name).to_owned())).collect();
-        // Tables may have the port alone.
-        for (name, value) in places {
-            if let Some((_, port)) = value.rsplit_once(':') {
-                fixed.push((port.to_owned(), name.replace('}', "-port}")));
-            }
-        }
-        Normal { fixed }
+        let fixed = places.iter().map(|(name, value)| (value.clone(), (*name).to_owned())).collect();
+        let port = |(name, value): &(&str, String)| {
+            Some((value.rsplit_once(':')?.1.to_owned(), name.replace('}', "-port}")))
+        };
+        Normal { fixed, ports: places.iter().filter_map(port).collect() }
     }
 
     /// The lines of a tool's output in comparable form.
@@ -59,6 +57,7 @@ impl Normal {
     fn line(&self, tool: &str, line: &str) -> String {
         let mut line =
             self.fixed.iter().fold(line.to_owned(), |line, (value, name)| line.replace(value, name));
+        line = self.ports.iter().fold(line, |line, (port, name)| whole_words(&line, port, name));
         line = line.split_whitespace().collect::<Vec<_>>().join(" ");
         while let Some(start) = find_uuid(&line) {
             line.replace_range(start..start + 36, "<uuid>");
@@ -91,6 +90,16 @@ impl Normal {
             _ => line,
         }
     }
+}
+
+/// Replaces `word` where no letter or digit touches it.
+fn whole_words(line: &str, word: &str, by: &str) -> String {
+    let ends_word = |c: char| !c.is_alphanumeric();
+    let replace = |part: &str| match part.trim_end_matches(ends_word) == word {
+        true => part.replace(word, by),
+        false => part.to_owned(),
+    };
+    line.split_inclusive(ends_word).map(replace).collect()
 }
 
 /// Replaces the characters that match `of_it` directly after `before`.
@@ -159,5 +168,13 @@ mod tests {
     fn an_id_is_one_whatever_it_begins_with() {
         let line = "1 _D9aT1bYQ2yXcVfWq0mNzA 0 [AbCdEfGhIjKlMnOpQrStU-], -5 7";
         assert_eq!(measured(line, &["0", "1"]), "1 <id> 0 [<id>], -<n> <n>");
+    }
+
+    #[test]
+    fn the_digits_of_a_port_in_another_number_stay() {
+        let normal = Normal::new(&[("{controller}", "127.0.0.1:20961".to_owned())]);
+        let line = "port=20961, at 127.0.0.1:20961 offset: 3120961 20961";
+        let expected = "port={controller-port}, at {controller} offset: 3120961 {controller-port}";
+        assert_eq!(normal.line("dump-log", line), expected);
     }
 }
