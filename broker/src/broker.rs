@@ -60,8 +60,8 @@ use crate::server::BrokerService;
 use crate::share::{self, Persister, ShareCoordinator, SharePartitions, ShareStateConfig};
 use crate::steered::Front;
 use crate::tasks::{
-    applier, cleaner, controller_requests, isr_proposals, leader_recovery, log_dir_moves, maintenance,
-    marker_sender, replica_fetcher, stalled_dirs,
+    applier, cleaner, controller_requests, group_commit, isr_proposals, leader_recovery, log_dir_moves,
+    maintenance, marker_sender, replica_fetcher, stalled_dirs,
 };
 use crate::transaction::{Order, TransactionCoordinator};
 use crate::verification::TransactionVerifier;
@@ -621,6 +621,7 @@ fn start_background(
     background.spawn(leader_recovery::run(ctx.clone(), task_receivers.recoveries, background.cancelled()));
     background.spawn(isr_proposals::watch_lag(ctx.clone(), background.cancelled()));
     background.spawn(cleaner::run(ctx.clone(), background.clone()));
+    background.spawn(group_commit::run(ctx.replicas.clone(), task_receivers.syncs, background.clone()));
     background.spawn(maintenance::flush_by_time(ctx.clone(), background.cancelled()));
     let (lifecycle, cancelled) = (lifecycle.clone(), background.cancelled());
     background.spawn_on(async move { lifecycle.keep_alive(cancelled).await }, control);

@@ -4,6 +4,7 @@
 //! and the CRC of each batch, writes the offset and the leader epoch into the batch in place, and appends
 //! the batch to the file with one write. It does not decode or copy records. With acks=all, the response
 //! waits until the high watermark passes the batch. With a single in-sync replica, this happens at once.
+//! If `flush.messages` requires a sync, the response waits for that too, also with acks=1.
 //!
 //! - A partition has exactly one batch of magic 2. Before version 3 it may have a message set, which becomes one batch.
 //! - A request with a transactional id may have to wait for the coordinator ([`transaction`]).
@@ -67,7 +68,7 @@ struct Appending<'a> {
     permits: Option<std::vec::IntoIter<Permit>>,
     /// The guard for the current batch.
     guard: Option<VerificationGuard>,
-    /// `None` until a batch has to wait for its commit.
+    /// `None` until a batch has to wait for its commit or its sync.
     ack: Option<Arc<PendingAck>>,
 }
 
@@ -264,12 +265,16 @@ impl Appending<'_> {
         let by = ProducerArgs { origin: AppendOrigin::Client, guard: self.guard };
         match partition.append_as_leader(&mut state, records, by, now_ms) {
             Ok(info) => {
-                let is_alone = state.replicas.len() <= 1;
-                if self.acks == -1 {
-                    result.ack = partition.await_commit(&state, info.last_offset + 1, &mut self.ack);
-                }
+                // A sync wakes the followers itself, once for all appends that share it.
+                let wakes_followers = state.replicas.len() > 1 && !state.needs_sync();
+                let end = info.last_offset + 1;
+                result.ack = match self.acks {
+                    -1 => partition.await_commit(&state, end, &mut self.ack),
+                    1 => partition.await_sync(&state, end, &mut self.ack),
+                    _ => None,
+                };
                 drop(state);
-                let is_awaited = !is_alone || partition.waiters.has_untold();
+                let is_awaited = wakes_followers || partition.waiters.has_untold();
                 if is_awaited && !self.produced.grown.last().is_some_and(|last| Arc::ptr_eq(last, partition))
                 {
                     self.produced.grown.push(partition.clone());
@@ -326,7 +331,7 @@ fn log_start_beside(error: ErrorCode, partition: &Partition) -> i64 {
 }
 
 impl PartitionResult {
-    /// Applies the result of a batch that had to wait for its commit.
+    /// Applies the result of a batch that had to wait for its commit or its sync.
     fn settle(&mut self) {
         let Some(ack) = self.ack.take() else { return };
         let verdict = ack.verdict().unwrap_or(ErrorCode::REQUEST_TIMED_OUT);

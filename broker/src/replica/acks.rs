@@ -1,4 +1,5 @@
-//! Produce requests with acks=all that wait until their records are committed.
+//! Produce requests with acks=all that wait until their records are committed. A second queue of the same kind holds
+//! what waits only for the sync that `flush.messages` requires: there, the recovery point stands for the high watermark.
 //!
 //! The result of a batch is fixed when the high watermark passes the batch, or when the leadership ends before.
 //! The request reads the results when its response is due, which may be much later. By then, the broker may

@@ -7,6 +7,7 @@
 //! - log start <= last stable offset <= high watermark <= log end.
 //! - Only a leader appends for clients.
 //! - The high watermark of a leader moves only while the in-sync set has `min.insync.replicas` members (KIP-966).
+//! - It does not pass records that wait for a sync ([`syncing`]).
 
 mod activity;
 mod following;
@@ -16,11 +17,11 @@ mod lock;
 mod reading;
 mod recovering;
 mod set;
+mod syncing;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use metadata::partition::PartitionRegistration;
@@ -35,6 +36,7 @@ use storage::{
 use uuid::Uuid;
 
 use self::activity::{Activity, Membership};
+use self::syncing::SyncState;
 use crate::config::TopicSettings;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Flow, Traffic};
@@ -50,6 +52,7 @@ pub(crate) use lock::{Locked, LockedLog};
 pub(crate) use reading::Reader;
 pub(crate) use recovering::{Recovery, RecoveryStep};
 pub(crate) use set::ReplicaSet;
+pub(crate) use syncing::NextSync;
 
 /// The role of this replica.
 #[derive(Debug)]
@@ -83,6 +86,7 @@ pub(crate) struct PartitionState<L = Log> {
     pub(crate) agreed_in: i32,
     /// The time of the last sync, for `flush.ms`.
     pub(crate) flushed_at_ms: i64,
+    sync: SyncState,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a follower.
     loss: Loss,
     /// The log is compacted, and has lost records. The leader may have removed a marker or a tombstone among them.
@@ -125,6 +129,8 @@ pub(crate) struct Partition<L = Log> {
     written_dir: AtomicUsize,
     /// Locked while files of the log are replaced, by compaction or by a move to another directory.
     pub(crate) files: Mutex<()>,
+    /// Locked during a sync of the log. The kernel reports a failed write to only one of two concurrent syncs.
+    pub(crate) syncing: Mutex<()>,
     home: Home,
     state: Mutex<PartitionState<L>>,
     /// A copy of the settings in `state`, which can be read without the lock.
@@ -142,6 +148,8 @@ pub(crate) struct Partition<L = Log> {
     logged_damage: AtomicI64,
     pub(crate) waiters: Arc<Waiters>,
     acks: Arc<AckQueue>,
+    /// What waits only for a sync: requests with acks=1, or the fetcher of a follower.
+    sync_acks: Arc<AckQueue>,
     /// The traffic of the replica.
     pub(crate) traffic: Traffic,
     /// Called after each change of the high watermark. Set only for the topics of coordinators.
@@ -187,6 +195,7 @@ impl<L: ReplicaLog> Partition<L> {
             log_dir: AtomicUsize::new(log_dir),
             written_dir: AtomicUsize::new(log_dir),
             files: Mutex::new(()),
+            syncing: Mutex::new(()),
             home,
             settings: ArcSwap::new(settings.clone()),
             high_watermark: AtomicI64::new(high_watermark),
@@ -210,6 +219,7 @@ impl<L: ReplicaLog> Partition<L> {
                 truncations: 0,
                 agreed_in: -1,
                 flushed_at_ms,
+                sync: SyncState::default(),
                 loss,
                 may_lack_markers: false,
                 untold_commit: None,
@@ -217,6 +227,7 @@ impl<L: ReplicaLog> Partition<L> {
             }),
             waiters: Arc::new(Waiters::default()),
             acks: Arc::default(),
+            sync_acks: Arc::default(),
             traffic: Traffic::default(),
             on_commit: OnceLock::new(),
             membership: OnceLock::new(),
@@ -264,7 +275,7 @@ impl<L: ReplicaLog> Partition<L> {
     /// Takes the replica out of service, because its directory has failed.
     pub(crate) fn set_offline(&self) {
         self.offline.store(true, Ordering::Release);
-        self.acks.fail(ErrorCode::KAFKA_STORAGE_ERROR);
+        self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
         self.waiters.wake_all();
     }
 
@@ -280,7 +291,7 @@ impl<L: ReplicaLog> Partition<L> {
 
     /// Ends the waits of all requests for a replica that was deleted.
     pub(crate) fn end_waits(&self) {
-        self.acks.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
     }
 
@@ -297,7 +308,7 @@ impl<L: ReplicaLog> Partition<L> {
     /// Stops appends. Requests that wait for the replica check it again.
     pub(crate) fn resign(&self) {
         self.lose_role();
-        self.acks.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+        self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.waiters.wake_all();
     }
 
@@ -360,7 +371,7 @@ impl<L: ReplicaLog> Partition<L> {
             if led {
                 // The next leader may not have the records that wait for
                 // their commit. Then this replica will truncate them too.
-                self.acks.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+                self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
             }
             state.role = if registration.leader < 0 { Role::None } else { Role::Follower };
             if state.role.is_follower() {
@@ -405,7 +416,7 @@ impl<L: ReplicaLog> Partition<L> {
             }
             _ => match Recovery::needed(registration, state.loss, self.home.metadata.is_told(), now_ms) {
                 Some(recovery) => {
-                    self.acks.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
+                    self.fail_acks(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                     state.role = Role::Recovering(recovery);
                     Ok(Applied::Recovers)
                 }
@@ -460,14 +471,12 @@ impl<L: ReplicaLog> Partition<L> {
         self.before_write()?;
         let write = || state.log.append_as_leader(records, args);
         let info = self.home.stall_detector.write_inside(self.log_dir(), write)?;
-        // This also covers earlier batches whose sync failed.
         let is_longer = state.log.log_end_offset() > self.log_end_offset();
         if is_longer {
             if let Role::Leader(leadership) = &mut state.role {
                 leadership.appended();
             }
-            // The batch is in the log all the same, and callers wake nobody after an error.
-            self.flush_if_many(state).inspect_err(|_| self.waiters.wake_all())?;
+            self.sync_appended(state);
         }
         if self.is_offline() {
             // The disk did not respond for so long that another replica may lead now, without this batch.
@@ -498,28 +507,16 @@ impl<L: ReplicaLog> Partition<L> {
         offset: i64,
         ack: &mut Option<Arc<PendingAck>>,
     ) -> Option<AckPlace> {
-        if self.high_watermark() >= offset {
-            return None;
-        }
-        let place = self.acks.add(offset, ack.get_or_insert_default());
-        if self.is_offline() {
-            // The disk may have failed before the batch was in the queue. A disk failure does not need the lock.
-            self.acks.fail(ErrorCode::KAFKA_STORAGE_ERROR);
-        }
-        Some(place)
+        (self.high_watermark() < offset).then(|| self.enqueue(&self.acks, offset, ack))
     }
 
-    /// Syncs the log if `flush.messages` requires it. This happens before anyone learns of the append.
-    fn flush_if_many(&self, state: &mut PartitionState<L>) -> Result<(), StorageError> {
-        let log_end = state.log.log_end_offset();
-        if log_end - state.log.recovery_point() < state.settings.log.flush_messages {
-            return Ok(());
+    fn enqueue(&self, queue: &Arc<AckQueue>, offset: i64, ack: &mut Option<Arc<PendingAck>>) -> AckPlace {
+        let place = queue.add(offset, ack.get_or_insert_default());
+        if self.is_offline() {
+            // The disk may have failed before the batch was in the queue. A disk failure does not need the lock.
+            self.fail_acks(ErrorCode::KAFKA_STORAGE_ERROR);
         }
-        state.flushed_at_ms = self.home.clock.now_ms();
-        let began = Instant::now();
-        let flushed = tokio::task::block_in_place(|| state.log.flush(log_end));
-        self.traffic.flushed(began);
-        flushed
+        place
     }
 
     /// Moves the high watermark to the smallest log end of the relevant replicas. Returns true if it has moved.
@@ -538,6 +535,7 @@ impl<L: ReplicaLog> Partition<L> {
             1 => leader_end,
             _ => leadership.committed(&state.isr, leader_end, self.home.clock.now_ms(), lag_max_ms, may_join),
         };
+        let committed = committed.min(state.sync_limit());
         if committed > self.high_watermark() {
             self.high_watermark.store(committed, Ordering::Release);
             state.log.set_high_watermark(committed);
@@ -564,6 +562,8 @@ impl<L: ReplicaLog> Partition<L> {
     /// Advances the high watermark for records that were appended
     /// earlier. Waiting readers then check how much they can read.
     fn commit_what_can_be(&self, state: &mut PartitionState<L>) {
+        // The role or `flush.messages` may be new.
+        self.request_sync(state);
         if self.advance_high_watermark(state) {
             self.waiters.readable(i64::MAX);
         }
@@ -788,17 +788,23 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_log_is_synced_every_so_many_messages() {
+    fn a_sync_releases_only_the_records_that_the_log_had_when_it_began() {
         let dir = tempfile::tempdir().unwrap();
-        let partition = partition(&dir.path().join("t-0"), 3);
-        let mut state = partition.lock();
-        let mut synced_after = || {
-            append(&partition, &mut state).unwrap();
-            state.log.recovery_point()
+        let partition = partition(&dir.path().join("t-0"), 1);
+        let produce = || {
+            let mut state = partition.lock();
+            let end = append(&partition, &mut state).unwrap().last_offset + 1;
+            partition.await_sync(&state, end, &mut None).unwrap()
         };
-        let synced: Vec<_> = (0..7).map(|_| synced_after()).collect();
-        assert_eq!(synced, [0, 0, 3, 3, 3, 6, 6]);
-        assert_eq!(partition.high_watermark(), 7);
+        let early = produce();
+        let job = partition.lock().log.prepare_flush(i64::MAX).unwrap().unwrap();
+        let late = produce();
+        assert_eq!((partition.high_watermark(), early.verdict()), (0, None));
+        partition.lock().log.complete_flush(job, Ok(())).unwrap();
+        assert!(matches!(partition.end_sync(1, std::time::Duration::ZERO), NextSync::Now));
+        assert_eq!((partition.high_watermark(), early.verdict()), (1, Some(ErrorCode::NONE)));
+        partition.resign();
+        assert_eq!(late.verdict(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
 
     /// A coordinator may append its next record at once.

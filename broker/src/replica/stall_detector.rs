@@ -6,7 +6,8 @@
 //! has not left, the directory is *stalled*. Other threads then avoid it until it responds again.
 //!
 //! Long file operations, such as the creation of a log, are tracked separately. They do not make a directory stalled, but
-//! they reveal a hung disk while no thread appends to it.
+//! they reveal a hung disk while no thread appends to it. The exception is a sync that requests wait for: it holds no
+//! lock, so it may be slow, but after [`HUNG_AFTER`] it stalls its directory.
 //!
 //! The cost is one addition and one subtraction for each lock of a partition. The task that runs the checks
 //! ([`crate::tasks::stalled_dirs`]) sleeps while no directory is in use.
@@ -70,11 +71,18 @@ pub(crate) struct StallDetector {
     pub(crate) faults: OnceLock<Arc<dyn Faults>>,
 }
 
-/// Long operations in progress: the directory of each, and its start time in [`StallDetector::awake_us`].
+/// Long operations in progress.
 #[derive(Default)]
 struct Works {
     next: u64,
-    under_way: BTreeMap<u64, (usize, u64)>,
+    under_way: BTreeMap<u64, Operation>,
+}
+
+struct Operation {
+    dir: usize,
+    /// Its start or its last progress, in [`StallDetector::awake_us`].
+    since: u64,
+    is_sync: bool,
 }
 
 /// A long operation on the files of a directory. It ends when this is dropped.
@@ -87,7 +95,7 @@ impl Work<'_> {
     /// Records progress, which restarts the operation's timeout.
     pub(crate) fn goes_on(&self) {
         let awake_us = self.stall_detector.awake_us.load(Ordering::Relaxed);
-        if let Some((_, since)) = self.stall_detector.works.lock().under_way.get_mut(&self.id) {
+        if let Some(Operation { since, .. }) = self.stall_detector.works.lock().under_way.get_mut(&self.id) {
             *since = awake_us;
         }
     }
@@ -186,10 +194,19 @@ impl StallDetector {
 
     /// Begins a long operation on the files of a directory. It ends when the guard is dropped.
     pub(crate) fn work(&self, dir: usize) -> Work<'_> {
+        self.begin(dir, false)
+    }
+
+    /// Like [`StallDetector::work`], for a sync that requests wait for.
+    pub(crate) fn sync(&self, dir: usize) -> Work<'_> {
+        self.begin(dir, true)
+    }
+
+    fn begin(&self, dir: usize, is_sync: bool) -> Work<'_> {
         let mut works = self.works.lock();
         let id = works.next;
         works.next += 1;
-        works.under_way.insert(id, (dir, self.awake_us.load(Ordering::Relaxed)));
+        works.under_way.insert(id, Operation { dir, since: self.awake_us.load(Ordering::Relaxed), is_sync });
         drop(works);
         self.is_active();
         Work { stall_detector: self, id }
@@ -197,11 +214,15 @@ impl StallDetector {
 
     /// How long a directory has been stalled, or one of its long operations has made no progress, whichever is longer.
     pub(crate) fn hangs_for(&self, dir: usize) -> Duration {
+        self.longest(|operation| operation.dir == dir).max(self.stalled_for(dir))
+    }
+
+    /// The longest time for which one of these operations has made no progress.
+    fn longest(&self, filter: impl Fn(&&Operation) -> bool) -> Duration {
         let awake_us = self.awake_us.load(Ordering::Relaxed);
-        let works = self.works.lock();
-        let since = works.under_way.values().filter(|(at, _)| *at == dir).map(|(_, since)| *since).min();
-        let longest = Duration::from_micros(since.map_or(0, |since| awake_us.saturating_sub(since)));
-        longest.max(self.stalled_for(dir))
+        let since =
+            self.works.lock().under_way.values().filter(filter).map(|operation| operation.since).min();
+        Duration::from_micros(since.map_or(0, |since| awake_us.saturating_sub(since)))
     }
 
     /// Whether any directory is stalled.
@@ -278,7 +299,7 @@ impl StallDetector {
         let is_empty =
             |progress: &DirProgress| progress.inside.iter().all(|inside| inside.load(Ordering::SeqCst) == 0);
         let is_idle = self.dirs.iter().all(is_empty) && self.works.lock().under_way.is_empty();
-        if self.quiet_looks.load(Ordering::Relaxed) < QUIET_LOOKS || !is_idle {
+        if self.quiet_looks.load(Ordering::Relaxed) < QUIET_LOOKS || !is_idle || self.any_stalled() {
             return false;
         }
         // This fails if a thread has entered a directory since the check above.
@@ -294,7 +315,10 @@ impl StallDetector {
         // If the whole process was frozen, this time does not count against the disk.
         let us = u64::try_from(since.min(2 * CHECK_INTERVAL).as_micros()).unwrap_or(0).max(1);
         self.awake_us.fetch_add(us, Ordering::Relaxed);
-        let looks: Vec<DirHealth> = self.dirs.iter().map(|progress| progress.look(us)).collect();
+        let sync_hangs =
+            |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= HUNG_AFTER;
+        let looks: Vec<DirHealth> =
+            self.dirs.iter().enumerate().map(|(dir, progress)| progress.look(us, sync_hangs(dir))).collect();
         let stalled = looks.iter().filter(|look| matches!(look, DirHealth::Stalled(_))).count();
         self.stalled.store(stalled, Ordering::Relaxed);
         looks
@@ -311,14 +335,14 @@ impl DirProgress {
         self.inside() >= CROWD
     }
 
-    fn look(&self, us: u64) -> DirHealth {
+    fn look(&self, us: u64, sync_hangs: bool) -> DirHealth {
         let generation = self.generation.load(Ordering::Relaxed);
         let before = 1 - generation;
         let have_left = self.inside[before].load(Ordering::SeqCst) == 0;
         if have_left {
             self.generation.store(before, Ordering::Relaxed);
         }
-        if !have_left || self.is_crowded() {
+        if !have_left || sync_hangs || self.is_crowded() {
             return DirHealth::Stalled(Duration::from_micros(
                 self.stalled_us.fetch_add(us, Ordering::Relaxed) + us,
             ));

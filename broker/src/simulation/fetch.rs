@@ -120,6 +120,7 @@ impl<L: ReadableLog> ReplicaFetcher<L> {
                 self.0.step(Input::LogStartsKept(BTreeSet::new()), now_ms, turn);
                 Some(FetcherAction::KeepLogStarts)
             }
+            Action::AwaitSyncs(_) => unreachable!("no simulated topic has `flush.messages`"),
             Action::Disconnect => Some(FetcherAction::Disconnect),
             Action::Fetch(request) => Some(FetcherAction::Fetch(request)),
             Action::ListOffsets { key, leader_epoch, .. } => {

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::MutexGuard;
+use protocol::ErrorCode;
 use storage::DoomedFiles;
 use storage::dirs::{Checkpoint, remove_dir};
 use tokio::sync::mpsc;
@@ -168,32 +169,45 @@ async fn for_a_while(work: impl FnOnce() + Send + 'static) {
     let _ = tokio::time::timeout(TURN, blocking(work)).await;
 }
 
-/// Syncs the log below `up_to`. The lock is free during the sync.
+/// Syncs the log below `up_to`. If the directory does not respond, a later flush does this work.
 pub(crate) fn flush(replicas: &ReplicaManager, request: &FlushRequest) {
-    let partition = &request.partition;
-    let (log_dir, job) = {
-        // If the directory does not respond, a later flush does this work.
-        let Some(mut state) = partition.try_enter() else { return };
-        state.flushed_at_ms = net::steady_ms();
-        (partition.log_dir(), state.log.prepare_flush(request.up_to))
-    };
-    let done = job.and_then(|job| match job {
-        Some(job) => {
-            let began = std::time::Instant::now();
-            let result = job.run();
-            partition.traffic.flushed(began);
-            // The replica may have moved to another directory. The result of this job does not matter there.
-            match partition.enter() {
-                Ok(mut state) => state.log.complete_flush(job, result),
-                // The log hangs in a directory that has failed.
-                Err(_) => Ok(()),
-            }
-        }
-        None => Ok(()),
-    });
-    if let Err(error) = done {
-        replicas.storage_failed_in(log_dir, partition, &error);
+    if !request.partition.is_stalled() {
+        // No request waits for the result.
+        let _ = sync_log(replicas, &request.partition, request.up_to, |_| ());
     }
+}
+
+/// Syncs the log below `up_to`. The partition's lock is free during the sync. An IO error may take the directory offline.
+///
+/// `watch` gets the log directory, and returns a guard that is held while this thread waits for its disk.
+pub(crate) fn sync_log<Guard>(
+    replicas: &ReplicaManager,
+    partition: &Partition,
+    up_to: i64,
+    watch: impl Fn(usize) -> Guard,
+) -> Result<(), ErrorCode> {
+    let _only_sync = {
+        let _watched = watch(partition.log_dir());
+        partition.syncing.lock()
+    };
+    if partition.is_offline() {
+        // After a failed sync, the next one would succeed without the lost writes.
+        return Err(ErrorCode::KAFKA_STORAGE_ERROR);
+    }
+    let (log_dir, job) = {
+        let mut state = partition.enter()?;
+        state.flushed_at_ms = net::steady_ms();
+        (partition.log_dir(), state.log.prepare_flush(up_to))
+    };
+    let failed = |error| replicas.storage_failed_in(log_dir, partition, &error);
+    let Some(job) = job.map_err(failed)? else { return Ok(()) };
+    let (watched, began) = (watch(log_dir), std::time::Instant::now());
+    let result = job.run();
+    drop(watched);
+    partition.traffic.flushed(began);
+    // The replica may have moved to another directory. The result of this job does not matter there.
+    let completed = partition.enter()?.log.complete_flush(job, result);
+    completed.map_err(failed)
 }
 
 fn flush_if_due(replicas: &ReplicaManager, partition: &Arc<Partition>) {

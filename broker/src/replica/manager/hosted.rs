@@ -126,9 +126,12 @@ impl ReplicaManager {
     }
 
     /// Lets requests and background tasks find a replica.
-    pub(super) fn host(&self, partition: Partition) -> Arc<Partition> {
+    pub(super) fn host(&self, mut partition: Partition) -> Arc<Partition> {
+        if let Err(error) = partition.sync_recovered() {
+            self.storage_failed(&partition, &error);
+        }
         let partition = Arc::new(partition);
-        partition.begin_in(&self.active);
+        partition.begin_in(&self.active, &self.task_senders.syncs);
         self.sort_in(&partition);
         self.note_ages(&partition);
         self.insert(&partition);

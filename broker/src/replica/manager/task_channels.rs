@@ -43,6 +43,8 @@ pub(crate) struct TaskSenders {
     pub(crate) assignments: mpsc::UnboundedSender<DirAssignment>,
     /// At most [`FLUSH_QUEUE`] requests. A later flush covers the data of dropped requests.
     pub(crate) flushes: mpsc::Sender<FlushRequest>,
+    /// Replicas that need a sync for `flush.messages`, each at most once.
+    pub(crate) syncs: mpsc::UnboundedSender<Arc<Partition>>,
     /// At most one proposal for each led partition.
     pub(crate) isr_proposals: mpsc::UnboundedSender<IsrProposal>,
     /// Leaders that must first learn the log ends of their followers.
@@ -58,6 +60,7 @@ pub(crate) struct TaskReceivers {
     pub(crate) removed: mpsc::UnboundedReceiver<Removal>,
     pub(crate) assignments: mpsc::UnboundedReceiver<DirAssignment>,
     pub(crate) flushes: mpsc::Receiver<FlushRequest>,
+    pub(crate) syncs: mpsc::UnboundedReceiver<Arc<Partition>>,
     pub(crate) isr_proposals: mpsc::UnboundedReceiver<IsrProposal>,
     pub(crate) recoveries: mpsc::UnboundedReceiver<Arc<Partition>>,
     pub(crate) follow_orders: mpsc::UnboundedReceiver<FollowOrder>,
@@ -69,6 +72,7 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
     let (removed, removed_in) = mpsc::unbounded_channel();
     let (assignments, assignments_in) = mpsc::unbounded_channel();
     let (flushes, flushes_in) = mpsc::channel(FLUSH_QUEUE);
+    let (syncs, syncs_in) = mpsc::unbounded_channel();
     let (isr_proposals, proposals_in) = mpsc::unbounded_channel();
     let (recoveries, recoveries_in) = mpsc::unbounded_channel();
     let (follow_orders, orders_in) = mpsc::unbounded_channel();
@@ -77,13 +81,14 @@ pub(crate) fn channels() -> (TaskSenders, TaskReceivers) {
         removed: removed_in,
         assignments: assignments_in,
         flushes: flushes_in,
+        syncs: syncs_in,
         isr_proposals: proposals_in,
         recoveries: recoveries_in,
         follow_orders: orders_in,
         moves: moves_in,
     };
     (
-        TaskSenders { removed, assignments, flushes, isr_proposals, recoveries, follow_orders, moves },
+        TaskSenders { removed, assignments, flushes, syncs, isr_proposals, recoveries, follow_orders, moves },
         task_receivers,
     )
 }

@@ -6,11 +6,12 @@
 //! Invariants of an idle replica:
 //! - The checkpoints know its offsets.
 //! - If it leads, all records are committed, and every follower in the ISR has them. So none of these can lag.
-//! - No record waits for `flush.ms`.
+//! - No record waits for `flush.ms` or `flush.messages`.
 
 use std::sync::{Arc, Weak};
 
 use storage::StorageError;
+use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
@@ -28,9 +29,10 @@ pub(super) enum Activity {
     Idle,
 }
 
-/// The way of a replica into the set of active replicas.
+/// The way of a replica into the set of active replicas, and to the task that syncs logs.
 pub(super) struct Membership {
     active: Arc<ReplicaSet<Partition>>,
+    syncs: UnboundedSender<Arc<Partition>>,
     replica: Weak<Partition>,
 }
 
@@ -39,13 +41,29 @@ impl Membership {
     pub(super) fn join(&self) {
         self.active.set(&self.replica, true);
     }
+
+    #[cold]
+    pub(super) fn start_syncs(&self) {
+        if let Some(replica) = self.replica.upgrade() {
+            // The receiver is gone only while the node stops, which syncs every log.
+            let _ = self.syncs.send(replica);
+        }
+    }
 }
 
 impl Partition {
     /// Puts a new replica into `active`, now and whenever it is used after an idle time.
-    pub(crate) fn begin_in(self: &Arc<Self>, active: &Arc<ReplicaSet<Self>>) {
+    pub(crate) fn begin_in(
+        self: &Arc<Self>,
+        active: &Arc<ReplicaSet<Self>>,
+        syncs: &UnboundedSender<Arc<Self>>,
+    ) {
         self.membership
-            .get_or_init(|| Membership { active: active.clone(), replica: Arc::downgrade(self) })
+            .get_or_init(|| Membership {
+                active: active.clone(),
+                syncs: syncs.clone(),
+                replica: Arc::downgrade(self),
+            })
             .join();
     }
 
@@ -70,7 +88,7 @@ impl Partition {
             Role::Follower | Role::None => false,
         };
         let waits_for_flush = state.settings.log.flush_ms < i64::MAX && state.log.recovery_point() < end;
-        waits_for_followers || waits_for_flush || self.unwritten_truncations() > 0
+        waits_for_followers || waits_for_flush || state.needs_sync() || self.unwritten_truncations() > 0
     }
 
     /// Makes the replica idle. It [is at rest](Partition::is_at_rest), and the checkpoints know its offsets.
@@ -80,7 +98,7 @@ impl Partition {
     pub(crate) fn become_idle(&self, state: &mut PartitionState) -> Result<(), StorageError> {
         state.log.release()?;
         state.activity = Activity::Idle;
-        if let Some(Membership { active, replica }) = self.membership.get() {
+        if let Some(Membership { active, replica, .. }) = self.membership.get() {
             active.set(replica, false);
         }
         Ok(())

@@ -19,6 +19,7 @@ use super::Key;
 use super::response::{self, FetcherStep, Host};
 use super::session::{FollowerSession, Position};
 use crate::clock::millis;
+use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
 use crate::replica::partition::Partition;
 use crate::replica::waiters::{IdlePartitions, IdlePlace, WaitsFor};
@@ -30,7 +31,7 @@ const RETRY_MIN_MS: i64 = 10;
 const PARTITION_RETRY_MIN_MS: i64 = 1;
 /// The pause before a throttled partition is checked again.
 const THROTTLE_PAUSE_MS: i64 = 100;
-/// The pause before a partition is checked again whose directory does not respond.
+/// The pause before a partition is checked again whose directory does not respond, or whose sync takes long.
 const STALL_PAUSE_MS: i64 = 100;
 /// The largest number of requests in progress.
 const IN_FLIGHT_MAX: usize = 2;
@@ -68,6 +69,8 @@ pub(crate) enum Action {
     },
     /// Writes the checkpoints of these log directories.
     KeepLogStarts(BTreeSet<usize>),
+    /// Waits a short time for these syncs. The next request leaves out the partitions that still need theirs.
+    AwaitSyncs(Arc<PendingAck>),
 }
 
 #[derive(Clone, Copy)]
@@ -91,6 +94,8 @@ struct Followed<L> {
     paused_until_ms: i64,
     /// Tells of a change that does not come from this fetcher, such as retention.
     idle: Option<IdlePlace>,
+    /// Set while the log needs a sync. Only one request waits for it, so a hung disk does not delay the other partitions.
+    sync: Option<AckPlace>,
 }
 
 /// What the next request says about a partition.
@@ -151,7 +156,8 @@ impl<L: ReplicaLog> Fetcher<L> {
             Input::Follow { partition, leader_epoch } => {
                 let key = (partition.topic_id, partition.name.partition);
                 let backoff = Backoff::new(millis(PARTITION_RETRY_MIN_MS), millis(host.backoff_max_ms()));
-                let followed = Followed { partition, leader_epoch, backoff, paused_until_ms: 0, idle: None };
+                let followed =
+                    Followed { partition, leader_epoch, backoff, paused_until_ms: 0, idle: None, sync: None };
                 self.followed.insert(key, followed);
                 self.due.insert(key);
                 self.has_new = true;
@@ -228,7 +234,10 @@ impl<L: ReplicaLog> Fetcher<L> {
         if self.session.in_flight() > 0 && !(is_urgent && self.may_overtake()) {
             return None;
         }
-        self.update_positions(now_ms, host);
+        if let Some(syncs) = self.update_positions(now_ms, host) {
+            self.resume_ms = Some(now_ms);
+            return Some(Action::AwaitSyncs(syncs));
+        }
         if self.session.is_empty() {
             return None;
         }
@@ -241,7 +250,8 @@ impl<L: ReplicaLog> Fetcher<L> {
     }
 
     /// Gives the session the positions of the partitions that are due. If some are paused, also notes when the first one continues.
-    fn update_positions(&mut self, now_ms: i64, host: &impl Host<L>) {
+    /// Returns the syncs that the next request should wait for.
+    fn update_positions(&mut self, now_ms: i64, host: &impl Host<L>) -> Option<Arc<PendingAck>> {
         for (topic, index) in self.idle.take_changed(None) {
             if let TopicKey::Id(id) = topic
                 && let Some(followed) = self.followed.get_mut(&(id, index))
@@ -251,8 +261,12 @@ impl<L: ReplicaLog> Fetcher<L> {
             }
         }
         (self.has_new, self.resume_ms) = (false, None);
+        let mut syncs = None;
         self.due.retain(|key| {
-            let look = self.followed.get_mut(key).map(|followed| followed.look(&self.idle, now_ms, host));
+            let look = self
+                .followed
+                .get_mut(key)
+                .map(|followed| followed.look(&self.idle, &mut syncs, now_ms, host));
             let (position, stays_due) = match look.unwrap_or(Look::Gone) {
                 Look::At(position) => (Some(position), false),
                 Look::AtForNow(position) => (Some(position), true),
@@ -268,6 +282,7 @@ impl<L: ReplicaLog> Fetcher<L> {
             self.session.set(*key, position);
             stays_due
         });
+        syncs
     }
 
     fn fetched(&mut self, response: &FetchResponse, now_ms: i64, host: &impl Host<L>) {
@@ -339,12 +354,18 @@ impl<L: ReplicaLog> Fetcher<L> {
 }
 
 impl<L: ReplicaLog> Followed<L> {
-    fn look(&mut self, idle: &Arc<IdlePartitions>, now_ms: i64, host: &impl Host<L>) -> Look {
+    fn look(
+        &mut self,
+        idle: &Arc<IdlePartitions>,
+        syncs: &mut Option<Arc<PendingAck>>,
+        now_ms: i64,
+        host: &impl Host<L>,
+    ) -> Look {
         if self.paused_until_ms > now_ms {
             return Look::Paused(self.paused_until_ms);
         }
         let partition = &self.partition;
-        let Some(state) = partition.try_enter() else {
+        let Some(mut state) = partition.try_enter() else {
             // The directory does not respond, or has failed.
             return if partition.is_offline() { Look::Gone } else { Look::Paused(now_ms + STALL_PAUSE_MS) };
         };
@@ -354,6 +375,15 @@ impl<L: ReplicaLog> Followed<L> {
         if !response::is_followed(&state, self.leader_epoch) || partition.is_offline() {
             return Look::Gone;
         }
+        if state.needs_sync() {
+            // The leader would take the fetch offset as an acknowledgement of the records below it.
+            partition.request_sync(&mut state);
+            if self.sync.is_none() {
+                self.sync = partition.await_sync(&state, state.log.log_end_offset(), syncs);
+            }
+            return Look::Paused(now_ms + STALL_PAUSE_MS);
+        }
+        self.sync = None;
         let is_throttled = state.settings.follower_throttled.has(index, me) && !state.isr.contains(&me);
         if is_throttled && host.is_over_quota() {
             return Look::Paused(now_ms + THROTTLE_PAUSE_MS);

@@ -27,6 +27,8 @@ use crate::replica::partition::Partition;
 const FETCH_VERSIONS: std::ops::RangeInclusive<i16> = 13..=17;
 /// The versions of ListOffsets that a follower supports.
 const LIST_OFFSETS_VERSIONS: std::ops::RangeInclusive<i16> = 4..=10;
+/// How long a request waits for the syncs of the records in the last response.
+const SYNC_WAIT_MS: i64 = 100;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
@@ -68,6 +70,10 @@ pub(super) async fn run(ctx: Arc<Context>, leader: i32, mut orders: mpsc::Unboun
                 let mut unwritten = block_in_place(|| ctx.replicas.keep_log_starts(&log_dirs));
                 unwritten.retain(|at| !ctx.replicas.dirs()[*at].is_offline());
                 Ok(Input::LogStartsKept(unwritten))
+            }
+            (Some(Action::AwaitSyncs(syncs)), _) => {
+                let _ = tokio::time::timeout(millis(SYNC_WAIT_MS), syncs.settled()).await;
+                continue;
             }
             (None, _) => tokio::select! {
                 response = front(&mut in_flight) => {

@@ -1,0 +1,184 @@
+//! Group commit: the appends that `flush.messages` requires to be on the disk share their syncs.
+//!
+//! A log *needs a sync* while it has `flush.messages` or more records above its recovery point. That follows from the log
+//! alone, so it also holds after a restart, a truncation, a change of role or a new setting. An append only requests the
+//! sync. [`crate::tasks::group_commit`] runs it without the lock, for all records that the log has by then.
+//!
+//! Invariants while a log needs a sync:
+//! - A leader does not advance its high watermark past the recovery point. That holds back consumers, acks=all,
+//!   transaction markers and coordinators.
+//! - A request with acks=1 waits until the recovery point has passed its batch.
+//! - A follower does not fetch, because the leader takes the fetch offset as an acknowledgement.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::ErrorCode;
+use storage::StorageError;
+use tokio::sync::oneshot;
+
+use super::{Partition, PartitionState};
+use crate::replica::acks::{AckPlace, PendingAck};
+use crate::replica::log::ReplicaLog;
+
+/// Timers cannot measure a shorter wait for more appends. So on a fast disk, syncs follow each other at once.
+const MIN_LINGER: Duration = Duration::from_millis(1);
+/// The longest wait for more appends, however slow the disk is.
+const MAX_LINGER: Duration = Duration::from_millis(5);
+
+/// The progress of a partition's group commit.
+#[derive(Default)]
+pub(super) struct SyncState {
+    /// A task syncs the log until it gets [`NextSync::None`].
+    has_task: bool,
+    /// The appends that have requested a sync since the last one began.
+    appends: usize,
+    /// The task lingers until there are this many appends. Dropping the sender wakes it.
+    linger: Option<(usize, oneshot::Sender<()>)>,
+}
+
+/// When the next sync of a log begins.
+pub(crate) enum NextSync {
+    /// Not before it is requested again.
+    None,
+    Now,
+    /// When the receiver completes, or after this time.
+    Linger(oneshot::Receiver<()>, Duration),
+}
+
+impl SyncState {
+    fn appended(&mut self) {
+        self.appends += 1;
+        self.linger.take_if(|(expected, _)| self.appends >= *expected);
+    }
+
+    /// A sync for `released` appends has ended. Their producers are likely to send again at once, and would just miss a
+    /// sync that began now: each request would then wait for two syncs. So the next one lingers until they are back, for
+    /// at most half the time that this one `took`. A single producer never waits for that.
+    fn next(&mut self, released: usize, took: Duration, needs_sync: bool) -> NextSync {
+        let (expected, limit) = (released + self.appends, MAX_LINGER.min(took / 2));
+        if released > 0 && expected > 1 && limit >= MIN_LINGER {
+            let (sender, receiver) = oneshot::channel();
+            self.linger = Some((expected, sender));
+            NextSync::Linger(receiver, limit)
+        } else if needs_sync {
+            NextSync::Now
+        } else {
+            *self = Self::default();
+            NextSync::None
+        }
+    }
+}
+
+impl<L: ReplicaLog> PartitionState<L> {
+    /// Whether `flush.messages` or more records are not on the disk yet.
+    pub(crate) fn needs_sync(&self) -> bool {
+        self.log.log_end_offset() - self.log.recovery_point() >= self.settings.log.flush_messages
+    }
+
+    /// The offset below which no record waits for a sync.
+    pub(super) fn sync_limit(&self) -> i64 {
+        if self.needs_sync() { self.log.recovery_point() } else { i64::MAX }
+    }
+}
+
+impl<L: ReplicaLog> Partition<L> {
+    /// Syncs a log that was recovered after a crash, if it needs that. A sole replica then serves all its records from
+    /// the moment when it leads.
+    pub(crate) fn sync_recovered(&mut self) -> Result<(), StorageError> {
+        let state = self.state.get_mut();
+        if !state.needs_sync() {
+            return Ok(());
+        }
+        let _work = self.home.stall_detector.work(*self.log_dir.get_mut());
+        state.log.flush(i64::MAX)
+    }
+
+    /// Requests a sync for the batch that the leader has just appended, if it needs one.
+    pub(super) fn sync_appended(&self, state: &mut PartitionState<L>) {
+        if state.needs_sync() {
+            state.sync.appended();
+            self.request_sync(state);
+        }
+    }
+
+    /// Has the log synced in the background, if it needs that.
+    pub(crate) fn request_sync(&self, state: &mut PartitionState<L>) {
+        if state.needs_sync()
+            && !state.sync.has_task
+            && let Some(membership) = self.membership.get()
+        {
+            state.sync.has_task = true;
+            membership.start_syncs();
+        }
+    }
+
+    /// Makes `ack` wait for the sync of the records below `offset`. `None` if they need none.
+    pub(crate) fn await_sync(
+        &self,
+        state: &PartitionState<L>,
+        offset: i64,
+        ack: &mut Option<Arc<PendingAck>>,
+    ) -> Option<AckPlace> {
+        (state.sync_limit() < offset).then(|| self.enqueue(&self.sync_acks, offset, ack))
+    }
+
+    /// A sync is about to begin. Returns the number of appends that share it, or `None` if the log needs no sync.
+    pub(crate) fn begin_sync(&self) -> Option<usize> {
+        let mut state = self.enter().ok()?;
+        state.sync.linger = None;
+        let appends = std::mem::take(&mut state.sync.appends);
+        // The followers fetch these appends together, and sync them while the leader does.
+        self.waiters.appended();
+        state.needs_sync().then_some(appends)
+    }
+
+    /// Releases all that waited for a successful sync. `appends` is the result of [`Partition::begin_sync`].
+    pub(crate) fn end_sync(&self, appends: usize, took: Duration) -> NextSync {
+        // If the directory was given up meanwhile, another replica may lead now, without these records.
+        let Some(mut state) = self.enter().ok().filter(|_| !self.is_offline()) else { return NextSync::None };
+        self.sync_acks.committed(state.sync_limit());
+        self.commit_what_can_be(&mut state);
+        let needs_sync = state.needs_sync();
+        if !needs_sync && state.sync.appends > 0 {
+            // No sync will begin for the latest appends, and wake the followers.
+            self.waiters.appended();
+        }
+        state.sync.next(appends, took, needs_sync)
+    }
+
+    /// Fails all requests that wait for a commit or a sync.
+    pub(crate) fn fail_acks(&self, error: ErrorCode) {
+        self.acks.fail(error);
+        self.sync_acks.fail(error);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError;
+
+    use super::*;
+
+    const SLOW: Duration = Duration::from_millis(6);
+
+    #[test]
+    fn a_sync_lingers_until_the_released_producers_are_back() {
+        let mut sync = SyncState::default();
+        sync.appended();
+        let NextSync::Linger(mut over, limit) = sync.next(2, SLOW, true) else { panic!("it lingers") };
+        assert_eq!(limit, SLOW / 2);
+        sync.appended();
+        assert_eq!(over.try_recv(), Err(TryRecvError::Empty));
+        sync.appended();
+        assert_eq!(over.try_recv(), Err(TryRecvError::Closed));
+    }
+
+    #[test]
+    fn a_single_producer_and_a_fast_disk_do_not_linger() {
+        let mut sync = SyncState::default();
+        assert!(matches!(sync.next(1, SLOW, false), NextSync::None));
+        sync.appended();
+        assert!(matches!(sync.next(16, MIN_LINGER, true), NextSync::Now));
+    }
+}

@@ -1,0 +1,68 @@
+//! Runs the syncs that `flush.messages` requires. The rules are in `replica/partition/syncing.rs`.
+//!
+//! A partition has a task only while its log needs syncs. The task runs one sync at a time, on a thread for blocking
+//! calls. Different partitions sync at the same time.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use net::tasks::Tasks;
+use protocol::ErrorCode;
+use tokio::sync::{Semaphore, mpsc};
+use tokio_util::sync::CancellationToken;
+
+use crate::blocking::blocking;
+use crate::replica::manager::ReplicaManager;
+use crate::replica::partition::{NextSync, Partition};
+use crate::tasks::maintenance;
+
+/// The most syncs at a time in one log directory, so that a hung disk cannot take all threads.
+const SYNCS_PER_DIR: usize = 32;
+/// The pause after a sync has failed although the disk works, because too many files were open.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Starts a task for each partition that requests a sync, until `tasks` are cancelled.
+pub(crate) async fn run(
+    replicas: Arc<ReplicaManager>,
+    mut requests: mpsc::UnboundedReceiver<Arc<Partition>>,
+    tasks: Tasks,
+) {
+    let threads: Arc<[_]> = replicas.dirs().iter().map(|_| Semaphore::new(SYNCS_PER_DIR)).collect();
+    let cancel = tasks.cancelled();
+    while let Some(Some(partition)) = cancel.run_until_cancelled(requests.recv()).await {
+        tasks.spawn(sync_while_needed(replicas.clone(), partition, threads.clone(), cancel.clone()));
+    }
+}
+
+async fn sync_while_needed(
+    replicas: Arc<ReplicaManager>,
+    partition: Arc<Partition>,
+    threads: Arc<[Semaphore]>,
+    cancel: CancellationToken,
+) {
+    while let Some(thread) = cancel.run_until_cancelled(threads[partition.log_dir()].acquire()).await {
+        if partition.is_offline() || partition.is_deleted() {
+            return;
+        }
+        let (replicas, synced) = (replicas.clone(), partition.clone());
+        let next = blocking(move || sync(&replicas, &synced)).await;
+        drop(thread);
+        match next {
+            Ok(NextSync::None) => return,
+            Ok(NextSync::Now) => {}
+            Ok(NextSync::Linger(over, limit)) => _ = tokio::time::timeout(limit, over).await,
+            Err(error) => {
+                partition.fail_acks(error);
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+fn sync(replicas: &ReplicaManager, partition: &Partition) -> Result<NextSync, ErrorCode> {
+    let (appends, began) = (partition.begin_sync(), Instant::now());
+    if appends.is_some() {
+        maintenance::sync_log(replicas, partition, i64::MAX, |dir| replicas.stall_detector().sync(dir))?;
+    }
+    Ok(partition.end_sync(appends.unwrap_or(0), began.elapsed()))
+}
