@@ -3,6 +3,7 @@
 mod compaction;
 mod faults;
 mod formats;
+mod group_commit;
 mod holes;
 mod hung_disk;
 mod kill;

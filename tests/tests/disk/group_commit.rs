@@ -1,0 +1,237 @@
+//! Tests `flush.messages`: requests share their syncs, and nothing is acknowledged or visible before its sync. The tests
+//! count syncs, hold them or let them fail.
+
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use minikafka_tests::cluster::{Cluster, Mode, Role, log_bytes, text};
+use minikafka_tests::faults::Injection;
+use minikafka_tests::needs::Need;
+use minikafka_tests::node::output::Output;
+use minikafka_tests::node::ports::free_port;
+use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::scrape::{Scrape, get};
+use minikafka_tests::wire::{Wire, batch, name, produce_request};
+use protocol::ErrorCode;
+use protocol::batch::BatchBuilder;
+use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use protocol::messages::{FindCoordinatorRequest, GroupId, OffsetCommitRequest, WriteTxnMarkersRequest};
+
+/// How long a test looks for a response that must not come.
+const SILENCE: Duration = Duration::from_millis(100);
+/// The resource type of a topic's configuration.
+const TOPIC: i8 = 2;
+
+/// A node with two log directories. The topic `t` has a partition in each, with one record.
+struct Synced {
+    node: Node,
+    metrics: String,
+}
+
+impl Synced {
+    fn start(flush_messages: &str) -> Synced {
+        let metrics = format!("127.0.0.1:{}", free_port());
+        let node = Node::prepared(Target::Ours, &[("log.flush.interval.messages", flush_messages)]);
+        let other = node.data().with_file_name("other");
+        node.set("log.dirs", Some(&format!("{},{}", node.data().display(), other.display())));
+        node.set("metrics.listener", Some(&format!("http://{metrics}")));
+        node.set("offsets.topic.num.partitions", Some("1"));
+        // The records have old timestamps. A marker must not begin a new segment, whose syncs are not held.
+        node.set("log.roll.hours", Some("1000000"));
+        node.set("log.retention.ms", Some("-1"));
+        node.format();
+        let it = Synced { node: node.started(), metrics };
+        assert_eq!(it.wire().create_topic("t", 2).expect("a response"), ErrorCode::NONE);
+        (0..2).for_each(|partition| assert_eq!(it.produce(partition), (ErrorCode::NONE, 0)));
+        assert!(other.join("t-1").is_dir() && it.node.data().join("t-0").is_dir());
+        it
+    }
+
+    fn wire(&self) -> Wire {
+        Wire::connect(&self.node.bootstrap()).expect("the node listens")
+    }
+
+    fn produce(&self, partition: i32) -> (ErrorCode, i64) {
+        self.wire().produce("t", partition, batch(&["value"])).expect("a response")
+    }
+
+    fn syncs(&self) -> u64 {
+        Scrape::of(&self.metrics).sum("kafka_log_logflushstats_logflushrateandtimems_count") as u64
+    }
+
+    /// Sends `each` requests to partition 1 on each connection before it reads a response. Half of them have acks=1.
+    fn burst(&self, connections: usize, each: usize) -> Vec<(ErrorCode, i64)> {
+        let mut wires: Vec<Wire> = (0..connections).map(|_| self.wire()).collect();
+        let send = |n: usize| (n / each, send(&mut wires[n / each], 1, [1, -1][n % 2]));
+        let sent: Vec<_> = (0..connections * each).map(send).collect();
+        sent.into_iter().map(|(at, id)| wires[at].produced(id).expect("a response")).collect()
+    }
+}
+
+fn send(wire: &mut Wire, partition: i32, acks: i16) -> i32 {
+    wire.send(9, &produce_request("t", partition, batch(&["value"])).with_acks(acks)).expect("it listens")
+}
+
+/// The syncs of a partition's first segment hang until this is dropped.
+struct HeldSyncs(Child);
+
+impl Drop for HeldSyncs {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+fn hold_syncs(node: &Node, folder: &str) -> HeldSyncs {
+    Need::Strace.require();
+    let segment = node.data().join(folder).join("00000000000000000000.log");
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-o", "/dev/null", "--inject=fsync,fdatasync:delay_enter=600s"]);
+    strace.args(["-p", &node.pid().to_string(), "-P"]).arg(segment.canonicalize().expect("it is there"));
+    let mut held = HeldSyncs(strace.stderr(Stdio::piped()).spawn().expect("strace starts"));
+    let output = Output::default();
+    output.follow(held.0.stderr.take().expect("stderr is piped"));
+    output.wait(0, WAIT_TIMEOUT, |line| line.contains("attached").then_some(())).expect("strace attaches");
+    held
+}
+
+#[track_caller]
+fn assert_waits(wire: &mut Wire) {
+    assert!(!wire.is_answered(SILENCE).expect("the connection stays"), "a response before the sync");
+}
+
+fn wait_until(what: &str, mut is_reached: impl FnMut() -> bool) {
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    while !is_reached() {
+        assert!(Instant::now() < deadline, "never: {what}");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+#[test]
+fn requests_of_many_connections_and_of_one_share_their_syncs() {
+    let it = Synced::start("1");
+    let _slow = Injection::slow_syncs(it.node.pid());
+    for (connections, each) in [(16, 1), (1, 16)] {
+        let before = it.syncs();
+        assert!(it.burst(connections, each).iter().all(|(error, _)| *error == ErrorCode::NONE));
+        let syncs = it.syncs() - before;
+        assert!((1..=8).contains(&syncs), "{syncs} syncs for 16 requests on {connections} connections");
+    }
+}
+
+#[test]
+fn a_log_is_synced_every_so_many_messages() {
+    let it = Synced::start("3");
+    let syncs_after = |offset| {
+        assert_eq!(it.produce(0), (ErrorCode::NONE, offset));
+        it.syncs()
+    };
+    assert_eq!((1..7).map(syncs_after).collect::<Vec<_>>(), [0, 1, 1, 1, 2, 2]);
+    assert_eq!(it.wire().set_config((TOPIC, "t"), "flush.messages", Some("1")), ErrorCode::NONE);
+    wait_until("the new setting syncs the last record of both partitions", || it.syncs() == 4);
+}
+
+#[test]
+fn neither_a_batch_nor_its_duplicates_are_acknowledged_or_visible_before_the_sync() {
+    let it = Synced::start("1");
+    let mut records = BatchBuilder::new(0).producer(7, 0, 0);
+    records.push_pair(1_700_000_000_000, None, Some(b"value"));
+    let request = produce_request("t", 0, records.build().freeze());
+    let held = hold_syncs(&it.node, "t-0");
+    let waiting = [1, 1, -1].map(|acks| {
+        let mut wire = it.wire();
+        let id = wire.send(9, &request.clone().with_acks(acks)).expect("it listens");
+        assert_waits(&mut wire);
+        (wire, id)
+    });
+    let is_visible = || !it.wire().fetch("t", 0, 1, 1 << 20).expect("a response").2.is_empty();
+    assert!(!is_visible());
+    drop(held);
+    for (mut wire, id) in waiting {
+        assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
+    }
+    wait_until("the record is visible", is_visible);
+}
+
+#[test]
+fn a_transaction_marker_waits_for_its_sync() {
+    let it = Synced::start("1");
+    let topics = vec![WritableTxnMarkerTopic { name: "t".to_owned(), partition_indexes: vec![0] }];
+    let markers = vec![WritableTxnMarker { producer_id: 7, topics, ..WritableTxnMarker::default() }];
+    let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
+    let id = wire.send(1, &WriteTxnMarkersRequest { markers }).expect("it listens");
+    assert_waits(&mut wire);
+    drop(held);
+    let response = wire.receive::<WriteTxnMarkersRequest>(1, id).expect("a response");
+    assert_eq!(response.markers[0].topics[0].partitions[0].error_code, 0);
+}
+
+#[test]
+fn an_offset_commit_waits_for_its_sync() {
+    let it = Synced::start("1");
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(1);
+    let topic = OffsetCommitRequestTopic::default().with_name(name("t")).with_partitions(vec![partition]);
+    let commit = OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic]);
+    let mut wire = it.wire();
+    wait_until("the group has a coordinator", || {
+        wire.call(3, &FindCoordinatorRequest::default().with_key(text("g"))).expect("a response");
+        wire.call(8, &commit).expect("a response").topics[0].partitions[0].error_code == 0
+    });
+    let held = hold_syncs(&it.node, "__consumer_offsets-0");
+    let id = wire.send(8, &commit).expect("it listens");
+    assert_waits(&mut wire);
+    drop(held);
+    let response = wire.receive::<OffsetCommitRequest>(8, id).expect("a response");
+    assert_eq!(response.topics[0].partitions[0].error_code, 0);
+}
+
+#[test]
+fn a_failed_sync_fails_all_that_waited_for_it() {
+    let it = Synced::start("1");
+    let other = it.node.data().with_file_name("other");
+    let _broken = Injection::begin(it.node.pid(), &other, "fsync,fdatasync", "EIO:delay_enter=300ms");
+    assert_eq!(it.burst(4, 4), [(ErrorCode::KAFKA_STORAGE_ERROR, -1); 16]);
+    assert_eq!(it.produce(0), (ErrorCode::NONE, 1));
+}
+
+#[test]
+fn a_sync_that_hangs_stalls_only_its_own_directory() {
+    let it = Synced::start("1");
+    let readiness = || get(&it.metrics, "/health/ready").expect("a response");
+    let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
+    let id = send(&mut wire, 0, 1);
+    wait_until("the directory is stalled", || readiness().body.contains("data does not respond"));
+    assert_eq!(it.produce(1), (ErrorCode::NONE, 1));
+    drop(held);
+    assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
+    wait_until("the node is ready", || readiness().status == 200);
+}
+
+#[test]
+fn a_sole_replica_serves_all_its_records_at_once_after_a_crash() {
+    let mut it = Synced::start("1");
+    it.node.kill();
+    it.node.start();
+    assert_eq!(it.wire().fetch("t", 0, 0, 1 << 20).expect("a response").1, 1);
+}
+
+#[test]
+fn a_commit_waits_for_the_syncs_of_the_leader_and_of_the_follower() {
+    let settings = [("log.flush.interval.messages", "1"), ("replica.lag.time.max.ms", "600000")];
+    let cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::from_env(), &settings);
+    cluster.create_assigned(1, "t", &[&[1, 2]]);
+    cluster.wait_partition(1, "t", 0, |view| view.isr == [1, 2]);
+    assert_eq!(cluster.produce("t", 0, "value"), 0);
+    let copied = || log_bytes(&cluster.node(2).data(), "t", 0).len();
+    for (node, offset) in [(1, 1), (2, 2)] {
+        let (mut wire, before, held) = (cluster.wire(1), copied(), hold_syncs(cluster.node(node), "t-0"));
+        let id = send(&mut wire, 0, -1);
+        wait_until("the follower has the record", || copied() > before);
+        // Longer than a fetch of the follower waits for a sync.
+        (0..3).for_each(|_| assert_waits(&mut wire));
+        drop(held);
+        assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, offset));
+    }
+}
