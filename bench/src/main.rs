@@ -13,14 +13,14 @@ use minikafka_bench::clients::{self};
 use minikafka_bench::compare::Comparison;
 use minikafka_bench::ladder::Ladder;
 use minikafka_bench::measure::{
-    dev, groups, idle, latency, rack, requests, restart, startup, tls, transactions,
+    dev, groups, idle, latency, rack, requests, restart, startup, synced, tls, transactions,
 };
 use minikafka_bench::placement::{Pinned, Placement};
 use minikafka_bench::plan::Plan;
 use minikafka_bench::results::Results;
 use minikafka_bench::section::{
     CLIENT_LATENCY, CLIENTS, DEV, GROUPS, GROUPS_FAILOVER, IDLE, LATENCY, RACK, REPLICATED,
-    REPLICATED_LATENCY, REQUESTS, RESTART, STARTUP, Section, TLS, TRANSACTIONS,
+    REPLICATED_LATENCY, REQUESTS, RESTART, STARTUP, SYNCED, Section, TLS, TRANSACTIONS,
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
@@ -137,6 +137,8 @@ enum What {
     Replicated,
     /// The client library beside rdkafka; only if it is named here
     Client,
+    /// flush.messages=1 with 5 ms for each sync (needs strace); only if it is named here, and nothing else is
+    Synced,
 }
 
 impl What {
@@ -291,6 +293,8 @@ enum Other {
     IdleReplicated(usize),
     Client(clients::Cell),
     ClientLatency,
+    /// With this number of replicas.
+    Synced(usize),
 }
 
 /// `partitions` replaces the number of partitions of the idle cluster.
@@ -315,13 +319,14 @@ fn other_cells(partitions: Option<usize>) -> Vec<(String, Other)> {
     cells.push(("replicated-rack".to_owned(), Other::Rack));
     cells.extend(clients::table().into_iter().map(|cell| (cell.to_string(), Other::Client(cell))));
     cells.push(("client-latency-1000".to_owned(), Other::ClientLatency));
+    cells.extend([1, 3].map(|replicas| (format!("synced-{replicas}r"), Other::Synced(replicas))));
     cells
 }
 
 impl Run {
     fn wants(&self, what: What) -> bool {
         // Only xtask knows how to build the other libraries, and does so if they are asked for.
-        (self.what.is_empty() && what != What::Client) || self.what.contains(&what)
+        (self.what.is_empty() && !matches!(what, What::Client | What::Synced)) || self.what.contains(&what)
     }
 
     fn named(&self, cell: &str) -> bool {
@@ -375,6 +380,7 @@ impl Run {
             Other::Restart => What::Restart,
             Other::ReplicatedLatency(_) | Other::Rack => What::Replicated,
             Other::Client(_) | Other::ClientLatency => What::Client,
+            Other::Synced(_) => What::Synced,
         };
         let chosen = |(name, other): &(String, Other)| self.wants(what(*other)) && self.named(name);
         other_cells(self.partitions).into_iter().filter(chosen).collect()
@@ -419,6 +425,12 @@ impl Bench {
 }
 
 fn measure(run: &Run) -> io::Result<()> {
+    if run.wants(What::Synced) {
+        if run.what.len() > 1 {
+            return Err(io::Error::other("`synced` slows down every sync, so it must run alone"));
+        }
+        synced::slow_down_syncs()?;
+    }
     let _pinned = Pinned::to(run.placement)?;
     let mut sides = vec![Side::Ours];
     sides.extend(run.vs.iter().filter(|_| !run.alone));
@@ -465,6 +477,12 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
             let sides = bench.without_floor();
             let servers = sides.iter().map(|side| Server::start(*side)).collect::<io::Result<Vec<_>>>()?;
             bench.show(&TRANSACTIONS, name, &sides, &transactions::run(plan, &servers)?)
+        }
+        Other::Synced(replicas) => {
+            let sides = bench.without_floor();
+            let start = if replicas == 1 { Server::start } else { Server::cluster };
+            let servers = sides.iter().copied().map(start).collect::<io::Result<Vec<_>>>()?;
+            bench.show(&SYNCED, name, &sides, &synced::run(plan, &servers)?)
         }
         Other::Tls => {
             let sides = bench.without_floor();

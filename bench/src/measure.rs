@@ -8,5 +8,6 @@ pub mod rack;
 pub mod requests;
 pub mod restart;
 pub mod startup;
+pub mod synced;
 pub mod tls;
 pub mod transactions;

@@ -96,6 +96,13 @@ const LATENCIES: &[Column] = &[
     column("others", 2),
 ];
 
+/// Produce requests per second with `flush.messages=1` and slow syncs, from 1 and from 16 producers.
+pub const SYNCED: Section = Section {
+    name: "slow syncs",
+    columns: &[compared("req/s of 1", 0), compared("req/s of 16", 0), column("16 to 1", 1)],
+    drawn: 1,
+};
+
 /// Transactions of 100 records, from one producer.
 pub const TRANSACTIONS: Section = Section {
     name: "transactions",
