@@ -38,8 +38,10 @@ pub mod foreign;
 pub mod library;
 pub mod observer;
 pub mod plan;
+pub mod power;
 pub mod producer;
 pub mod reader;
+mod replicas;
 pub mod sharers;
 pub mod stage;
 pub mod steered;
@@ -110,11 +112,11 @@ const SETTINGS: &[(&str, &str)] = &[
 ];
 
 /// Runs rounds on one cluster. At the end it checks the data of all rounds again.
-pub struct Run {
+pub struct Run<S: ?Sized = dyn Stage> {
     seed: u64,
-    // Dropped before the nodes end. Otherwise this client reports errors about their end.
-    foreign: Foreign,
-    stage: Box<dyn Stage>,
+    // Started by the first round, and dropped before the nodes end. Otherwise this client reports errors about their end.
+    foreign: Option<Foreign>,
+    stage: Box<S>,
     /// The options of `cargo xtask soak chaos` that choose this kind of cluster.
     options: &'static str,
     brokers: Addresses,
@@ -153,17 +155,23 @@ impl Run {
         breaker.cluster.format();
         breaker.cluster.start_all();
         println!("{} nodes after {:?}", roles.len(), started.elapsed());
-        Run::on(Box::new(breaker), seed, "")
+        Self::on(Box::new(breaker), seed, "")
     }
 
     /// Starts `minikafka dev` with the options of a mode. Its faults are steered.
     pub fn steered(seed: u64, mode: &[&str]) -> Run {
-        Run::on(Box::new(SteeredStage::start(mode, SETTINGS)), seed, " --faults steered")
+        Self::on(Box::new(SteeredStage::start(mode, SETTINGS)), seed, " --faults steered")
+    }
+}
+
+impl<S: Stage + ?Sized> Run<S> {
+    fn on(stage: Box<S>, seed: u64, options: &'static str) -> Self {
+        let brokers = stage.addresses();
+        Run { seed, foreign: None, stage, options, brokers, rounds: Vec::new() }
     }
 
-    fn on(stage: Box<dyn Stage>, seed: u64, options: &'static str) -> Run {
-        let brokers = stage.addresses();
-        Run { seed, foreign: Foreign::start(&brokers), stage, options, brokers, rounds: Vec::new() }
+    fn foreign(&mut self) -> &mut Foreign {
+        self.foreign.get_or_insert_with(|| Foreign::start(&self.brokers))
     }
 
     /// Runs one round. A failure panics with the violations and the command to repeat the round.
@@ -255,7 +263,7 @@ impl Run {
             (AtomicBool::new(false), AtomicBool::new(false), Ends::default());
         let brokers = &self.brokers.clone();
         let nodes = self.stage.nodes();
-        self.foreign.begin(topic, PARTITIONS);
+        self.foreign().begin(topic, PARTITIONS);
         // ZooKeeper mode has only classic groups.
         let is_classic = round.is_multiple_of(2) || self.stage.has_zookeeper();
         let protocol = if is_classic { "classic" } else { "consumer" };
@@ -292,11 +300,11 @@ impl Run {
             std::thread::sleep(AFTERWARDS);
             stop.store(true, Ordering::Relaxed);
             writers.into_iter().for_each(|writer| writer.join().expect("a client does not fail"));
-            self.foreign.flush();
+            self.foreign().flush();
             let reached = self.ends(topic);
             *ends.lock().expect("nobody panicked") = Some(reached.clone());
             let reached: Vec<i64> = reached.into_values().collect();
-            let behind = self.foreign.finish(topic, &reached, history);
+            let behind = self.foreign().finish(topic, &reached, history);
             assert_eq!(behind, "", "librdkafka's consumer does not reach the ends of {topic}");
         });
         recovered

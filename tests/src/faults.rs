@@ -3,6 +3,7 @@
 
 pub mod damage;
 pub mod network;
+pub mod power;
 pub mod relay;
 
 use std::fs;

@@ -37,6 +37,8 @@ needs! {
     Linux = "Linux",
     /// The rights to mount file systems, to make network namespaces, and to become another user.
     Root = "root",
+    /// Loop devices with ext4 and xfs, in a private mount namespace.
+    LoopDevices = "loop devices",
     /// Ten thousand connections, and as many logs.
     OpenFiles = "open files",
     /// `strace`, with the right to attach to a node.

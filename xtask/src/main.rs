@@ -49,10 +49,11 @@ cargo xtask fuzz --merge [--target T]  write the smallest inputs with full cover
 cargo xtask sim [--seeds N] [--first S] [--bugs] ...   simulate clusters from seeds: `cargo xtask sim help`
 cargo xtask soak kill [--rounds N] [--first-round M] [--damage-every K]
                                       kill -9 under load, rounds M to N (0 to 1000); damage to files in one of K (5)
-cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache | --faults steered]
+cargo xtask soak chaos [--rounds N] [--first-round M] [--mode kraft|zookeeper] [--beside apache | --faults steered|power]
                                       clusters with killed, frozen, disconnected or full nodes: rounds M to N (0 to 200);
                                       with `--beside apache`, one of the nodes is Apache Kafka;
-                                      with `--faults steered`, the cluster is `dev`, and steering causes the faults
+                                      with `--faults steered`, the cluster is `dev`, and steering causes the faults;
+                                      with `--faults power`, nodes on ext4 and xfs loop devices lose power (needs root)
 cargo xtask failover [OPTIONS]        measure how long partitions are down when nodes die, hang, return or restart
 cargo xtask bench [WHAT] [OPTIONS]    compare the speed with the floor and Apache Kafka: `cargo xtask bench --help`
 cargo xtask profile CELL [OPTIONS]    draw a flame graph of the node during a cell of the benchmark";
@@ -93,7 +94,7 @@ fn main() -> ExitCode {
             None => return usage(),
         },
         ["soak", "chaos", options @ ..] => match chaos_options(options) {
-            Some((program, mode, env)) => soak_chaos(&shell, program, mode, &env),
+            Some((faults, mode, env)) => soak_chaos(&shell, faults, mode, &env),
             None => return usage(),
         },
         ["failover", words @ ..] => failover(&shell, words),
@@ -173,13 +174,13 @@ fn soak_kill(shell: &Shell, env: &[(&str, &str)]) -> Result<(), Failed> {
 /// Environment variables with their values.
 type Variables<'a> = Vec<(&'a str, &'a str)>;
 
-/// Converts the options of a soak to the test program, the mode, and the environment variables of its test.
+/// Converts the options of a soak to the kind of faults, the mode, and the environment variables of its test.
 fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'a>)> {
-    let (mut program, mut mode, mut env) = ("cluster", "kraft", vec![("MINIKAFKA_CHAOS_ROUNDS", "200")]);
+    let (mut faults, mut mode, mut env) = ("", "kraft", vec![("MINIKAFKA_CHAOS_ROUNDS", "200")]);
     for pair in words.chunks(2) {
         match *pair {
             ["--mode", chosen @ ("kraft" | "zookeeper")] => mode = chosen,
-            ["--faults", "steered"] => program = "steering",
+            ["--faults", chosen @ ("steered" | "power")] => faults = chosen,
             ["--beside", "apache"] => env.push(("MINIKAFKA_CHAOS_BESIDE_APACHE", "1")),
             ["--rounds", number] if number.parse::<u32>().is_ok() => {
                 env.push(("MINIKAFKA_CHAOS_ROUNDS", number));
@@ -190,13 +191,21 @@ fn chaos_options<'a>(words: &[&'a str]) -> Option<(&'a str, &'a str, Variables<'
             _ => return None,
         }
     }
-    Some((program, mode, env))
+    Some((faults, mode, env))
 }
 
 /// The number of a round decides its faults, so a single round can be repeated.
-fn soak_chaos(shell: &Shell, program: &str, mode: &str, env: &[(&str, &str)]) -> Result<(), Failed> {
+fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> Result<(), Failed> {
     shell.build_node("release")?;
-    let tests = format!("chaos::{mode}::");
+    let (program, module) = match faults {
+        "steered" => ("steering", "chaos"),
+        "power" => {
+            setup::programs(shell, &[needs::Need::LoopDevices])?;
+            ("cluster", "power_loss")
+        }
+        _ => ("cluster", "chaos"),
+    };
+    let tests = format!("{module}::{mode}::");
     test::Builder::new(shell).cargo_test(env, &["--test", program, "--", "--nocapture", &tests])
 }
 

@@ -16,6 +16,7 @@ fn programs_of(need: Need) -> &'static [(&'static str, &'static str)] {
     match need {
         Need::Linux => &[("setpriv", "util-linux"), ("prlimit", "util-linux")],
         Need::Root => &[("ip", "iproute2"), ("mkfs.ext4", "e2fsprogs")],
+        Need::LoopDevices => &[("mkfs.ext4", "e2fsprogs"), ("mkfs.xfs", "xfsprogs")],
         Need::Strace => &[("strace", "strace")],
         Need::Kcat => &[("kcat", "kcat")],
         Need::Curl => &[("curl", "curl")],
@@ -85,7 +86,7 @@ const KAFKA: &[(&str, &[&str], &[&str])] = &[
 
 /// Sets up all that the tests need. What the system does not allow is no reason to fail.
 pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
-    let is_right = |need: &Need| OF_THE_SYSTEM.contains(need) || matches!(need, Need::Root | Need::Strace);
+    let is_right = |need: &Need| OF_THE_SYSTEM.contains(need) || matches!(need, Need::Root | Need::LoopDevices | Need::Strace);
     let unmet = what_it_can(shell).into_iter().filter(|(need, _)| !is_right(need));
     let reasons: Vec<String> = unmet.map(|(need, why)| format!("{}: {why}", need.name())).collect();
     if reasons.is_empty() { Ok(()) } else { Err(Failed(reasons.join("; "))) }
@@ -110,7 +111,7 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
     if matches!(need, Need::Linux | Need::Root | Need::Strace) {
         ensure(cfg!(target_os = "linux"), "this system is not Linux")?;
     }
-    if need == Need::Root {
+    if matches!(need, Need::Root | Need::LoopDevices) {
         ensure(is_root(shell), "this user is not root")?;
     }
     if let Some((program, package)) = programs_of(need).iter().find(|(program, _)| !has(program)) {
@@ -124,6 +125,11 @@ pub(crate) fn meet(shell: &Shell, need: Need) -> Result<(), Failed> {
         Need::OpenFiles => {
             let may = shell.succeeds("sh", &["-c", &format!("ulimit -S -n {OPEN_FILES}")]);
             ensure(may, &format!("a process may not have {OPEN_FILES} open files"))
+        }
+        Need::LoopDevices => {
+            let probe = r#"d=$(mktemp -d) && trap 'rm -rf "$d"' EXIT && truncate -s 320M "$d/image" &&
+                mkfs.xfs -q "$d/image" && unshare --mount mount -o loop "$d/image" "$d""#;
+            ensure(shell.succeeds("sh", &["-c", probe]), "xfs cannot be mounted on a loop device here")
         }
         Need::Strace => {
             let scope = fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope").unwrap_or_default();

@@ -57,12 +57,17 @@ impl Breaker {
         if disks.len() < 2 * roles.len() {
             disks.clear();
         }
+        Breaker { disks, network, ..Breaker::of_processes(cluster, roles) }
+    }
+
+    /// Takes a cluster as it is, without small disks or a separate network.
+    pub(super) fn of_processes(cluster: Cluster, roles: &[Role]) -> Breaker {
         Breaker {
-            disks,
+            disks: Vec::new(),
             lines_read: vec![0; cluster.nodes.len()],
             cluster,
             roles: roles.to_vec(),
-            network,
+            network: None,
             frozen: BTreeSet::new(),
             full: Vec::new(),
             excused: BTreeSet::new(),
@@ -172,6 +177,12 @@ impl Breaker {
                 self.spawned.insert(id, node.spawn());
             }
         }
+    }
+
+    /// A node that was started and is not ready yet.
+    pub(super) fn starting(&self) -> Option<usize> {
+        let is_starting = |id, from| !self.cluster.node(id).output().text(from).lines().any(is_ready);
+        self.spawned.iter().find_map(|(id, from)| is_starting(*id, *from).then_some(*id))
     }
 
     /// Waits until all nodes that were started are ready. Returns whether they are.

@@ -55,7 +55,8 @@ pub fn transact(brokers: &Addresses, topic: &str, history: &History, mut random:
             if is_last && is_ready {
                 return;
             }
-            let is_late = is_last && stopped.get_or_insert_with(Instant::now).elapsed() > WAIT_TIMEOUT;
+            let is_late =
+                is_last && stopped.get_or_insert_with(Instant::now).elapsed() > super::limits().recovered;
             assert!(!is_late, "the last transaction of {topic} does not end");
             let mut goes_on = is_ready;
             while goes_on && !stop.load(Ordering::Relaxed) {
@@ -132,25 +133,46 @@ pub fn read_tables(brokers: &Addresses, topic: &str, history: &History) {
 fn read_table(wire: &mut Wire, topic: &str, end: i64) -> io::Result<BTreeMap<String, Value>> {
     let (mut table, mut position) = (BTreeMap::new(), 0);
     while position < end {
-        let partition =
-            FetchPartition::default().with_fetch_offset(position).with_partition_max_bytes(1 << 20);
-        let request = FetchRequest::default()
-            .with_max_bytes(1 << 20)
-            .with_session_epoch(-1)
-            .with_isolation_level(1)
-            .with_topics(vec![
-                FetchTopic::default().with_topic(name(topic)).with_partitions(vec![partition]),
-            ]);
-        let answer = wire.call(12, &request)?;
-        let data = answer.responses.first().and_then(|topic| topic.partitions.first());
-        let next = data.and_then(|data| apply(data, &mut table));
+        let data = fetch_committed(wire, &Place::new(topic, 0), position)?;
+        let next = visit_committed(&data, |_, key, value| {
+            let key = String::from_utf8_lossy(key?).into_owned();
+            match value {
+                Some(text) => table.insert(key, Value::parse(text)?),
+                None => table.remove(&key),
+            };
+            Some(())
+        });
         position = next.ok_or_else(|| io::Error::other("no records"))?;
     }
     Ok(table)
 }
 
-/// Takes the committed records of a response as the Java client does. Returns the next position.
-fn apply(data: &PartitionData, table: &mut BTreeMap<String, Value>) -> Option<i64> {
+/// Fetches from a leader or a follower with `read_committed`.
+pub(super) fn fetch_committed(wire: &mut Wire, place: &Place, position: i64) -> io::Result<PartitionData> {
+    let partition = FetchPartition::default()
+        .with_partition(place.partition)
+        .with_fetch_offset(position)
+        .with_partition_max_bytes(1 << 20);
+    let topic = FetchTopic::default().with_topic(name(&place.topic)).with_partitions(vec![partition]);
+    let request = FetchRequest::default()
+        .with_max_bytes(1 << 20)
+        .with_session_epoch(-1)
+        .with_isolation_level(1)
+        .with_topics(vec![topic]);
+    match wire.call(12, &request)?.responses.pop().and_then(|mut topic| topic.partitions.pop()) {
+        Some(data) if data.error_code == 0 => Ok(data),
+        data => Err(io::Error::other(format!(
+            "error {:?} at offset {position}",
+            data.map(|data| data.error_code)
+        ))),
+    }
+}
+
+/// Visits the offset, key and value of each committed record, filtered as the Java client does. Returns the next position.
+pub(super) fn visit_committed(
+    data: &PartitionData,
+    mut visit: impl FnMut(i64, Option<&[u8]>, Option<&[u8]>) -> Option<()>,
+) -> Option<i64> {
     let mut coming: Vec<_> = data.aborted_transactions.iter().flatten().collect();
     coming.sort_by_key(|txn| std::cmp::Reverse(txn.first_offset));
     let (mut aborting, mut next) = (Vec::new(), None);
@@ -161,16 +183,12 @@ fn apply(data: &PartitionData, table: &mut BTreeMap<String, Value>) -> Option<i6
         }
         for record in batch.open_records(1 << 20, &mut scratch).ok()? {
             let record = record.ok()?;
-            let key = record.key?;
             if header.is_control() {
+                let key = record.key?;
                 // The key of a marker is its version and its type. Type 0 aborts.
                 aborting.retain(|id| *id != header.producer_id || !key.ends_with(&[0, 0]));
             } else if !aborting.contains(&header.producer_id) {
-                let key = String::from_utf8_lossy(key).into_owned();
-                match record.value {
-                    Some(text) => table.insert(key, Value::parse(text)?),
-                    None => table.remove(&key),
-                };
+                visit(header.base_offset + i64::from(record.offset_delta), record.key, record.value)?;
             }
         }
         next = Some(header.next_offset());

@@ -1,8 +1,8 @@
-//! A client that deletes a topic and creates it again, while groups have committed offsets in it.
+//! Clients that commit offsets: in a topic that is deleted and created again, and in one that stays.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
@@ -13,7 +13,7 @@ use super::directory::{Addresses, Directory};
 use super::observer::create;
 use crate::cluster::{metadata, text};
 use crate::random::Random;
-use crate::verify::history::{Event, History};
+use crate::verify::history::{Event, History, Place, now};
 use crate::wire::{Wire, name};
 
 /// Enough groups for every broker to be the coordinator of some.
@@ -48,6 +48,45 @@ pub fn replace_topic(
         }
         std::thread::sleep(Duration::from_millis(random.between(50, 400)));
         let _ = directory.connect(node, CHANGED).and_then(|mut wire| wire.delete_topic(topic));
+    }
+}
+
+/// Commits rising offsets for two groups, and reads them back. After it has to stop, it reads each offset once more.
+pub fn commit_offsets(
+    brokers: &Addresses,
+    topic: &str,
+    history: &History,
+    random: Random,
+    stop: &AtomicBool,
+) {
+    let (mut directory, mut offset) = (Directory::new(brokers, topic, random), 0);
+    let mut read_and_commit = |number: i32| {
+        // The history has one offset for each place, so the partition stands for the group.
+        let (group, place, began) = (format!("{topic}-{number}"), Place::new(topic, number), now());
+        let coordinator = directory.coordinator(&group)?;
+        offset += 1;
+        let event = directory.with(coordinator, |wire| visit(wire, topic, &group, offset)).ok()??;
+        let Event::Resumed { found, committed, .. } = event else { return None };
+        if committed.is_some() {
+            history.add(Event::Committed {
+                began,
+                at: now(),
+                place: place.clone(),
+                offset,
+                acknowledged: true,
+            });
+        }
+        history.add(Event::CommitRead { began, place, offset: found? });
+        Some(())
+    };
+    for number in (0..2).cycle().take_while(|_| !stop.load(Ordering::Relaxed)) {
+        read_and_commit(number);
+        std::thread::sleep(Duration::from_millis(40));
+    }
+    let stopped = Instant::now();
+    while !(0..2).all(|number| read_and_commit(number).is_some()) {
+        assert!(stopped.elapsed() < super::limits().recovered, "the committed offsets cannot be read");
+        std::thread::sleep(super::LOOK_AGAIN);
     }
 }
 

@@ -8,6 +8,7 @@ mod idle_partitions;
 mod large_cluster;
 mod log_dirs;
 mod old_versions;
+mod power_loss;
 mod quorum;
 mod ready;
 mod reassignment;
