@@ -62,6 +62,15 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), StorageError> {
     }
 }
 
+/// Creates a directory and its missing parents, and syncs the parent of each one that it creates.
+pub fn create_dir_all(path: &Path) -> io::Result<()> {
+    let missing: Vec<&Path> = path.ancestors().take_while(|dir| !dir.is_dir()).collect();
+    fs::create_dir_all(path)?;
+    // The parent of a relative path with one component is empty.
+    let mut parents = missing.iter().filter(|dir| is_kept(dir)).filter_map(|dir| dir.parent());
+    parents.try_for_each(|parent| File::open(Path::new(".").join(parent))?.sync_all())
+}
+
 /// Syncs a directory, so that files created, renamed or removed in it stay so after a crash.
 pub fn sync_dir(path: &Path) -> Result<(), StorageError> {
     if !is_kept(path) {

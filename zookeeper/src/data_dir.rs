@@ -3,6 +3,9 @@
 //!
 //! The server syncs the log before any client hears of its transactions. So no client has a response for the interrupted
 //! write at the end of a log, and the next start cuts it off. Damage at any other place stops the start.
+//!
+//! The folders, each new log and each snapshot are synced with their directories. A start that replays transactions writes a
+//! snapshot first, because a killed server may have left them unsynced.
 
 #[cfg(test)]
 mod tests;
@@ -70,7 +73,9 @@ impl DataDir {
     pub(crate) fn open(mut settings: DataSettings) -> Result<(Self, Database), DataError> {
         for dir in [&mut settings.data_dir, &mut settings.log_dir] {
             dir.push(FOLDER);
-            fs::create_dir_all(&dir).map_err(DataError::of(dir))?;
+            durable::create_dir_all(dir).map_err(DataError::of(dir))?;
+            // A killed server may have renamed a snapshot without syncing the folder.
+            sync_dir(dir)?;
         }
         let lock = File::open(&settings.data_dir).map_err(DataError::of(&settings.data_dir))?;
         lock.try_lock().map_err(|_| {
@@ -236,7 +241,9 @@ fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Resul
             format!("the log is damaged at byte {}. Restore this file", found.end),
         ));
     }
-    if found.end == 0 && on_torn_end == OnTornEnd::Cut {
+    if found.entries.is_empty() && on_torn_end == OnTornEnd::Cut {
+        // The next transaction creates a log with the same name.
+        tracing::warn!("{}: removing a log without a complete transaction", path.display());
         fs::remove_file(path).map_err(DataError::of(path))?;
         return Ok(0);
     }

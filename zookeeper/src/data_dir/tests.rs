@@ -93,13 +93,29 @@ fn an_interrupted_write_is_cut_off() {
         assert!(database.tree.get("/n1").is_some() && database.tree.get("/n2").is_none());
     }
     // A log without any entry is as good as none, and its name is needed again.
-    for kept in 0..log_file::START.len() {
+    for kept in 0..whole.len() - second {
         fs::write(&log, &whole[..kept]).unwrap();
         let _ = fs::remove_file(dir.path().join("version-2/snapshot.1"));
         assert_eq!(opened(dir.path()).unwrap(), Database::default());
         assert!(!log.exists());
     }
     assert_eq!(write_two(dir.path()), before);
+}
+
+/// The log was copied before the server appended to it and wrote a snapshot.
+#[test]
+fn a_copy_whose_snapshot_is_ahead_of_its_log_starts() {
+    for kept in [0, log_file::START.len(), 40, 120] {
+        let dir = TempDir::new().unwrap();
+        let before = write_two(dir.path());
+        assert_eq!(opened(dir.path()), Ok(before));
+        let log = dir.path().join("version-2/log.1");
+        fs::write(&log, &fs::read(&log).unwrap()[..kept]).unwrap();
+        fs::write(dir.path().join("version-2/snapshot.3.tmp"), b"ZKSN").unwrap();
+        let after = write_two(dir.path());
+        assert_eq!(after.last_zxid, 4);
+        assert_eq!(opened(dir.path()), Ok(after));
+    }
 }
 
 #[test]
