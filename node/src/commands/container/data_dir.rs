@@ -91,7 +91,7 @@ pub(super) fn has_data(folder: &str) -> bool {
 
 /// Makes the folder. If the container cannot write there, the error says what to do.
 pub(super) fn make_writable(folder: &Path) -> Result<(), String> {
-    let made = fs::create_dir_all(folder);
+    let made = storage::durable::create_dir_all(folder);
     let lock = folder.join(".lock");
     let Some(mut existing) = folder.ancestors().find(|path| path.exists()) else { return Ok(()) };
     match access(existing, Access::WRITE_OK | Access::EXEC_OK) {

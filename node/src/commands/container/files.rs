@@ -3,10 +3,11 @@
 //! A file of the image begins with [`MARK`]. Beside it, a hidden file has the keys that the image has set. The rest are the user's
 //! edits. So an edit survives each start, and a value from an earlier start does not.
 
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use storage::properties;
+use storage::{durable, properties};
 
 use super::ContainerError;
 use super::variables::Pairs;
@@ -88,9 +89,22 @@ fn edits_in(file: &Path, packaged: &Pairs) -> Result<Pairs, ContainerError> {
     Ok(read(file)?.into_iter().filter(|(key, value)| written.get(key) != Some(value)).collect())
 }
 
+/// A power loss must not leave the file empty: without its mark, the next start would take it for the user's. An existing file is
+/// overwritten in place, because it may be a link or a mount point.
+fn write_synced(path: &Path, text: &str) -> io::Result<()> {
+    if fs::symlink_metadata(path).is_err() {
+        return durable::replace(path, text.as_bytes()).map_err(|error| error.source);
+    }
+    let mut file = fs::File::options().write(true).create(true).truncate(false).open(path)?;
+    file.write_all(text.as_bytes())?;
+    file.set_len(text.len() as u64)?;
+    file.sync_data()
+}
+
 /// Writes the properties of the node. `edits` are those among them that came from the user's edits.
 pub(super) fn write(file: &Path, all: &Pairs, edits: &Pairs) -> Result<(), ContainerError> {
-    let save = |path: &Path, text: String| fs::write(path, text).map_err(|e| ContainerError::file(path, &e));
+    let save =
+        |path: &Path, text: String| write_synced(path, &text).map_err(|e| ContainerError::file(path, &e));
     if file != Path::new(WRITTEN) {
         let mut own = all.clone();
         own.retain(|key, value| edits.get(key) != Some(value));
@@ -114,7 +128,7 @@ pub(super) fn write_for_clients(keys: &Pairs) {
         files.push((jaas.into(), format!("{JAAS_MARK}KafkaClient {{\n  {login}\n}};\n")));
     }
     for (path, text) in files {
-        if let Err(e) = fs::write(&path, text) {
+        if let Err(e) = write_synced(&path, &text) {
             tracing::warn!(target: "minikafka", "{} has no login for tools: {e}", path.display());
         }
     }
