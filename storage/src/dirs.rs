@@ -4,6 +4,19 @@
 //! Invariants: the lock is taken before anything else in the directory is opened or written, and held until the
 //! [`LogDir`] is dropped. So a second process on the same directory does no harm. Small files are always replaced as
 //! a whole ([`crate::durable`]).
+//!
+//! Each file is either synced with its directory before anything depends on it, or rebuilt:
+//!
+//! | file | synced | if it is missing, empty or zero-filled |
+//! |---|---|---|
+//! | the directory and its parents | when they are created | |
+//! | `bootstrap.checkpoint`, then `meta.properties` | when they are written | without the latter, the directory is not formatted |
+//! | offset checkpoints | at each write | rebuilt from the logs |
+//! | `.kafka_cleanshutdown` | after all logs; its removal before the first write | without it, the logs are recovered |
+//! | `partition.metadata` | before the first record | written again |
+//! | metadata log: segments, snapshots, `quorum-state` | before any message that depends on them | |
+//! | metadata log: indexes and leader epochs | not needed | rebuilt from the batches |
+//! | metadata log: synced end | when it is created or lowered | written again |
 
 mod clean_shutdown;
 mod meta_properties;
@@ -93,12 +106,7 @@ pub struct LogDir {
 impl LogDir {
     /// Creates the directory if it is missing, and locks it. Reads and writes nothing else.
     pub fn open(path: &Path) -> Result<LogDir, DirError> {
-        if !path.is_dir() {
-            fs::create_dir_all(path).map_err(StorageError::of("create", path))?;
-            if let Some(parent) = path.parent().filter(|p| !p.as_os_str().is_empty()) {
-                durable::sync_dir(parent)?;
-            }
-        }
+        durable::create_dir_all(path).map_err(StorageError::of("create", path))?;
         let lock = DirLock::take(path, &path.join(LOCK_FILE))?;
         Ok(LogDir {
             path: path.to_path_buf(),

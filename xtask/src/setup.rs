@@ -86,7 +86,9 @@ const KAFKA: &[(&str, &[&str], &[&str])] = &[
 
 /// Sets up all that the tests need. What the system does not allow is no reason to fail.
 pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
-    let is_right = |need: &Need| OF_THE_SYSTEM.contains(need) || matches!(need, Need::Root | Need::LoopDevices | Need::Strace);
+    let is_right = |need: &Need| {
+        OF_THE_SYSTEM.contains(need) || matches!(need, Need::Root | Need::LoopDevices | Need::Strace)
+    };
     let unmet = what_it_can(shell).into_iter().filter(|(need, _)| !is_right(need));
     let reasons: Vec<String> = unmet.map(|(need, why)| format!("{}: {why}", need.name())).collect();
     if reasons.is_empty() { Ok(()) } else { Err(Failed(reasons.join("; "))) }

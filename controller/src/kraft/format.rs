@@ -98,7 +98,7 @@ pub fn format(args: &FormatArgs<'_>) -> Result<(), StorageError> {
         .map_err(io::Error::other)
         .map_err(StorageError::of("encode", BOOTSTRAP_FILE))?;
     for (dir, _) in args.log_dirs {
-        fs::create_dir_all(dir).map_err(StorageError::of("create", dir))?;
+        durable::create_dir_all(dir).map_err(StorageError::of("create", dir))?;
         write(args, &dir.join(BOOTSTRAP_FILE), &bootstrap)?;
     }
     for (dir, directory_id) in args.log_dirs {
@@ -172,7 +172,7 @@ fn snapshot(
     version: MetadataVersion,
 ) -> Result<(PathBuf, Vec<u8>), StorageError> {
     let dir = args.metadata_log_dir.join(CLUSTER_METADATA_DIR);
-    fs::create_dir_all(&dir).map_err(StorageError::of("create", &dir))?;
+    durable::create_dir_all(&dir).map_err(StorageError::of("create", &dir))?;
     let header = Header {
         epoch: id.epoch,
         timestamp_ms: args.now_ms,

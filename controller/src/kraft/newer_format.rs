@@ -13,9 +13,10 @@ use protocol::records::Record;
 use raft::batch::Batch;
 use raft::quorum_state::{self, QuorumStateError};
 use raft::snapshot::{BOOTSTRAP_ID, file_name};
-use storage::dirs::{CLUSTER_METADATA_DIR, UNKNOWN_REMEDY};
+use storage::dirs::{CLUSTER_METADATA_DIR, CleanShutdown, UNKNOWN_REMEDY};
 
 use crate::kraft::format::BOOTSTRAP_FILE;
+use crate::store::kraft::log::synced_end::SyncedEnd;
 use crate::store::kraft::stored::{StoredEnd, StoredLog};
 
 /// Why the metadata in a directory is not for this release.
@@ -89,6 +90,12 @@ pub fn check_readable(dir: &Path, is_controller: bool) -> Result<(), Unreadable>
     found.unknown.or(first.unknown).map_or(Ok(()), Err)
 }
 
+/// Whether the batch at `offset` was not yet synced when the node crashed. It can then have any bytes.
+fn may_be_torn(folder: &Path, offset: i64) -> bool {
+    !folder.with_file_name(CleanShutdown::FILE_NAME).exists()
+        && matches!(SyncedEnd::read(folder), Ok(Some(end)) if offset >= end)
+}
+
 /// What the records so far have shown.
 #[derive(Default)]
 struct Found {
@@ -105,11 +112,15 @@ impl Found {
         if let Some(id) = snapshot {
             self.read_snapshot(&log.folder().join(file_name(id)));
         }
-        let end = log.each(snapshot.map_or(0, |id| id.offset), |batch| {
+        let mut next_offset = snapshot.map_or(0, |id| id.offset);
+        let end = log.each(next_offset, |batch| {
+            next_offset = batch.next_offset();
             self.read_batch(log.folder(), batch);
             ControlFlow::Continue(())
         });
-        if let Ok(StoredEnd::Format(magic)) = end {
+        if let Ok(StoredEnd::Format(magic)) = end
+            && !may_be_torn(log.folder(), next_offset)
+        {
             self.note_unknown(log.folder(), format!("the batch format {magic} is not known"));
         }
     }
@@ -234,6 +245,21 @@ mod tests {
         }
         let state = refusal(false, &[("__cluster_metadata-0/quorum-state", br#"{"data_version":2}"#)]);
         assert!(state.contains("quorum-state: data_version 2"), "{state}");
+    }
+
+    #[test]
+    fn an_unknown_magic_byte_above_the_synced_end_is_a_torn_write() {
+        const END: &str = "__cluster_metadata-0/recovery-point-offset-checkpoint";
+        let mut second = value(1, b"");
+        second[16] = 3;
+        let log = (LOG, &[level(0, "metadata.version", 27), second].concat()[..]);
+        let [unsynced, synced] = [1, 2].map(|end| format!("0\n1\n__cluster_metadata 0 {end}\n").into_bytes());
+        assert_eq!(refusal(true, &[log, (END, &unsynced)]), "");
+        assert!(refusal(true, &[log, (END, &synced)]).contains("batch format 3"));
+        assert!(
+            refusal(true, &[log, (END, &unsynced), (CleanShutdown::FILE_NAME, b"")])
+                .contains("batch format 3")
+        );
     }
 
     #[test]

@@ -8,8 +8,6 @@ use super::DirError;
 use crate::durable;
 use crate::error::StorageError;
 
-const FILE: &str = ".kafka_cleanshutdown";
-
 /// The content of the clean-shutdown mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CleanShutdown {
@@ -17,8 +15,13 @@ pub struct CleanShutdown {
     pub broker_epoch: i64,
 }
 
+impl CleanShutdown {
+    /// The name of the mark in a log directory.
+    pub const FILE_NAME: &str = ".kafka_cleanshutdown";
+}
+
 pub(super) fn read(dir: &Path) -> Result<Option<CleanShutdown>, DirError> {
-    let path = dir.join(FILE);
+    let path = dir.join(CleanShutdown::FILE_NAME);
     let text = match fs::read(&path) {
         Ok(text) => text,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -33,7 +36,7 @@ pub(super) fn read(dir: &Path) -> Result<Option<CleanShutdown>, DirError> {
 }
 
 pub(super) fn remove(dir: &Path) -> Result<(), DirError> {
-    let path = dir.join(FILE);
+    let path = dir.join(CleanShutdown::FILE_NAME);
     match fs::remove_file(&path) {
         Ok(()) => Ok(durable::sync_dir(dir)?),
         Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -43,5 +46,5 @@ pub(super) fn remove(dir: &Path) -> Result<(), DirError> {
 
 pub(super) fn write(dir: &Path, broker_epoch: i64) -> Result<(), DirError> {
     let text = format!("{{\"version\":0,\"brokerEpoch\":{broker_epoch}}}");
-    Ok(durable::replace(&dir.join(FILE), text.as_bytes())?)
+    Ok(durable::replace(&dir.join(CleanShutdown::FILE_NAME), text.as_bytes())?)
 }

@@ -13,10 +13,11 @@ use crate::error::StorageError;
 
 const FILE: &str = "partition.metadata";
 
-/// Reads the topic id of the replica in `dir`; `None` if the file does not exist.
+/// Reads the topic id of the replica in `dir`; `None` if the file does not exist, or a power loss has left it empty or zero-filled.
 pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, DirError> {
     let path = dir.join(FILE);
     let text = match fs::read_to_string(&path) {
+        Ok(text) if text.bytes().all(|byte| byte == 0) => return Ok(None),
         Ok(text) => text,
         Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(e) => return Err(StorageError::of("read", &path)(e).into()),

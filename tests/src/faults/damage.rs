@@ -124,7 +124,9 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
         Kind::FlipSealed => flip(&mut new, 0, 1, random),
         Kind::FlipSealedHeader => flip_header(&mut new, random),
         Kind::GroupsTail | Kind::MetadataTail => {
-            let tail = Kind::TAIL[random.between(0, Kind::TAIL.len() as u64) as usize];
+            // A metadata log that only ends early looks like a copy of a running node, and starts. So it gets no `CutTail`.
+            let first = u64::from(kind == Kind::MetadataTail);
+            let tail = Kind::TAIL[random.between(first, Kind::TAIL.len() as u64) as usize];
             harm_tail(&mut new, tail, random)
         }
         _ if Kind::TAIL.contains(&kind) => harm_tail(&mut new, kind, random),

@@ -1,9 +1,13 @@
 //! Nodes and the ZooKeeper server lose power under load. The environment variables are those of [`super::chaos`].
+//! A copy of a running node has files of different ages too.
 
+use std::fs;
 use std::time::Instant;
 
 use minikafka_tests::chaos::power;
-use minikafka_tests::cluster::Mode;
+use minikafka_tests::cluster::{Cluster, Mode, Role};
+use minikafka_tests::node::Target;
+use minikafka_tests::wait::wait_for;
 
 /// The short form: one round for each kind of durability. The first also loses power at the first start.
 const FEW_ROUNDS: u64 = 3;
@@ -35,4 +39,33 @@ fn outages_under_load(mode: Mode) {
         }
     }
     assert!(failed.is_empty(), "these rounds failed: {failed:?}");
+}
+
+/// Each segment is copied before a topic is created, and all other files after it.
+#[test]
+fn controllers_start_from_copies_of_their_running_metadata_logs() {
+    for (nodes, restored) in [(1, 1), (3, 1), (3, 3)] {
+        let mut cluster = Cluster::start(
+            Target::Ours,
+            &vec![Role::Combined; nodes],
+            Mode::KRAFT,
+            &[("broker.session.timeout.ms", "3000")],
+        );
+        let has = |cluster: &Cluster, topic| (1..=nodes).all(|id| cluster.partition(id, topic, 0).is_some());
+        let create = |topic| {
+            cluster.create_assigned(1, topic, &[&[1]]);
+            wait_for("all nodes have the topic", || has(&cluster, topic));
+        };
+        create("before");
+        let copies: Vec<_> =
+            (1..=restored).map(|id| cluster.log_bytes(id, "__cluster_metadata", 0)).collect();
+        create("after");
+        cluster.nodes.iter_mut().for_each(|node| node.kill());
+        for (node, copy) in cluster.nodes.iter().zip(copies) {
+            fs::write(node.data().join("__cluster_metadata-0/00000000000000000000.log"), copy).unwrap();
+        }
+        cluster.start_all();
+        assert!(cluster.node(1).output().text(0).contains("but was synced up to offset"));
+        assert_eq!((has(&cluster, "before"), has(&cluster, "after")), (true, restored < nodes));
+    }
 }

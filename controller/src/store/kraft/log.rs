@@ -6,8 +6,10 @@
 //!   depends on the records leaves this node. Several steps without an outside effect share one sync.
 //! - A snapshot gets its final name only when it is complete and durable.
 //! - The log starts at 0 or at a snapshot.
+//! - A log that ends below its synced end is never opened silently: see [`report_lost_records`].
 
-mod synced_end;
+mod repair;
+pub(crate) mod synced_end;
 #[cfg(test)]
 mod tests;
 
@@ -21,7 +23,7 @@ use protocol::batch::control::ControlRecord;
 use raft::log::LogError;
 use raft::snapshot::{DELETED_SUFFIX, PARTIAL_SUFFIX, file_name, parse_file_name};
 use raft::{OffsetAndEpoch, QuorumState, SnapshotChunk, SnapshotInfo};
-use storage::dirs::{CLUSTER_METADATA_DIR, read_partition_metadata};
+use storage::dirs::{CLUSTER_METADATA_DIR, read_partition_metadata, write_partition_metadata};
 use storage::{LogConfig, OpenArgs, StorageError, durable};
 
 use self::synced_end::SyncedEnd;
@@ -78,7 +80,7 @@ impl KraftLog {
     pub(crate) fn open(metadata_log_dir: &Path, config: KraftLogConfig) -> Result<Self, OpenError> {
         let dir = metadata_log_dir.join(CLUSTER_METADATA_DIR);
         let existed = dir.is_dir();
-        fs::create_dir_all(&dir)?;
+        durable::create_dir_all(&dir)?;
         let log_config = LogConfig {
             segment_bytes: config.segment_bytes,
             segment_ms: config.segment_ms,
@@ -89,17 +91,23 @@ impl KraftLog {
         };
         let now_ms = (config.now_ms)();
         let snapshots = find_snapshots(&dir)?;
-        let durable_end = SyncedEnd::read(&dir)?;
+        let stored_end = SyncedEnd::read(&dir)?;
+        let snapshot_end = snapshots.last().map_or(0, |newest| newest.id.offset);
         // Records that the newest snapshot contains may be missing: the node may have stopped before it restarted the
         // log at the end of the snapshot.
-        let is_held = snapshots.last().is_some_and(|newest| newest.id.offset >= durable_end);
+        let required_end = stored_end.filter(|end| *end > snapshot_end).unwrap_or(0);
         // The clean-shutdown mark of the directory says nothing about this log, so the log is always checked.
-        let args = OpenArgs {
-            clean_shutdown: !existed,
-            durable_end: Some(if is_held { 0 } else { durable_end }),
-            ..OpenArgs::new_log(now_ms)
-        };
-        let (log, report) = storage::Log::open(&dir, log_config, args).map_err(|error| match error {
+        let args = OpenArgs { clean_shutdown: !existed, ..OpenArgs::new_log(now_ms) };
+        let open =
+            |end| storage::Log::open(&dir, log_config.clone(), OpenArgs { durable_end: Some(end), ..args });
+        let mut result = open(required_end);
+        // Without a synced end, as in a directory of Apache Kafka, nothing is known to be unsynced.
+        if let (Err(_), Some(stored_end)) = (&result, stored_end)
+            && let Some(end) = repair::repair(&dir, snapshot_end, stored_end)?
+        {
+            result = open(end);
+        }
+        let (log, report) = result.map_err(|error| match error {
             storage::OpenError::Damaged { .. } => OpenError::Damaged(error),
             error => OpenError::Log(error),
         })?;
@@ -109,26 +117,32 @@ impl KraftLog {
                 "Removed an incomplete write from the end of the metadata log"
             );
         }
-        if read_partition_metadata(&dir)?.is_none() {
-            // This file needs no sync: its content is always the same, so a later start can write it again.
-            let text = format!("version: 0\ntopic_id: {}", protocol::base64_id(METADATA_TOPIC_ID));
-            fs::write(dir.join("partition.metadata"), text)?;
+        let end = log.log_end_offset().max(snapshot_end);
+        if end < required_end {
+            report_lost_records(&dir, end, required_end)?;
         }
-        // Records beyond `durable_end` may not be on the disk yet. The first sync brings them there.
-        let synced_end = if config.durable { Some(SyncedEnd::open(&dir, durable_end)?) } else { None };
+        // Records beyond the stored end may not be on the disk yet. The first sync brings them there.
+        let synced_end = config.durable.then(|| SyncedEnd::open(&dir, stored_end, end)).transpose()?;
+        // Both branches sync the folder: a killed process may have renamed a snapshot or `quorum-state` without doing so.
+        match read_partition_metadata(&dir)? {
+            None => write_partition_metadata(&dir, METADATA_TOPIC_ID)?,
+            Some(_) => durable::sync_dir(&dir)?,
+        }
         let now_ms = config.now_ms;
         let mut opened = Self { dir, log, snapshots, partial: None, dirty: true, synced_end, now_ms };
         opened.skip_to_snapshot()?;
         Ok(opened)
     }
 
-    /// Restarts the log at the newest snapshot if that snapshot ends beyond the log. This happens when the node stopped
-    /// right after it got the snapshot from the leader.
+    /// Restarts the log at the newest snapshot if that snapshot has a later offset or epoch than the log. This happens when the
+    /// node stopped right after it got the snapshot from the leader (Kafka's `truncateToLatestSnapshot`).
     fn skip_to_snapshot(&mut self) -> Result<(), OpenError> {
-        if let Some(newest) = self.snapshots.last()
-            && newest.id.offset > self.log.log_end_offset()
+        let Some(id) = self.snapshots.last().map(|newest| newest.id) else { return Ok(()) };
+        if id.offset > self.log.log_end_offset()
+            || raft::Log::last_epoch(self).is_some_and(|epoch| epoch < id.epoch)
         {
-            self.log.truncate_fully_and_start_at(newest.id.offset)?.remove()?;
+            self.lower_synced_end(id.offset)?;
+            self.log.truncate_fully_and_start_at(id.offset)?.remove()?;
         }
         Ok(())
     }
@@ -165,6 +179,22 @@ impl KraftLog {
         let old: Vec<SnapshotInfo> = old;
         old.iter().try_for_each(|known| fs::remove_file(self.dir.join(file_name(known.id))))
     }
+}
+
+/// Handles a log that lacks records which this node may have acknowledged. Its vote could elect a leader without them, so a voter
+/// of a static quorum votes like one with a new disk until it has caught up. A dynamic quorum has no such state.
+fn report_lost_records(dir: &Path, end: i64, synced_end: i64) -> Result<(), OpenError> {
+    tracing::error!(
+        "The metadata log in {} ends at offset {end}, but was synced up to offset {synced_end}. This is expected in a copy of \
+         a running node; otherwise the disk has lost data. The missing records are fetched from the quorum's leader. They are \
+         lost if this is the only controller, or if a leader without them is elected first",
+        dir.display()
+    );
+    if let Some(state) = read_quorum_state(dir)? {
+        let text = QuorumState { is_newcomer: true, ..state }.encode();
+        durable::replace(&dir.join(raft::quorum_state::FILE_NAME), text.as_bytes())?;
+    }
+    Ok(())
 }
 
 /// The complete snapshots in `dir`, by ascending id. Deletes snapshots that were never finished.

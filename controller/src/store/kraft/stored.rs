@@ -137,7 +137,7 @@ impl StoredLog {
     /// A file cannot be read or written, or records are missing.
     pub fn copy(&self, end: i64, state: &QuorumState, metadata_log_dir: &Path) -> io::Result<()> {
         let folder = metadata_log_dir.join(CLUSTER_METADATA_DIR);
-        fs::create_dir_all(&folder)?;
+        durable::create_dir_all(&folder)?;
         if let Some(name) = self.snapshot_before(end).map(file_name) {
             let snapshot = fs::read(self.folder.join(&name))?;
             durable::replace(&folder.join(name), &snapshot).map_err(io::Error::other)?;
@@ -163,7 +163,6 @@ impl StoredLog {
             return Err(io::Error::other(format!("{folder} lacks the record at offset {missing}")));
         }
         log.write_quorum_state(state)?;
-        log.sync().and_then(|()| log.close()).map_err(io::Error::other)?;
-        durable::sync_dir(metadata_log_dir).map_err(io::Error::other)
+        log.sync().and_then(|()| log.close()).map_err(io::Error::other)
     }
 }

@@ -1,13 +1,13 @@
-//! A file that says how far the metadata log is on the disk. At the next start, all records below
-//! that offset must be there.
+//! A file that says how far the metadata log is on the disk. At the next start, an invalid batch
+//! below that offset is corruption, and one above it is a torn write.
 //!
 //! The log alone cannot tell a lost record, which was acknowledged, from a record that was never written completely.
 //! The file has the name and the format of Kafka's `recovery-point-offset-checkpoint`; Kafka ignores it in this folder.
 //!
 //! The offset must never be too high. It is written in place:
 //!
-//! - Raising it needs no sync. After a loss of power it may be missing or too low, which only makes the check weaker.
-//! - Lowering it is synced before the log is cut.
+//! - Raising it needs no sync. After a loss of power it may be too low, which only makes the check weaker.
+//! - Creating it is synced, and so is lowering it before the log is cut.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -25,33 +25,36 @@ fn text(offset: i64) -> String {
 
 /// The open file.
 #[derive(Debug)]
-pub(super) struct SyncedEnd {
+pub(crate) struct SyncedEnd {
     file: File,
     offset: i64,
 }
 
 impl SyncedEnd {
-    /// The offset in the file; 0 if the file is missing or cannot be parsed.
-    pub(super) fn read(dir: &Path) -> io::Result<i64> {
-        let path = dir.join(FILE_NAME);
-        let text = match fs::read(&path) {
+    /// The offset in the file; `None` if the file is missing or cannot be parsed.
+    pub(crate) fn read(dir: &Path) -> io::Result<Option<i64>> {
+        let text = match fs::read(dir.join(FILE_NAME)) {
             Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
-            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(0),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(e),
         };
         let offset = text.strip_prefix(BEFORE).and_then(|rest| rest.trim_end().parse().ok());
-        Ok(offset.unwrap_or_else(|| {
-            tracing::warn!(path = %path.display(), "The end of the metadata log cannot be checked");
-            0
-        }))
+        if offset.is_none() {
+            tracing::warn!(path = %dir.join(FILE_NAME).display(), "The end of the metadata log cannot be checked");
+        }
+        Ok(offset)
     }
 
-    /// Opens the file for writing and writes `offset`.
-    pub(super) fn open(dir: &Path, offset: i64) -> io::Result<SyncedEnd> {
+    /// Opens the file for writing, and lowers it to `log_end`. `stored` is the result of [`SyncedEnd::read`].
+    pub(super) fn open(dir: &Path, stored: Option<i64>, log_end: i64) -> io::Result<SyncedEnd> {
         let file = OpenOptions::new().create(true).write(true).truncate(false).open(dir.join(FILE_NAME))?;
+        let offset = stored.unwrap_or(0).min(log_end);
         let mut synced_end = SyncedEnd { file, offset };
         synced_end.set(offset)?;
         synced_end.file.set_len(text(offset).len() as u64)?;
+        if stored != Some(offset) {
+            synced_end.file.sync_data()?;
+        }
         Ok(synced_end)
     }
 

@@ -1,6 +1,6 @@
 //! Tests of the metadata log with damaged and missing files.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 
 use protocol::batch::BatchBuilder;
 use raft::Log as _;
@@ -22,21 +22,33 @@ fn append(log: &mut KraftLog) -> u64 {
 }
 
 #[test]
-fn what_was_synced_is_there_or_the_log_is_not_opened() {
+fn corruption_below_the_synced_end_is_refused() {
     let temporary = tempfile::tempdir().unwrap();
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     let sizes: Vec<u64> = (0..4).map(|_| append(&mut log)).collect();
     let path = log.dir().join("00000000000000000000.log");
     drop(log);
     let good = fs::read(&path).unwrap();
-    for len in [sizes[2], sizes[2] + 1, sizes[0] - 1, 0] {
-        OpenOptions::new().write(true).open(&path).unwrap().set_len(len).unwrap();
+    let flipped = |at: u64| {
+        let mut bytes = good.clone();
+        bytes[at as usize] ^= 1;
+        bytes
+    };
+    // Byte 9 of a batch is in its length.
+    for bad in [
+        flipped(sizes[0] - 1),
+        flipped(sizes[3] - 1),
+        flipped(sizes[0] + 9),
+        flipped(sizes[2] + 9),
+        Vec::new(),
+    ] {
+        fs::write(&path, &bad).unwrap();
         // A second start must refuse the log again.
         for _ in 0..2 {
             let error = KraftLog::open(temporary.path(), config()).unwrap_err();
             assert!(matches!(error, OpenError::Damaged(_)), "{error}");
             assert!(error.to_string().starts_with("the metadata log cannot be used"), "{error}");
-            assert_eq!(fs::metadata(&path).unwrap().len(), len);
+            assert_eq!(fs::read(&path).unwrap(), bad);
         }
         fs::write(&path, &good).unwrap();
     }
@@ -45,6 +57,88 @@ fn what_was_synced_is_there_or_the_log_is_not_opened() {
     let mut log = KraftLog::open(temporary.path(), config()).unwrap();
     assert_eq!(log.log_end_offset(), 4);
     append(&mut log);
+}
+
+/// A closed log with six records, two in each segment. Returns the paths of the segments too.
+fn three_segments() -> (tempfile::TempDir, [PathBuf; 3]) {
+    let temporary = tempfile::tempdir().unwrap();
+    let mut log = KraftLog::open(temporary.path(), config()).unwrap();
+    for _ in 0..3 {
+        log.log.roll(0).unwrap();
+        append(&mut log);
+        append(&mut log);
+    }
+    log.write_quorum_state(&QuorumState { current_voters: Some(vec![1, 2, 3]), ..QuorumState::default() })
+        .unwrap();
+    (temporary, [0, 2, 4].map(|base_offset| log.dir().join(format!("{base_offset:020}.log"))))
+}
+
+/// The log end after a start, and whether the node is a newcomer. Also checks that the log can grow and be opened again.
+fn restart(dir: &Path) -> (i64, bool) {
+    let mut log = KraftLog::open(dir, config()).unwrap();
+    let end = log.log_end_offset();
+    append(&mut log);
+    drop(log);
+    let log = KraftLog::open(dir, config()).unwrap();
+    assert_eq!((log.log_end_offset(), log.last_epoch()), (end + 1, Some(1)));
+    (end, log.read_quorum_state().unwrap().unwrap().is_newcomer)
+}
+
+#[test]
+fn a_copy_that_ends_below_its_synced_end_starts_as_a_newcomer() {
+    for (kept, end) in [(None, 4), (Some(0), 4), (Some(5), 4), (Some(70), 4), (Some(100), 5)] {
+        let (temporary, [.., last]) = three_segments();
+        match kept {
+            Some(kept) => fs::write(&last, &fs::read(&last).unwrap()[..kept]).unwrap(),
+            None => fs::remove_file(&last).unwrap(),
+        }
+        fs::write(last.with_file_name("leader-epoch-checkpoint"), "0\n2\n1 0\n2 5\n").unwrap();
+        assert_eq!(restart(temporary.path()), (end, true), "{kept:?}");
+    }
+}
+
+#[test]
+fn a_hole_above_the_synced_end_is_a_torn_write() {
+    let losses: [fn(&mut Vec<u8>); 3] = [Vec::clear, |bytes| bytes[..40].fill(0), |bytes| bytes[16] = 3];
+    for lose in losses {
+        let (temporary, [_, middle, _]) = three_segments();
+        SyncedEnd::open(middle.parent().unwrap(), Some(6), 2).unwrap();
+        let mut bytes = fs::read(&middle).unwrap();
+        lose(&mut bytes);
+        fs::write(&middle, bytes).unwrap();
+        assert_eq!(restart(temporary.path()), (2, false));
+    }
+}
+
+#[test]
+fn a_missing_segment_is_accepted_only_below_a_snapshot() {
+    let (temporary, [_, middle, _]) = three_segments();
+    fs::remove_file(&middle).unwrap();
+    assert!(matches!(KraftLog::open(temporary.path(), config()), Err(OpenError::Damaged(_))));
+    fs::write(middle.with_file_name(file_name(OffsetAndEpoch { offset: 5, epoch: 1 })), "a snapshot")
+        .unwrap();
+    assert_eq!(restart(temporary.path()), (6, false));
+}
+
+#[test]
+fn a_snapshot_of_a_later_epoch_replaces_a_longer_log() {
+    let (temporary, [first, ..]) = three_segments();
+    fs::write(first.with_file_name(file_name(OffsetAndEpoch { offset: 3, epoch: 2 })), "a snapshot").unwrap();
+    for _ in 0..2 {
+        let log = KraftLog::open(temporary.path(), config()).unwrap();
+        assert_eq!((log.log_start_offset(), log.log_end_offset()), (3, 3));
+    }
+}
+
+#[test]
+fn empty_and_zero_filled_files_are_rebuilt() {
+    for content in [&[][..], &[0; 43]] {
+        let (temporary, [first, ..]) = three_segments();
+        let names = ["partition.metadata", "leader-epoch-checkpoint", "recovery-point-offset-checkpoint"];
+        names.iter().for_each(|name| fs::write(first.with_file_name(name), content).unwrap());
+        assert_eq!(restart(temporary.path()), (6, false));
+        assert_eq!(read_partition_metadata(first.parent().unwrap()).unwrap(), Some(METADATA_TOPIC_ID));
+    }
 }
 
 #[test]
