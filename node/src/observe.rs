@@ -17,6 +17,7 @@ mod process_metrics;
 mod text;
 
 use std::net::{SocketAddr, TcpListener};
+use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -201,7 +202,9 @@ fn bind(host: &str, port: u16) -> io::Result<tokio::net::TcpListener> {
 
 /// Binds a path. The socket of a process that was killed is still there, and is replaced.
 fn bind_path(path: &Path) -> io::Result<tokio::net::UnixListener> {
-    if UnixStream::connect(path).is_err_and(|e| e.kind() == io::ErrorKind::ConnectionRefused) {
+    // A regular file refuses connections too.
+    let is_socket = path.metadata().is_ok_and(|file| file.file_type().is_socket());
+    if is_socket && UnixStream::connect(path).is_err_and(|e| e.kind() == io::ErrorKind::ConnectionRefused) {
         std::fs::remove_file(path)?;
     }
     let socket = UnixListener::bind(path)?;
@@ -218,6 +221,13 @@ impl Drop for Observer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_at_the_path_of_the_socket_is_kept() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        assert_eq!(bind_path(file.path()).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+        assert!(file.path().is_file());
+    }
 
     #[test]
     fn the_key_is_an_address_or_off() {

@@ -3,6 +3,7 @@
 //! A killed process leaves its temporary directory behind. The next process that starts deletes it. The lock in a
 //! directory shows whether a process still uses it, so no process deletes the directory of another:
 //!
+//! - Only a directory with a generated name and a marker file is deleted. Users may give their own similar names.
 //! - A process locks its new directory before it writes anything there. If another process deleted the directory in
 //!   between, it makes a new one.
 //! - A directory is renamed before it is deleted. If the deletion is interrupted, the name shows what the rest is.
@@ -21,6 +22,8 @@ use storage::durable::ThrowAway;
 use uuid::Uuid;
 
 const PREFIX: &str = "minikafka-dev-";
+/// An empty file that shows that `dev` made the directory.
+const MARKER: &str = ".temporary";
 /// End of the name of a directory that is being deleted.
 const REMOVED: &str = ".removed";
 
@@ -52,7 +55,9 @@ impl TemporaryDir {
             })?;
             match LogDir::open(&path) {
                 Ok(lock) if path.join(".lock").exists() => {
+                    let marker = path.join(MARKER);
                     let mut dir = Self::at(path);
+                    fs::write(&marker, "").map_err(StorageError::of("create", &marker))?;
                     // Without a thread, they are left to the next start.
                     dir.sweeper = thread::Builder::new().spawn(move || remove_leftovers(&parent)).ok();
                     return Ok((dir, lock));
@@ -105,20 +110,24 @@ fn remove(path: &Path) -> io::Result<()> {
     fs::remove_dir_all(removed)
 }
 
+/// Whether [`TemporaryDir::create`] could have chosen this name.
+fn is_generated(name: &str) -> bool {
+    let id = name.strip_suffix(REMOVED).unwrap_or(name).strip_prefix(PREFIX);
+    id.is_some_and(|id| id.len() == uuid::fmt::Simple::LENGTH && Uuid::try_parse(id).is_ok())
+}
+
 /// Deletes the directories of killed processes.
 fn remove_leftovers(parent: &Path) {
     let Ok(entries) = fs::read_dir(parent) else { return };
     for entry in entries.flatten() {
         let (name, path) = (entry.file_name(), entry.path());
-        let Some(name) = name.to_str().filter(|name| name.starts_with(PREFIX)) else { continue };
+        let Some(name) = name.to_str().filter(|name| is_generated(name)) else { continue };
         // Some directories cannot be deleted now, such as those of another user. A later start tries again.
         if name.ends_with(REMOVED) {
             drop(fs::remove_dir_all(path));
-        } else if path.join(".lock").is_file()
+        } else if path.join(MARKER).is_file()
             && let Ok(_lock) = LogDir::open(&path)
         {
-            // Without a lock file, another process has just made the directory and is about to lock it. If this check
-            // holds the lock at that moment, that process makes another directory.
             drop(remove(&path));
         }
     }
@@ -129,21 +138,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leftovers_go_and_live_ones_stay() {
+    fn only_leftovers_of_dev_are_deleted() {
         let parent = tempfile::tempdir().unwrap();
-        let leftover = parent.path().join(format!("{PREFIX}1"));
-        let live = parent.path().join(format!("{PREFIX}2"));
-        let other = parent.path().join("other");
-        // An interrupted deletion may already have deleted the lock file.
-        let half_removed = parent.path().join(format!("{PREFIX}3{REMOVED}"));
+        let generated = |id: u8, end: &str| parent.path().join(format!("{PREFIX}{id:032x}{end}"));
+        let [leftover, live, unmarked] = [1, 2, 3].map(|id| generated(id, ""));
+        let [renamed, similar] =
+            ["logs", "logs.removed"].map(|end| parent.path().join(format!("{PREFIX}{end}")));
+        // An interrupted deletion may already have deleted the marker.
+        let half_removed = generated(4, REMOVED);
         fs::create_dir_all(half_removed.join("topic-0")).unwrap();
-        drop(LogDir::open(&leftover).unwrap());
+        for marked in [&leftover, &live, &renamed, &similar] {
+            drop(LogDir::open(marked).unwrap());
+            fs::write(marked.join(MARKER), "").unwrap();
+        }
+        drop(LogDir::open(&unmarked).unwrap());
         let lock = LogDir::open(&live).unwrap();
-        drop(LogDir::open(&other).unwrap());
         remove_leftovers(parent.path());
-        assert!(!half_removed.exists() && !leftover.exists() && live.exists() && other.exists());
+        assert!(!half_removed.exists() && !leftover.exists() && live.exists());
         drop(lock);
         drop(TemporaryDir::at(live.clone()));
-        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 1, "only the other one is left");
+        assert!(unmarked.exists() && renamed.exists() && similar.exists());
+        assert_eq!(fs::read_dir(parent.path()).unwrap().count(), 3, "only those of the user are left");
     }
 }
