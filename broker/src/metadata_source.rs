@@ -11,7 +11,6 @@ use metadata::image::TopicImage;
 use storage::TopicPartition;
 use uuid::Uuid;
 
-use crate::clock;
 use crate::coordinator::Reply;
 
 /// The committed metadata as a sequence of changes, in order and
@@ -32,9 +31,9 @@ pub trait SourceRules: Send + Sync + 'static {
     /// What it means that an image lacks a topic.
     fn absence(&self) -> Absence;
 
-    /// For topics that are new in `delta`: a time at or before their creation, in ms since 1970. `i64::MIN` if nobody
-    /// knows one. A topic that is deleted again may be left out.
-    fn creations(&self, delta: &MetadataDelta, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>>;
+    /// The stored creation times of topics, in ms since 1970. Every broker gets the same time for a topic, whenever it
+    /// asks. `i64::MIN` if the source stores none. A topic that is deleted again may be left out.
+    fn creations(&self, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>>;
 
     /// Of these topics, which the image lacks, returns those that are really deleted.
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>>;
@@ -53,24 +52,8 @@ pub enum Absence {
     Unconfirmed,
 }
 
-/// How far the controller's clock may have been ahead of a broker's. After a restart, nothing shows that any more.
-const SKEW_MS: i64 = 60_000;
-
 /// The rules of the metadata log. Each image is complete, and a broker whose heartbeats are accepted follows the log.
 pub struct LogRules;
-
-impl LogRules {
-    /// A time at or before a topic's creation. Two times qualify: that of the preceding record, and the deletion of the
-    /// last topic with this name. The first delta after a start has only the latter. The timestamp of the topic's own
-    /// record would not do: a migration writes it long after the first offset commits. The controller's clock may be ahead
-    /// of the brokers'.
-    pub(crate) fn created_ms(delta: &MetadataDelta, name: &str, now_ms: i64) -> i64 {
-        let before_ms = Some(delta.before().provenance.last_timestamp_ms).filter(|at| *at >= 0);
-        before_ms
-            .max(delta.after().deletions.last_ms(name).map(|at| at.saturating_sub(SKEW_MS)))
-            .map_or(i64::MIN, |at| at.min(now_ms))
-    }
-}
 
 impl SourceRules for LogRules {
     fn offset_version(&self) -> i16 {
@@ -81,11 +64,8 @@ impl SourceRules for LogRules {
         Absence::Deleted
     }
 
-    fn creations(&self, delta: &MetadataDelta, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
-        let now_ms = clock::now_ms();
-        Reply::ready(
-            topics.iter().map(|topic| (topic.id, Self::created_ms(delta, &topic.name, now_ms))).collect(),
-        )
+    fn creations(&self, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
+        Reply::ready(topics.iter().map(|topic| (topic.id, i64::MIN)).collect())
     }
 
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {

@@ -6,7 +6,6 @@
 mod cluster;
 mod configs;
 mod counts;
-mod deletions;
 mod features;
 mod partitions;
 mod security;
@@ -17,7 +16,6 @@ use std::sync::Arc;
 pub use cluster::{BrokerRegistration, ClusterImage, Endpoint, FeatureRange};
 pub use configs::{ConfigResource, ConfigsImage, resource_type};
 pub use counts::{BrokerCounts, PartitionCounts};
-pub use deletions::Deletions;
 pub use features::FeaturesImage;
 use imbl::OrdMap;
 pub use partitions::{Partitions, PartitionsIter};
@@ -53,8 +51,6 @@ pub struct MetadataImage {
     pub cluster: ClusterImage,
     /// Topics and their partitions.
     pub topics: TopicsImage,
-    /// When topics were deleted, as far as the replayed records tell.
-    pub deletions: Deletions,
     /// Dynamic configurations.
     pub configs: ConfigsImage,
     /// Client quotas: for each entity, the values by quota key.
@@ -77,7 +73,6 @@ impl MetadataImage {
             features: FeaturesImage::default(),
             cluster: ClusterImage::default(),
             topics: TopicsImage::default(),
-            deletions: Deletions::default(),
             configs: ConfigsImage::default(),
             quotas: OrdMap::new(),
             next_producer_id: 0,

@@ -64,12 +64,6 @@ impl Loader {
         timestamp_ms: i64,
         record: &Record,
     ) -> Result<(), LoadError> {
-        if let Record::RemoveTopic(removed) = record
-            && let Some(topic) = self.image().topics.by_id(removed.topic_id)
-        {
-            let name = topic.name.to_string();
-            self.delta.after.deletions.note(name, timestamp_ms);
-        }
         match record {
             Record::BeginTransaction(_) if self.transaction.is_none() => {
                 self.split();

@@ -1,8 +1,10 @@
 //! Whether a committed offset belongs to the topic that has its name now, or to a deleted one.
 //!
 //! The key of an offset has only the name. In memory each offset also has the id of its topic, and its record has it too if
-//! the source of the metadata allows that format. A record without an id is of a deleted topic if it is older than the topic
-//! of its name.
+//! the source of the metadata allows that format. In KRaft mode, a record without an id counts for the current topic.
+//!
+//! In ZooKeeper mode no record has an id. The creation time of the topic's znode takes its place: a commit is stamped with
+//! at least that time, so a record with an earlier stamp belongs to a deleted topic.
 //!
 //! Invariants:
 //! - In doubt an offset stays.

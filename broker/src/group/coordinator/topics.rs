@@ -36,7 +36,7 @@ impl GroupCoordinator {
         if undated.is_empty() {
             return;
         }
-        let creations = cluster.rules.creations(delta, &undated);
+        let creations = cluster.rules.creations(&undated);
         // A response that comes too late still counts.
         if let Reply::Later(dated) = creations.map(move |times| cluster.known.write().created(times))
             && tokio::time::timeout(CREATIONS_TIMEOUT, tokio::spawn(dated)).await.is_err()

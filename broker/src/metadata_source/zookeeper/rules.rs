@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use metadata::MetadataDelta;
 use metadata::image::TopicImage;
 use metadata::zookeeper::Znode;
 use metadata::zookeeper::znode::{PartitionStateZnode, TopicZnode};
@@ -35,7 +34,7 @@ impl SourceRules for ZnodeRules {
         Absence::Unconfirmed
     }
 
-    fn creations(&self, _: &MetadataDelta, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
+    fn creations(&self, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
         let ids: Vec<Uuid> = topics.iter().map(|topic| topic.id).collect();
         self.read(topics.iter().map(|topic| TopicZnode::path(&topic.name))).map(|znodes| {
             let dated = ids.into_iter().zip(znodes).filter_map(|(id, (_, znode))| {

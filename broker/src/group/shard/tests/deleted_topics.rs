@@ -26,7 +26,7 @@ impl SourceRules for Told {
         Absence::Unconfirmed
     }
 
-    fn creations(&self, _: &MetadataDelta, _: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
+    fn creations(&self, _: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
         unreachable!("a shard does not wait")
     }
 
@@ -57,13 +57,6 @@ impl TopicLookup for Changing {
     fn rules(&self) -> Arc<dyn SourceRules> {
         if self.is_told { Arc::new(Told) } else { Arc::new(LogRules) }
     }
-}
-
-/// Where a broker that starts reads the last changes of topics.
-#[derive(Clone, Copy, PartialEq)]
-enum Start {
-    Log,
-    Snapshot,
 }
 
 /// A shard and its cluster.
@@ -102,22 +95,19 @@ impl Broker {
 
     fn follow(&mut self, delta: &MetadataDelta) {
         let image = Arc::new(delta.after().clone());
-        let date = |topic: &TopicImage| match self.topics.is_told {
-            true => (topic.id, self.wall_ms() + self.skew_ms),
-            false => (topic.id, LogRules::created_ms(delta, &topic.name, self.wall_ms())),
-        };
+        let date = |topic: &TopicImage| (topic.id, self.wall_ms() + self.skew_ms);
         let mut known = self.world.shard.cluster.known.write();
         let undated = known.follow(delta, image.clone());
-        known.created(undated.into_iter().map(date).collect());
+        known.created(match LogRules.creations(&undated) {
+            Reply::Ready(Some(times)) if !self.topics.is_told => times,
+            _ => undated.into_iter().map(date).collect(),
+        });
         self.topics.image.store(image);
     }
 
     /// A broker that follows the log starts, and gets all metadata in one delta. It does not load the shard yet.
-    fn restart(&mut self, from: Start) {
-        let mut image = MetadataImage::clone(&self.topics.metadata());
-        if from == Start::Snapshot {
-            image.deletions = Default::default();
-        }
+    fn restart(&mut self) {
+        let image = MetadataImage::clone(&self.topics.metadata());
         self.topics = Arc::new(Changing { image: ArcSwap::default(), is_told: false });
         self.world.shard.cluster = Arc::new(ClusterView::new(self.topics.clone()));
         self.follow(&MetadataDelta::between(MetadataImage::empty(), image));
@@ -314,54 +304,47 @@ fn a_transaction_keeps_only_its_offset_for_the_new_topic() {
 }
 
 /// Offsets in records without a topic id, as an earlier release has left them.
-fn with_old_records(skew_ms: i64) -> Broker {
-    let mut broker = Broker::new(true, 0).with_offsets();
-    broker.skew_ms = skew_ms;
-    broker
+fn with_old_records() -> Broker {
+    Broker::new(true, 0).with_offsets()
 }
 
 #[test]
-fn the_log_tells_a_broker_that_was_down_which_old_offsets_are_lost() {
-    for skew_ms in [0, 60_000] {
-        let mut broker = with_old_records(skew_ms);
-        // An offset from the last minute before the deletion is in doubt, and stays.
-        broker.world.now += 61_000;
-        broker.delete("t");
-        broker.create("t");
-        broker.restart(Start::Log);
-        broker.load();
-        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
-    }
+fn an_old_offset_stays_if_its_topic_was_replaced_while_no_coordinator_ran() {
+    let mut broker = with_old_records();
+    broker.world.now += 86_400_000;
+    broker.delete("t");
+    broker.create("t");
+    broker.restart();
+    broker.load();
+    assert_eq!((broker.shown(), broker.stored()), ([5, 6], [5, 6]));
 }
 
 #[test]
 fn old_offsets_stay_and_get_the_id_of_their_topic_once() {
-    for from in [Start::Log, Start::Snapshot] {
-        let mut broker = with_old_records(0);
-        broker.restart(from);
-        broker.world.shard = broker.world.replayed();
-        broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
-        assert!(broker.tell().is_err());
-        broker.world.log.fail.replace(None);
-        broker.tell().unwrap();
-        assert_eq!(broker.versions(), [3, 3, 4, 4]);
-        broker.load();
-        assert_eq!((broker.shown(), broker.versions().len()), ([5, 6], 4));
-        broker.delete("t");
-        broker.create("t");
-        broker.restart(Start::Snapshot);
-        broker.load();
-        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
-    }
+    let mut broker = with_old_records();
+    broker.restart();
+    broker.world.shard = broker.world.replayed();
+    broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
+    assert!(broker.tell().is_err());
+    broker.world.log.fail.replace(None);
+    broker.tell().unwrap();
+    assert_eq!(broker.versions(), [3, 3, 4, 4]);
+    broker.load();
+    assert_eq!((broker.shown(), broker.versions().len()), ([5, 6], 4));
+    broker.delete("t");
+    broker.create("t");
+    broker.restart();
+    broker.load();
+    assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
 }
 
 #[test]
 fn an_old_offset_for_the_second_topic_of_a_name_stays() {
-    let mut broker = with_old_records(0);
+    let mut broker = with_old_records();
     broker.delete("t");
     broker.create("t");
     broker.world.commit("g", "t", 1).unwrap();
-    broker.restart(Start::Log);
+    broker.restart();
     broker.load();
     assert_eq!(broker.shown(), [1, 6]);
 }
@@ -375,13 +358,13 @@ fn an_offset_with_its_own_retention_time_keeps_that_and_its_topic() {
         if is_compacted {
             broker.world.log.records.borrow_mut().remove(0);
         }
-        broker.restart(Start::Snapshot);
+        broker.restart();
         broker.load();
         assert_eq!(broker.versions(), if is_compacted { &[1, 4, 1][..] } else { &[4, 1] });
         assert_eq!(broker.world.replayed().offsets.get("g", "t", 0).unwrap().expire_ms, expire_ms);
         broker.delete("t");
         broker.create("t");
-        broker.restart(Start::Snapshot);
+        broker.restart();
         broker.load();
         assert_eq!((broker.shown(), broker.stored()), ([-1, -1], [-1, -1]));
     }
@@ -393,11 +376,11 @@ fn an_offset_with_its_own_retention_time_keeps_that_and_its_topic() {
 
 #[test]
 fn an_old_offset_is_not_written_over_that_of_an_open_transaction() {
-    let mut broker = with_old_records(0);
+    let mut broker = with_old_records();
     let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
     let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
     broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
-    broker.restart(Start::Log);
+    broker.restart();
     broker.load();
     let mut shard = broker.world.replayed();
     shard.replay_marker(1, true);
@@ -434,7 +417,7 @@ fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
 
 #[test]
 fn a_controller_whose_clock_was_ahead_costs_no_old_offset_after_a_restart() {
-    let mut broker = Broker::new(false, 3_000);
+    let mut broker = Broker::new(false, 86_400_000);
     broker.delete("t");
     broker.create("t");
     broker.tell().unwrap();
@@ -443,7 +426,7 @@ fn a_controller_whose_clock_was_ahead_costs_no_old_offset_after_a_restart() {
     broker.world.log.records.borrow_mut().remove(0);
     assert_eq!(broker.versions(), [1]);
     broker.world.now += 10_000;
-    broker.restart(Start::Log);
+    broker.restart();
     broker.load();
     assert_eq!(broker.shown()[0], 42);
 }
