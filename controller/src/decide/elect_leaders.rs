@@ -1,5 +1,6 @@
 //! ElectLeaders, and the elections that happen by themselves.
 
+use metadata::directory::{UNASSIGNED, is_reserved};
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
@@ -95,6 +96,13 @@ fn elect(
     }
     let mut change = PartitionChange::new(view, rules, partition, state);
     change.election = election;
+    if !preferred && let Some(broker) = replica_to_recreate(view, state) {
+        tracing::warn!(
+            "{}-{partition}: the log directories of all replicas are gone. Broker {broker} is elected with an empty log",
+            topic.name.as_str()
+        );
+        change = change.with_directory(broker, UNASSIGNED);
+    }
     change.build().ok_or_else(|| {
         if preferred {
             let message = "The preferred leader was not available.";
@@ -104,6 +112,18 @@ fn elect(
             ApiError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, message)
         }
     })
+}
+
+/// The replica that starts again with an empty log, if every replica's broker runs without the replica's log directory.
+/// Only an administrator's request may do this, not `unclean.leader.election.enable`: a disk may just not be mounted.
+fn replica_to_recreate(view: View<'_>, state: &PartitionRegistration) -> Option<i32> {
+    let has_lost_directory = |id: &i32| {
+        let known = view.image.cluster.broker(*id).zip(state.directory(*id));
+        known.is_some_and(|(broker, dir)| {
+            broker.is_active() && !is_reserved(dir) && !broker.has_online_directory(dir)
+        })
+    };
+    state.replicas.first().copied().filter(|_| state.replicas.iter().all(has_lost_directory))
 }
 
 /// Moves leaders back to the preferred replicas.
