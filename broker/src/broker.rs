@@ -279,6 +279,7 @@ impl Broker {
         begun: &Begun,
     ) -> Result<Self, StartError> {
         let Opened { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } = opened;
+        let previous_epoch = if replicas.is_metadata_restored { -1 } else { previous_epoch };
         let probe = node.probe.clone();
         let watching = begun.watching.clone();
         watching.spawn_on(
@@ -313,6 +314,12 @@ impl Broker {
         start_background(&ctx, &lifecycle, &background, node.metadata, task_receivers, &node.control);
         probe.enter(Stage::Unfencing);
         lifecycle.unfenced().await;
+        if ctx.replicas.is_metadata_restored {
+            tokio::task::block_in_place(|| ctx.replicas.end_restore());
+        }
+        let skip = ctx.producer_ids.clone().skip_used(ctx.metadata.image().next_producer_id);
+        let cancelled = background.cancelled();
+        background.spawn(async move { cancelled.run_until_cancelled(skip).await.unwrap_or(()) });
         ctx.loader.idle(GROUPS_TIMEOUT).await;
         ctx.gate.open();
         serve(&ctx, listeners, &serving);
@@ -479,7 +486,8 @@ fn context(
     );
     let settings = Arc::new(ArcSwap::from_pointee(settings));
     let auto_topics = AutoTopics::new(&config, settings.clone(), controller.clone(), metadata.clone());
-    let producer_ids = ProducerIds::new(config.node_id, lifecycle.clone(), controller.clone());
+    let producer_ids =
+        ProducerIds::new(config.node_id, lifecycle.clone(), controller.clone(), replicas.used_producer_ids());
     let verifier =
         TransactionVerifier::new(config.asker(), settings.clone(), metadata.clone(), transactions.clone());
     let auto_topics = Arc::new(auto_topics);

@@ -129,6 +129,11 @@ impl ZooKeeper {
         self.start_all();
     }
 
+    /// The `dataDir` of the first server.
+    pub fn data(&self) -> std::path::PathBuf {
+        self.dir.path().join("0")
+    }
+
     /// Kills the only server, and starts it with the data that the last call has put aside. At first that is none.
     pub fn swap_data(&mut self) {
         self.kill_all();

@@ -1,16 +1,28 @@
 //! Producer ids. The controller grants them to the broker in blocks of a thousand (KIP-730).
+//!
+//! A controller that was restored from a backup grants blocks a second time. A partition would then acknowledge the first
+//! batch of a new producer as a duplicate, without storing it. So a broker that starts asks for blocks until they are above
+//! the ids in its logs. That moves the controller's counter for all brokers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use protocol::messages::{AllocateProducerIdsRequest, BrokerId};
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::clock::controller_timeout;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
+
+/// An id that is further ahead of the controller than this was made up by a client, and is not skipped.
+const MOST_SKIPPED: i64 = 10_000_000;
+/// The pause after a failed attempt to skip ids.
+const RETRY: Duration = Duration::from_secs(1);
 
 /// The current block of ids, and the request for the next one.
 #[derive(Default)]
@@ -27,6 +39,8 @@ pub(crate) struct ProducerIds {
     lifecycle: Arc<Lifecycle>,
     controller: Arc<dyn ControllerChannel>,
     block: Mutex<Block>,
+    /// The last id of each block that the logs used before this start.
+    used: watch::Receiver<BTreeSet<i64>>,
 }
 
 impl ProducerIds {
@@ -34,8 +48,9 @@ impl ProducerIds {
         node_id: i32,
         lifecycle: Arc<Lifecycle>,
         controller: Arc<dyn ControllerChannel>,
+        used: watch::Receiver<BTreeSet<i64>>,
     ) -> Self {
-        Self { node_id, lifecycle, controller, block: Mutex::default() }
+        Self { node_id, lifecycle, controller, block: Mutex::default(), used }
     }
 
     /// Returns a unique producer id. Without a controller, the error makes clients try again.
@@ -48,10 +63,37 @@ impl ProducerIds {
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 
+    /// Skips the ids in the logs, even if no producer comes to this broker. `granted` is a lower bound of the controller's
+    /// counter. Runs until it is dropped.
+    pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
+        let mut used = self.used.clone();
+        let is_in_doubt = || {
+            let block = self.block.lock();
+            match block.end {
+                0 => self.used.borrow().last().is_some_and(|last| *last >= granted),
+                _ => self.is_behind_logs(block.next),
+            }
+        };
+        loop {
+            if is_in_doubt() {
+                self.ask().cancelled().await;
+                if is_in_doubt() {
+                    tokio::time::sleep(RETRY).await;
+                }
+            } else if used.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn is_behind_logs(&self, id: i64) -> bool {
+        self.used.borrow().range(id..id.saturating_add(MOST_SKIPPED)).next().is_some()
+    }
+
     fn take(&self) -> Option<i64> {
         let mut block = self.block.lock();
         let id = block.next;
-        (id < block.end).then(|| {
+        (id < block.end && !self.is_behind_logs(id)).then(|| {
             block.next += 1;
             id
         })
@@ -67,9 +109,12 @@ impl ProducerIds {
         block.asked = Some(asked.clone());
         let (ids, ended) = (self.clone(), asked.clone().drop_guard());
         tokio::spawn(async move {
-            if let Some((next, end)) = ids.allocate().await {
+            while let Some((next, end)) = ids.allocate().await {
                 let mut block = ids.block.lock();
                 (block.next, block.end) = (next, end);
+                if !ids.is_behind_logs(next) {
+                    break;
+                }
             }
             drop(ended);
         });

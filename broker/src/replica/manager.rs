@@ -4,7 +4,7 @@
 //! which may open a log that the start has left closed ([`unopened`]).
 //!
 //! Invariant: if the log directory of an in-sync replica is missing,
-//! the broker never creates a new, empty log for the replica.
+//! the broker never creates a new, empty log for the replica, unless an administrator asks for an unclean election.
 
 mod apply;
 pub(crate) mod checkpoints;
@@ -14,6 +14,7 @@ mod hosted;
 pub(crate) mod load;
 pub(crate) mod moves;
 mod new_logs;
+mod older_metadata;
 mod replaceable;
 mod settings;
 mod stall_probe;
@@ -22,7 +23,7 @@ mod unavailable;
 mod unclaimed;
 mod unopened;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -102,6 +103,10 @@ pub(crate) struct ReplicaManager {
     pub(super) preferred_dirs: Mutex<HashMap<TopicPartition, usize>>,
     /// The traffic of replicas that are no longer on this node, and requests for partitions that are not on this node.
     pub(crate) elsewhere: Traffic,
+    /// Whether the administrator has announced that the metadata is from a backup.
+    pub(crate) is_metadata_restored: bool,
+    /// The last id of each block of producer ids that the logs used before this start.
+    used_producer_ids: watch::Sender<BTreeSet<i64>>,
     /// The number of directories that have failed.
     dir_failures: watch::Sender<usize>,
     /// Whether the log already has an error about too many open files or too little memory.
@@ -144,6 +149,7 @@ impl ReplicaManager {
         };
         Self {
             node_id,
+            is_metadata_restored: older_metadata::is_announced(&dirs),
             dirs,
             by_name: DashMap::default(),
             by_id: DashMap::default(),
@@ -167,6 +173,7 @@ impl ReplicaManager {
             changes: Mutex::default(),
             task_senders,
             elsewhere: Traffic::default(),
+            used_producer_ids: watch::Sender::default(),
             dir_failures: watch::Sender::new(0),
             is_shortage_told: AtomicBool::new(false),
         }
@@ -220,8 +227,8 @@ pub(crate) enum ReplicaError {
         "its log directory {0} is offline or missing. This replica may be the only one with all records, so it gets no new \
          log: restore the directory. If the disk is lost and the partition has other replicas, start them all. With \
          `min.insync.replicas` from 2 on, the replica with the most records then leads. Otherwise run \
-         `kafka-leader-election --election-type unclean` for the same result. Delete the topic only if there is no other \
-         replica"
+         `kafka-leader-election --election-type unclean` for this partition. If no replica is left, that command brings \
+         the partition back empty"
     )]
     DirectoryMissing(String),
     #[error(transparent)]

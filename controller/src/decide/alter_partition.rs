@@ -1,6 +1,10 @@
 //! AlterPartition: a leader proposes a new ISR.
+//!
+//! With the partition epoch -1, which no leader sends, a replica reports the last leader epoch of its log instead. It does
+//! so if the metadata has a lower one, because it was restored from a backup. Apache Kafka refuses such a request.
 
-use metadata::partition::{LeaderRecoveryState, NO_LEADER_CHANGE, PartitionRegistration};
+use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
+use metadata::snapshot::partition_record_version;
 use protocol::ErrorCode;
 use protocol::messages::alter_partition_request::{BrokerState, PartitionData};
 use protocol::messages::alter_partition_response::{PartitionData as PartitionResult, TopicData};
@@ -49,6 +53,14 @@ fn alter_one(
 ) -> Result<PartitionResult, ErrorCode> {
     let id = request.partition_index;
     let partition = rules.topic.partition(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+    if request.partition_epoch == -1 && request.leader_epoch > partition.leader_epoch {
+        let after =
+            overtake(view, broker, partition, request.leader_epoch).ok_or(ErrorCode::INVALID_REQUEST)?;
+        let version = partition_record_version(view.image.features.metadata_version());
+        // A change record can raise the leader epoch only by one.
+        records.push(Record::Partition(after.to_record(rules.topic.id, id, version)));
+        return Ok(state_of(&after));
+    }
     let isr = proposed_isr(version, request);
     if !view.rules.leaders_see_every_change && is_repeated(broker, partition, request, &isr) {
         return Ok(state_of(partition));
@@ -74,6 +86,28 @@ fn alter_one(
         records.push(record);
     }
     Ok(state_of(&after))
+}
+
+/// The partition with a leader epoch above that of the log on `broker`. The old ISR says nothing about the records written
+/// since, so this is an unclean election of `broker`, which hands over if another replica has more records.
+fn overtake(
+    view: View<'_>,
+    broker: i32,
+    partition: &PartitionRegistration,
+    epoch_of_log: i32,
+) -> Option<PartitionRegistration> {
+    let registration = view.image.cluster.broker(broker).filter(|_| partition.replicas.contains(&broker))?;
+    let is_online = partition.directory(broker).is_none_or(|dir| registration.has_online_directory(dir));
+    Some(PartitionRegistration {
+        leader: if registration.is_active() && is_online { broker } else { NO_LEADER },
+        leader_epoch: epoch_of_log.checked_add(1)?,
+        partition_epoch: partition.partition_epoch.checked_add(1)?,
+        leader_recovery_state: LeaderRecoveryState::Recovering,
+        isr: vec![broker],
+        elr: Vec::new(),
+        last_known_elr: Vec::new(),
+        ..partition.clone()
+    })
 }
 
 fn state_of(partition: &PartitionRegistration) -> PartitionResult {

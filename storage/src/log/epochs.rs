@@ -47,6 +47,8 @@ pub(super) struct Epochs {
     at_open: LeaderEpochs,
     /// The file differs from `known`. It is written before the log grows.
     is_file_behind: bool,
+    /// `at_open` was collected from the batches, so it cannot confirm their epochs.
+    is_rebuilt: bool,
 }
 
 impl Epochs {
@@ -64,7 +66,7 @@ impl Epochs {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(StorageError::of("read", path)(e)),
         };
-        Ok(Some(Epochs { at_open: known.clone(), known, is_file_behind: false }))
+        Ok(Some(Epochs { at_open: known.clone(), known, is_file_behind: false, is_rebuilt: false }))
     }
 
     /// Where the first epoch begins.
@@ -121,7 +123,7 @@ impl Epochs {
         }
         last.map_or(Ok(()), |last| take(last, None))?;
         let is_file_behind = known.latest().is_some() || old.is_some();
-        Ok((Epochs { at_open: known.clone(), known, is_file_behind }, doubtful))
+        Ok((Epochs { at_open: known.clone(), known, is_file_behind, is_rebuilt: true }, doubtful))
     }
 }
 
@@ -162,29 +164,32 @@ impl Log {
     /// Looks for epochs above `leader_epoch`, the current one of the partition. No leader would accept a follower that
     /// has one. Returns the offset from which on the log should be fetched again.
     ///
-    /// If only the last batch has such an epoch, it is damaged, and gets the epoch of the batch before. Several batches stay
-    /// as they are: the metadata may be older than the log.
+    /// If only the last batch has such an epoch, it is damaged, and gets the epoch of the batch before. An epoch that the
+    /// file or a second batch confirms is real, and stays: the metadata is older than the log.
     pub fn check_epochs(&mut self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
         let entries = self.epochs.known.entries();
         let possible = entries.partition_point(|entry| entry.epoch <= leader_epoch);
         let Some(&EpochEntry { epoch, start_offset }) = entries.get(possible) else { return Ok(None) };
         let before = entries[..possible].last().map_or(0, |entry| entry.epoch);
-        let dir = self.dir.display();
-        tracing::error!(log = %dir, offset = start_offset, epoch, "the log has a leader epoch that no leader has had");
         let has_batch = start_offset < self.log_end_offset;
         if has_batch {
+            if !self.epochs.is_rebuilt && self.epochs.at_open.epoch_for_offset(start_offset) == Some(epoch) {
+                return Ok(None);
+            }
             let at = self.segment_index(start_offset);
             let found = match self.find_in(at, start_offset) {
                 Err(ReadError::Io(error)) => return Err(error),
                 found => found.ok().flatten(),
             };
             let rest: u64 = self.segments[at..].iter().map(Segment::size).sum();
-            let Some(last) = found.filter(|found| found.end == rest) else { return Ok(Some(start_offset)) };
+            let Some(last) = found.filter(|found| found.end == rest) else { return Ok(None) };
             self.remember_missing(start_offset)?;
             let segment = &self.segments[at];
             write_epoch(&*segment.file()?, last.position, before)
                 .map_err(segment.failed("write", FileKind::Log))?;
         }
+        let dir = self.dir.display();
+        tracing::error!(log = %dir, offset = start_offset, epoch, "the log has a leader epoch that no leader has had");
         self.epochs.at_open.truncate_from_end(start_offset);
         self.epochs.known.truncate_from_end(start_offset);
         if has_batch {

@@ -374,7 +374,7 @@ fn a_wrong_epoch_in_the_last_batch_of_a_segment_is_corrected() {
 fn several_batches_with_a_later_epoch_than_the_metadata_stay_as_they_are() {
     let temp = temp_dir();
     let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
-    assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch).unwrap()), [None, Some(25)]);
+    assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch).unwrap()), [None, None]);
     assert_eq!(epochs(&log), [(0, 0), (2, 25)]);
 }
 

@@ -7,6 +7,7 @@ mod few_threads;
 mod golden_wire;
 mod kafka_4_4;
 mod observability;
+mod operations;
 mod releases;
 mod saved_files;
 mod side_by_side;

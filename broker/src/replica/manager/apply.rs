@@ -10,6 +10,7 @@ use metadata::partition::PartitionRegistration;
 use storage::dirs::write_partition_metadata;
 use storage::{TopicPartition, is_shortage};
 
+use super::older_metadata::awaited_epoch;
 use super::settings::SettingsOfTopics;
 use super::{DirAssignment, LeadershipChange, ReplicaError, ReplicaManager, Turn};
 use crate::config::TopicSettings;
@@ -108,6 +109,10 @@ impl ReplicaManager {
             partition.resign();
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
+        if let Some(epoch) = awaited_epoch(&partition, &mine.state) {
+            self.report_epoch(partition, epoch);
+            return Ok(None);
+        }
         let applied = match partition.apply(&mine.state) {
             Ok(applied) => applied,
             Err(error) => {
@@ -188,6 +193,7 @@ impl ReplicaManager {
                 if found.topic_id.is_none() {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }
+                self.compare_with_metadata(&mut found, &mine.state);
                 found
             }
             None => self.create_log(mine, &name, &settings)?,

@@ -22,6 +22,7 @@ use storage::TopicPartition;
 use storage::dirs::Checkpoint;
 
 use super::load::{ClosedLog, LoadError, may_wait};
+use super::older_metadata::awaited_epoch;
 use super::settings::SettingsOfTopics;
 use super::{ReplicaError, ReplicaManager};
 use crate::blocking::lock;
@@ -194,7 +195,7 @@ impl ReplicaManager {
         self.find_late(closed, &of_topic.log)?;
         self.open_damaged(&[mine]);
         let partition = self.new_replica(mine, of_topic)?;
-        if mine.state.replicas.len() == 1 {
+        if mine.state.replicas.len() == 1 && awaited_epoch(&partition, &mine.state).is_none() {
             // No request may find the replica before it has its role.
             partition.apply(&mine.state).map_err(ReplicaError::from)?;
         }

@@ -1,0 +1,250 @@
+//! The repairs of `docs/operations.md` that need a damaged cluster: older metadata, a lost disk, a hanging transaction.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::node::Target;
+use minikafka_tests::wait::{until, wait_for};
+use minikafka_tests::wire::{batch, name, produce_request};
+use minikafka_tests::{in_both_modes, setup};
+use protocol::ErrorCode;
+use protocol::batch::BatchBuilder;
+use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use protocol::messages::{BrokerId, InitProducerIdRequest, ListOffsetsRequest, TransactionalId};
+use tempfile::TempDir;
+
+const METADATA_LOG: &str = "__cluster_metadata-0";
+const BROKERS: [usize; 3] = [1, 2, 3];
+const CONTROLLER: usize = 4;
+
+fn three_brokers(mode: Mode) -> Cluster {
+    let roles = [Role::Broker, Role::Broker, Role::Broker, Role::Controller];
+    let settings = [
+        ("min.insync.replicas", "2"),
+        ("auto.leader.rebalance.enable", "false"),
+        ("broker.heartbeat.interval.ms", "200"),
+    ];
+    Cluster::start(Target::Ours, &roles, mode, &settings)
+}
+
+fn now_ms() -> i64 {
+    std::time::UNIX_EPOCH.elapsed().unwrap().as_millis().try_into().unwrap()
+}
+
+fn copy(from: &Path, to: &Path) {
+    assert!(Command::new("cp").arg("-R").arg(from.join(".")).arg(to).status().unwrap().success());
+}
+
+fn back_up(dir: &Path) -> TempDir {
+    let backup = tempfile::tempdir().unwrap();
+    copy(dir, backup.path());
+    backup
+}
+
+fn restore(backup: &TempDir, dir: &Path) {
+    fs::remove_dir_all(dir).unwrap();
+    copy(backup.path(), dir);
+}
+
+fn metadata_dir(cluster: &mut Cluster) -> PathBuf {
+    match cluster.has_zookeeper() {
+        true => cluster.zookeeper().data(),
+        false => cluster.node(CONTROLLER).data().join(METADATA_LOG),
+    }
+}
+
+/// Stops all nodes, and replaces the metadata.
+fn restore_metadata(cluster: &mut Cluster, backup: &TempDir) {
+    cluster.nodes.iter_mut().filter(|node| node.is_running()).for_each(|node| node.stop());
+    let dir = metadata_dir(cluster);
+    if cluster.has_zookeeper() {
+        cluster.zookeeper().kill_all();
+        restore(backup, &dir);
+        cluster.zookeeper().start_all();
+    } else {
+        restore(backup, &dir);
+        for id in BROKERS {
+            fs::remove_dir_all(cluster.node(id).data().join(METADATA_LOG)).unwrap();
+        }
+    }
+}
+
+/// Checks that the topic takes a write with acks=all, and that every replica begins with the earlier log.
+fn assert_continues(cluster: &Cluster, topic: &str, replicas: &[usize], before: &[u8]) {
+    cluster.produce(topic, 0, "after the restore");
+    cluster.wait_partition(1, topic, 0, |view| view.isr == replicas);
+    let after = cluster.wait_identical(replicas, topic, 0);
+    assert!(after.len() > before.len() && after.starts_with(before), "{topic} has lost or changed records");
+}
+
+fn logs_with_later_epochs_than_the_restored_metadata_keep_their_records(mode: Mode) {
+    let mut cluster = three_brokers(mode);
+    cluster.create_assigned(1, "t", &[&BROKERS]);
+    cluster.create_assigned(1, "alone", &[&[2]]);
+    cluster.produce("t", 0, "before the backup");
+    let backup = back_up(&metadata_dir(&mut cluster));
+    cluster.create_assigned(1, "newer", &[&[2]]);
+    // The leader in the backup misses everything from here on.
+    cluster.node_mut(1).stop();
+    for id in [2, 3].repeat(4) {
+        cluster.node_mut(id).restart();
+        cluster.wait_partition(id, "t", 0, |view| view.isr == [2, 3]);
+    }
+    // A single batch in a later epoch must not be taken for damage.
+    let [shared, alone, newer] = ["t", "alone", "newer"].map(|topic| {
+        cluster.produce(topic, 0, "after the backup");
+        cluster.log_bytes(2, topic, 0)
+    });
+    let epoch = cluster.partition(2, "t", 0).unwrap().epoch;
+    restore_metadata(&mut cluster, &backup);
+    cluster.start_all();
+
+    cluster.wait_partition(1, "t", 0, |view| view.epoch > epoch);
+    assert_continues(&cluster, "t", &BROKERS, &shared);
+    assert_continues(&cluster, "alone", &[2], &alone);
+    cluster.create_assigned(1, "newer", &[&[2]]);
+    assert_eq!(cluster.produce("newer", 0, "another topic"), 0);
+    cluster.node_mut(2).stop();
+    let mut folders = fs::read_dir(cluster.node(2).data()).unwrap().map(|entry| entry.unwrap().path());
+    let stray = folders.find(|path| path.to_string_lossy().ends_with("-stray")).expect("a stray folder");
+    let new = cluster.node(2).data().join("newer-0");
+    fs::copy(new.join("partition.metadata"), stray.join("partition.metadata")).unwrap();
+    fs::remove_dir_all(&new).unwrap();
+    fs::rename(stray, new).unwrap();
+    cluster.start_all();
+    assert_continues(&cluster, "newer", &[2], &newer);
+}
+
+fn a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others(mode: Mode) {
+    let mut cluster = three_brokers(mode);
+    let topics = [("led", [1, 2, 3]), ("followed", [2, 1, 3])].map(|(topic, replicas)| {
+        cluster.create_assigned(1, topic, &[&replicas]);
+        cluster.produce(topic, 0, "before the backup");
+        topic
+    });
+    let backup = back_up(&metadata_dir(&mut cluster));
+    cluster.node_mut(1).stop();
+    let logs = topics.map(|topic| {
+        cluster.produce(topic, 0, "after the backup");
+        cluster.log_bytes(2, topic, 0)
+    });
+    restore_metadata(&mut cluster, &backup);
+    let signals = BROKERS.map(|id| cluster.node(id).data().join("metadata-restored"));
+    signals.iter().for_each(|signal| fs::write(signal, "").unwrap());
+    if cluster.has_zookeeper() {
+        // The broker that registers last stays in the ISR.
+        [2, 3].into_iter().for_each(|id| cluster.node_mut(id).start());
+    }
+    cluster.start_all();
+    for (topic, before) in topics.iter().zip(logs) {
+        assert_continues(&cluster, topic, &BROKERS, &before);
+    }
+    assert!(!signals.iter().any(|signal| signal.exists()));
+    cluster.create_assigned(1, "new", &[&BROKERS, &BROKERS]);
+    assert_continues(&cluster, "new", &BROKERS, &[]);
+}
+
+fn producer_ids_are_not_granted_again_after_a_restore(mode: Mode) {
+    // Returns the offset of the first batch of a new producer, which has its id from this broker.
+    let first_write = |cluster: &Cluster, broker| {
+        let id =
+            until("an id", || cluster.wire(broker).init_producer_id().ok().filter(|id| id.error_code == 0));
+        let mut batch = BatchBuilder::new(0).producer(id.producer_id.0, 0, 0);
+        batch.push_pair(now_ms(), None, Some(b"v"));
+        let batch = batch.build().freeze();
+        let write = || cluster.wire(1).produce("t", 0, batch.clone()).ok();
+        until("a write", || write().filter(|(error, _)| *error == ErrorCode::NONE)).1
+    };
+    let mut cluster = three_brokers(mode);
+    cluster.create_assigned(1, "t", &[&[1]]);
+    let backup = back_up(&metadata_dir(&mut cluster));
+    assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker)), [0, 1, 2]);
+    restore_metadata(&mut cluster, &backup);
+    cluster.start_all();
+    cluster.produce("t", 0, "without a producer id");
+    assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker)), [4, 5, 6]);
+}
+
+in_both_modes!(
+    logs_with_later_epochs_than_the_restored_metadata_keep_their_records,
+    a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others,
+    producer_ids_are_not_granted_again_after_a_restore,
+);
+
+/// Runs one of Kafka's tools against node 1, and returns its output.
+fn tool(cluster: &Cluster, tool: &str, options: &str) -> String {
+    let mut command = Command::new(setup::minikafka());
+    command.args([tool, "--bootstrap-server", &cluster.node(1).bootstrap()]).args(options.split(' '));
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn only_a_requested_unclean_election_brings_back_a_partition_whose_disks_are_gone() {
+    let roles = [Role::Broker, Role::Broker, Role::Controller];
+    let settings = [("unclean.leader.election.enable", "true")];
+    let mut cluster = Cluster::start(Target::Ours, &roles, Mode::KRAFT, &settings);
+    cluster.create_assigned(1, "t", &[&[1]]);
+    cluster.create_assigned(1, "both", &[&[1, 2]]);
+    assert_eq!(["t", "both"].map(|topic| cluster.produce(topic, 0, "lost")), [0, 0]);
+    for id in [2, 1] {
+        cluster.node_mut(id).stop();
+        fs::remove_dir_all(cluster.node(id).data()).unwrap();
+        cluster.format_node(id);
+    }
+    cluster.start_all();
+    let advice = "kafka-leader-election --election-type unclean";
+    wait_for("the advice in the log", || cluster.node(1).output().text(0).contains(advice));
+    assert_ne!(cluster.wire(1).produce("t", 0, batch(&["refused"])).unwrap().0, ErrorCode::NONE);
+    tool(&cluster, "kafka-leader-election", "--election-type unclean --all-topic-partitions");
+    assert_eq!(["t", "both"].map(|topic| cluster.produce(topic, 0, "new")), [0, 0]);
+    cluster.wait_partition(1, "both", 0, |view| view.isr == [1, 2]);
+    cluster.node_mut(1).restart();
+    assert_eq!(cluster.produce("t", 0, "after a restart"), 1);
+}
+
+/// The partition keeps a record of a transaction, and the coordinator loses the end of its log, as in a power loss.
+#[test]
+fn a_transaction_that_its_coordinator_has_lost_can_be_found_and_aborted() {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined], Mode::KRAFT, &[]);
+    cluster.create_assigned(1, "__transaction_state", &[&[1]]);
+    cluster.create_assigned(1, "t", &[&[1]]);
+    let id = Some(TransactionalId(text("tx")));
+    let init = InitProducerIdRequest::default()
+        .with_transactional_id(id.clone())
+        .with_transaction_timeout_ms(60_000);
+    let producer = until("an id", || cluster.wire(1).call(4, &init).ok().filter(|id| id.error_code == 0));
+    let states = cluster.node(1).data().join("__transaction_state-0");
+    let backup = back_up(&states);
+    let mut open =
+        BatchBuilder::new(0).producer(producer.producer_id.0, producer.producer_epoch, 0).transactional(true);
+    open.push_pair(now_ms() - 120_000, None, Some(b"open"));
+    let request = produce_request("t", 0, open.build().freeze()).with_transactional_id(id);
+    assert_eq!(cluster.wire(1).call(12, &request).unwrap().responses[0].partition_responses[0].error_code, 0);
+    cluster.node_mut(1).kill();
+    restore(&backup, &states);
+    cluster.start_all();
+    assert_eq!(cluster.produce("t", 0, "behind the transaction"), 1);
+
+    let latest = ListOffsetsPartition::default().with_timestamp(-1);
+    let topic = ListOffsetsTopic::default().with_name(name("t")).with_partitions(vec![latest]);
+    let request = ListOffsetsRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_isolation_level(1)
+        .with_topics(vec![topic]);
+    let last_stable = || cluster.wire(1).call(7, &request).unwrap().topics[0].partitions[0].offset;
+    assert_eq!(last_stable(), 0);
+    let found =
+        tool(&cluster, "kafka-transactions", "find-hanging --broker-id 1 --max-transaction-timeout 1");
+    let rows: Vec<Vec<_>> = found.lines().map(|row| row.split_whitespace().collect()).collect();
+    assert_eq!((rows.len(), rows[0][5]), (2, "StartOffset"), "{found}");
+    let abort =
+        format!("abort --topic {} --partition {} --start-offset {}", rows[1][0], rows[1][1], rows[1][5]);
+    tool(&cluster, "kafka-transactions", &abort);
+    assert_eq!(last_stable(), 3);
+}
