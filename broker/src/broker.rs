@@ -680,15 +680,16 @@ fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
         }
     }
     replicas.write_last_checkpoints();
-    in_each_dir(replicas, |dir| match replicas.has_unclaimed_damage(dir) {
-        true => Ok(()),
-        false => dir.write_clean_shutdown(broker_epoch),
-    });
+    in_each_dir(replicas, |dir| dir.write_clean_shutdown(broker_epoch));
 }
 
 /// Removes the clean-shutdown marks, before the logs change.
 fn remove_marks(replicas: &ReplicaManager) {
     in_each_dir(replicas, LogDir::remove_clean_shutdown);
+    if replicas.has_lost_records {
+        // New records must not count as synced because a longer log once had their offsets.
+        replicas.write_checkpoints();
+    }
 }
 
 /// Writes the newest broker epoch to the clean-shutdown marks that still exist.
@@ -711,10 +712,7 @@ fn in_each_dir(replicas: &ReplicaManager, work: impl Fn(&LogDir) -> Result<(), D
 
 /// Syncs a few logs one by one, or many logs with a single sync of their file system.
 fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirError> {
-    let unsynced = |p: &&Arc<Partition>| {
-        let state = p.lock();
-        state.log.recovery_point() < state.log.log_end_offset()
-    };
+    let unsynced = |p: &&Arc<Partition>| p.lock().log.has_unsynced_files();
     if partitions.iter().copied().filter(unsynced).count() <= CLOSE_ONE_BY_ONE {
         return partitions.iter().try_for_each(|p| Ok(p.lock().log.close()?));
     }

@@ -18,7 +18,7 @@ use net::Clock;
 use net::client::ClientSecurity;
 use protocol::ErrorCode;
 use protocol::messages::fetch_response::{EpochEndOffset, PartitionData};
-use storage::{AppendOrigin, OnDamage, TopicPartition};
+use storage::{AppendOrigin, TopicPartition};
 use uuid::Uuid;
 
 use crate::api::admin::delete_records;
@@ -49,11 +49,6 @@ pub type Key = (Uuid, i32);
 /// last stop, if that stop was clean and no records were lost since.
 pub fn previous_epoch(clean: Option<i64>, has_lost: bool) -> i64 {
     load::previous_epoch(clean, has_lost)
-}
-
-/// What to do with the damage in a replica of this node.
-pub fn on_damage(state: &PartitionRegistration, node_id: i32) -> OnDamage {
-    load::on_damage(state, node_id)
 }
 
 /// What a new, empty log of this node lacks, and whether that must be remembered over a crash.
@@ -401,6 +396,9 @@ impl<L: ReadableLog> Replica<L> {
     /// The disk failed.
     pub fn move_to(&self, copy: impl FnOnce(&mut L) -> L) -> Result<(), String> {
         let mut state = self.0.lock();
+        if state.is_under_repair() {
+            return Ok(());
+        }
         let copy = copy(&mut state.log);
         self.0.replace_log(&mut state, copy).map_err(|error| error.to_string())
     }

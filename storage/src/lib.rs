@@ -33,7 +33,7 @@ pub use cold::ColdPart;
 pub use config::LogConfig;
 pub use error::{ReadError, StorageError, is_shortage};
 pub use log::{
-    AppendArgs, AppendError, AppendInfo, DoomedFiles, FlushJob, Log, LogSlice, OnDamage, OpenArgs, OpenError,
+    AppendArgs, AppendError, AppendInfo, DoomedFiles, FlushJob, Log, LogSlice, OpenArgs, OpenError,
     RecoveryReport,
 };
 pub use names::TopicPartition;

@@ -6,7 +6,7 @@
 //!
 //! Invariants: base offsets increase; log start <= high watermark <= log end; a read returns only bytes that were
 //! appended here or passed a check.
-//! IO: blocking. An append syncs nothing, as in Kafka.
+//! IO: blocking. An append syncs no records, as in Kafka.
 //! Errors: after a failed write the file is cut back to its last good end. After a failed sync the log takes no
 //! writes until it is opened again: the page cache may have dropped data that counts as written.
 
@@ -20,23 +20,26 @@ mod error;
 mod flush;
 mod holes;
 mod inventory;
+mod manifest;
 mod missing;
 mod offset_set;
 mod open;
 mod producers;
 mod read;
 mod recovery;
+mod replacement;
 mod time;
 mod trim;
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 pub use ages::{AgeNote, LogAges};
 pub use api::{
-    AppendArgs, AppendInfo, DoomedFiles, LogSlice, OffsetPosition, OnDamage, OpenArgs, Quarantined,
-    RecoveryReport, TimestampOffset,
+    AppendArgs, AppendInfo, DoomedFiles, LogSlice, OffsetPosition, OpenArgs, Quarantined, RecoveryReport,
+    TimestampOffset,
 };
 pub use clean::clean;
 #[cfg(test)]
@@ -52,6 +55,7 @@ use crate::segment::Segment;
 #[derive(Debug)]
 pub struct Log {
     dir: Arc<Path>,
+    kind: epochs::Kind,
     /// The logs of a topic share it.
     config: Arc<LogConfig>,
     /// By base offset. Never empty; the last one is the active segment.
@@ -61,6 +65,10 @@ pub struct Log {
     log_end_offset: i64,
     /// Everything below this offset is synced.
     recovery_point: i64,
+    /// A flush has begun for everything below this offset.
+    flushing_to: i64,
+    /// The log end at which the indexes of the active segment were last synced, or -1.
+    indexes_synced_at: i64,
     epochs: epochs::Epochs,
     producers: producers::Producers,
     /// The error of a failed sync. The log takes no appends after it.
@@ -72,8 +80,13 @@ pub struct Log {
     unsynced_parent: bool,
     /// Records are missing, and the loss is not settled.
     lacks_records: bool,
-    /// `None` if the log has none.
-    gaps: Option<Box<holes::Gaps>>,
+    /// Gaps between segments that had records, or may have had.
+    holes: Box<[Range<i64>]>,
+    manifest: Option<Arc<manifest::Manifest>>,
+    /// The manifest describes the segments below this offset.
+    listed_to: i64,
+    /// Old segments are set aside ([`Log::begin_replacement`]).
+    is_replacing: bool,
     /// Number of truncations.
     generation: u64,
     /// The log is compacted below this offset.

@@ -89,16 +89,12 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
     format!("{}{tail}", &partition.topic[..end])
 }
 
-const MISSING: &str = ".missing";
+/// The one file in a replica's folder that Apache Kafka does not have.
+pub const MANIFEST_FILE: &str = "minikafka-manifest";
 
-/// The name of the file that remembers the first offset that a log lacks. Apache Kafka ignores it.
-pub(crate) fn missing_file(first_offset: i64) -> String {
-    format!("{first_offset:020}{MISSING}")
-}
-
-/// The offset in such a name.
+/// The offset in `<first missing offset>.missing`, the file with which data formats 2 and 3 remember a loss.
 pub(crate) fn missing_offset(name: &OsStr) -> Option<i64> {
-    name.to_str()?.strip_suffix(MISSING)?.parse().ok()
+    name.to_str()?.strip_suffix(".missing")?.parse().ok()
 }
 
 /// The kinds of files in a replica's folder whose names start with an offset.

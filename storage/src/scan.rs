@@ -13,8 +13,8 @@ use std::io;
 use protocol::batch::{self, BatchHeader, RawBatch};
 
 pub(crate) use self::search::{Bounds, Search};
-pub(crate) use self::unknown::Unknown;
 pub use self::unknown::is_unknown_format;
+pub(crate) use self::unknown::{Unknown, is_unknown_magic};
 pub(crate) use self::walk::{Plausible, Walk, WalkEnds};
 use crate::names::MAX_END_OFFSET;
 use crate::segment_file::SegmentFile;
@@ -26,6 +26,9 @@ const BATCH_CHUNK: usize = 256 * 1024;
 
 /// The reason for a bad message of format 0 or 1 that has all its bytes. It may be a batch whose magic is damaged.
 pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
+
+/// The reason for a batch that goes beyond the end of the file.
+pub(crate) const CUT_OFF: &str = "cut off within a batch";
 
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,7 +107,7 @@ impl<'a> BatchScan<'a> {
         }
         // A message of an old format may be shorter than the header of a batch.
         if !self.fill(left.min(batch::HEADER_SIZE as u64) as usize)? {
-            return Ok(Step::Bad("cut off within a header"));
+            return Ok(Step::Bad(CUT_OFF));
         }
         let mut header = match BatchHeader::parse(self.buffered()) {
             Ok(header) if has_offsets(&header) => header,
@@ -112,11 +115,11 @@ impl<'a> BatchScan<'a> {
         };
         let size = header.size();
         if size as u64 > left {
-            return Ok(Step::Bad("cut off within a batch"));
+            return Ok(Step::Bad(CUT_OFF));
         }
         if self.depth == Depth::Checked {
             if !self.fill(size)? {
-                return Ok(Step::Bad("cut off within a batch"));
+                return Ok(Step::Bad(CUT_OFF));
             }
             let batch = RawBatch { position: 0, bytes: &self.buffered()[..size] };
             header = match batch::verify_crc(batch.bytes).and_then(|()| batch.exact_header()) {

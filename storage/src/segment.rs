@@ -7,7 +7,6 @@
 
 mod cleaned;
 mod cold;
-pub(crate) mod joined;
 mod lookup;
 mod tail;
 mod trust;

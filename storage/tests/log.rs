@@ -11,6 +11,8 @@ mod epochs;
 mod failures;
 #[path = "log/golden.rs"]
 mod golden;
+#[path = "log/lost_writes.rs"]
+mod lost_writes;
 #[path = "log/model.rs"]
 mod model;
 #[path = "log/producing.rs"]
@@ -19,6 +21,8 @@ mod producing;
 mod reading;
 #[path = "log/recovery.rs"]
 mod recovery;
+#[path = "log/replacement.rs"]
+mod replacement;
 #[path = "log/trimming.rs"]
 mod trimming;
 #[path = "log/whole.rs"]

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use storage::dirs::{Checkpoint, DirError, LogDir, ignores_case};
-use storage::{OnDamage, OpenArgs, StorageError, TopicPartition};
+use storage::{OpenArgs, StorageError, TopicPartition};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
@@ -155,11 +155,6 @@ impl DirState {
 }
 
 impl LastState {
-    /// The offset up to which a log in this directory was compacted.
-    pub(crate) fn clean_offset(&self, partition: &TopicPartition) -> i64 {
-        self.clean_offsets.get(partition).copied().unwrap_or(0)
-    }
-
     /// The logs that have or had records.
     pub(crate) fn with_records(&self) -> impl Iterator<Item = &TopicPartition> {
         let all = self.recovery_points.iter().filter(|(_, offset)| **offset > 0);
@@ -173,7 +168,6 @@ impl LastState {
         OpenArgs {
             clean_shutdown: self.clean_shutdown.is_some() && recovery_point.is_some(),
             recovery_point: recovery_point.unwrap_or(0),
-            on_damage: OnDamage::Leave,
             ..OpenArgs::new_log(now_ms)
         }
     }
@@ -192,7 +186,7 @@ impl LastState {
             high_watermark: of(&self.high_watermarks),
             clean_shutdown: self.clean_shutdown.is_some(),
             durable_end: None,
-            on_damage: OnDamage::TakeOut,
+            clean_offset: of(&self.clean_offsets),
             now_ms,
         }
     }

@@ -71,6 +71,10 @@ replica_log! {
         fn first_unstable_offset(&self) -> Option<i64>;
         /// The last leader epoch.
         fn latest_epoch(&self) -> Option<i32>;
+        /// The leader epoch of the record at `offset`.
+        fn epoch_for_offset(&self, offset: i64) -> Option<i32>;
+        /// Whether records are missing inside the log, but only below `offset`.
+        fn lacks_only_below(&self, offset: i64) -> bool;
         /// The largest known epoch that is not above `epoch`, and its end offset.
         fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)>;
         /// The leader epochs before the node started. They include those without a record, and those whose records are
@@ -114,6 +118,21 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn truncate_fully_and_start_at(&mut self, offset: i64) -> Result<DoomedFiles, StorageError>;
+        /// Sets aside the records from `offset` on, and perhaps some before it.
+        ///
+        /// # Errors
+        /// The disk failed.
+        fn begin_replacement(&mut self, offset: i64) -> Result<DoomedFiles, StorageError>;
+        /// Syncs the log, and gives up the records that were set aside.
+        ///
+        /// # Errors
+        /// The disk failed.
+        fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError>;
+        /// Brings back the records that were set aside.
+        ///
+        /// # Errors
+        /// The disk failed.
+        fn cancel_replacement(&mut self) -> Result<(), StorageError>;
         /// Raises the start of the log, but not above the high watermark. Returns true if it has changed.
         fn advance_log_start(&mut self, offset: i64) -> bool;
         /// Removes producers that have no record at or above the log start.

@@ -77,8 +77,8 @@ pub(crate) struct ReplicaManager {
     by_name: DashMap<Arc<str>, Arc<HostedTopic>, foldhash::fast::RandomState>,
     by_id: DashMap<Uuid, Arc<HostedTopic>, foldhash::fast::RandomState>,
     pub(super) found: Mutex<HashMap<TopicPartition, Vec<FoundLog>>>,
-    /// Damaged logs that no metadata has claimed yet.
-    pub(super) damaged: Mutex<HashMap<TopicPartition, Vec<ClosedLog>>>,
+    /// Whether the start has found that records are missing which had been on the disk.
+    pub(crate) has_lost_records: bool,
     unopened: Unopened,
     /// The replicas that are not idle.
     active: Arc<ReplicaSet<Partition>>,
@@ -154,7 +154,7 @@ impl ReplicaManager {
             by_name: DashMap::default(),
             by_id: DashMap::default(),
             found: Mutex::new(loaded.logs),
-            damaged: Mutex::new(loaded.damaged),
+            has_lost_records: loaded.has_lost,
             copies: Mutex::new(loaded.copies),
             moves: Mutex::default(),
             preferred_dirs: Mutex::default(),

@@ -16,6 +16,7 @@ mod isr;
 mod lock;
 mod reading;
 mod recovering;
+mod repair;
 mod set;
 mod syncing;
 
@@ -89,8 +90,12 @@ pub(crate) struct PartitionState<L = Log> {
     sync: SyncState,
     /// The records that the log may have lost. Cleared when the replica leads, or has caught up as a follower.
     loss: Loss,
-    /// The log is compacted, and has lost records. The leader may have removed a marker or a tombstone among them.
-    pub(crate) may_lack_markers: bool,
+    /// The log has records from before the start of the node, and has not caught up since. It may come from a backup.
+    may_be_outdated: bool,
+    /// Set while records are fetched again ([`repair`]).
+    replaced: Option<Box<repair::Replaced>>,
+    /// How often that has begun.
+    pub(crate) replacements: u32,
     /// A new high watermark of which [`Partition::on_commit`] has not been told. That happens when the lock is free.
     untold_commit: Option<i64>,
     activity: Activity,
@@ -188,6 +193,7 @@ impl<L: ReplicaLog> Partition<L> {
     ) -> Self {
         let FoundLog { log_dir, log, high_watermark, loss, .. } = found;
         let high_watermark = high_watermark.clamp(log.log_start_offset(), log.log_end_offset());
+        let may_be_outdated = log.log_start_offset() < log.log_end_offset();
         let flushed_at_ms = home.clock.now_ms();
         Self {
             name,
@@ -221,7 +227,9 @@ impl<L: ReplicaLog> Partition<L> {
                 flushed_at_ms,
                 sync: SyncState::default(),
                 loss,
-                may_lack_markers: false,
+                may_be_outdated,
+                replaced: None,
+                replacements: 0,
                 untold_commit: None,
                 activity: Activity::Used,
             }),
@@ -360,11 +368,13 @@ impl<L: ReplicaLog> Partition<L> {
         };
         state.leader_epoch = registration.leader_epoch;
         state.leader = registration.leader;
+        if has_caught_up || new_epoch == NewEpoch::Leader {
+            self.end_replacement(state, has_caught_up)?;
+        }
+        if has_caught_up {
+            self.settle_loss(state)?;
+        }
         let applied = if registration.leader == self.home.node_id {
-            if has_caught_up && state.isr.len() > 1 {
-                // The record that ends a reassignment can also make its last new replica the leader.
-                state.loss = Loss::None;
-            }
             self.lead(state, registration, new_epoch)?
         } else {
             let led = state.is_leader();
@@ -375,7 +385,7 @@ impl<L: ReplicaLog> Partition<L> {
             }
             state.role = if registration.leader < 0 { Role::None } else { Role::Follower };
             if state.role.is_follower() {
-                self.make_up_for_loss(state, has_caught_up)?;
+                state.await_lost_end();
             }
             match state.role.is_follower() {
                 _ if led => Applied::Resigned,
@@ -441,6 +451,7 @@ impl<L: ReplicaLog> Partition<L> {
         let leadership = Leadership::new(self.home.node_id, start, &state.replicas, &state.isr, now_ms);
         state.role = Role::Leader(leadership);
         state.loss = Loss::None;
+        state.may_be_outdated = false;
         Ok(())
     }
 
@@ -673,7 +684,7 @@ pub(crate) fn recovery_point(log: &impl ReplicaLog, loss: Loss, may_be_elected: 
     let on_disk = log.recovery_point();
     match loss {
         Loss::From(offset) if offset < log.log_end_offset() => offset.min(on_disk),
-        Loss::From(_) | Loss::Outstanding if may_be_elected => log.log_end_offset() + 1,
+        Loss::From(_) | Loss::Outstanding if may_be_elected && on_disk == log.log_end_offset() => on_disk + 1,
         _ => on_disk,
     }
 }

@@ -135,7 +135,7 @@ impl<L: ReadableLog> ReplicaFetcher<L> {
     }
 }
 
-impl<L> Host<L> for Turn<'_> {
+impl<L: ReadableLog> Host<L> for Turn<'_> {
     fn node_id(&self) -> i32 {
         self.broker.config.node_id
     }
@@ -162,7 +162,12 @@ impl<L> Host<L> for Turn<'_> {
 
     // No replica is throttled, and a log in memory has no segments.
     fn record_throttled(&self, _: usize) {}
-    fn flush_later(&self, _: &Arc<Partition<L>>, _: i64) {}
+    fn flush_later(&self, partition: &Arc<Partition<L>>, up_to: i64) {
+        if let Err(error) = partition.lock().log.flush(up_to) {
+            self.truncation_failed(partition, &error);
+        }
+    }
+
     fn remove_later(&self, _: DoomedFiles, _: i64) {}
 
     fn append_failed(&self, _: &Partition<L>, error: &AppendError) -> ErrorCode {

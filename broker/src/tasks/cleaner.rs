@@ -175,7 +175,11 @@ impl Cleaner {
         // A record must be on the disk before the one that it replaces is removed there.
         let up_to = cleanable.first_uncleanable_offset;
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
-        self.clean(claim, cleanable);
+        if partition.enter().is_ok_and(|state| state.log.recovery_point() >= up_to) {
+            self.clean(claim, cleanable);
+        } else {
+            self.failed(partition, &CleanError::Stale);
+        }
         maintenance::apply_retention_to(replicas, partition);
     }
 

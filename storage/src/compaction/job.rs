@@ -20,7 +20,7 @@ use crate::config::LogConfig;
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step, is_unknown_format};
-use crate::segment::{CleanedSegment, joined};
+use crate::segment::CleanedSegment;
 use crate::segment_file::SegmentFile;
 use crate::txn_index::AbortedTxn;
 
@@ -67,6 +67,8 @@ pub(crate) struct CleanedGroup {
     pub(crate) generation: u64,
     pub(crate) sources: Vec<Source>,
     pub(crate) size: u64,
+    /// The offsets between its last batch and the next segment.
+    pub(crate) gap: Range<i64>,
     pub(crate) has_txn_index: bool,
     /// The offset of the last transaction marker that the cleaned segment lacks.
     pub(crate) last_removed_marker: Option<i64>,
@@ -207,8 +209,6 @@ impl Cleaning<'_> {
     /// Writes the cleaned segment; `None` if nothing has changed.
     fn clean_group(&mut self, sources: Vec<Source>) -> Result<Option<CleanedGroup>, CleanError> {
         let Cleaning { job, args, map, transactions, scratch, .. } = self;
-        let last = &sources[sources.len() - 1];
-        let limit = last.next_base_offset;
         let rules = Rules {
             map,
             producers: &job.producers,
@@ -250,13 +250,13 @@ impl Cleaning<'_> {
             modified = source.modified(&job.dir).or(modified);
         }
         if !changed {
-            joined::mark(&job.dir.join(FileKind::Index.name(last.base_offset)), limit - out.next_offset());
             return Ok(None);
         }
         let size = out.size();
-        let has_txn_index = out.finish(modified, limit)?;
+        let gap = out.next_offset()..sources[sources.len() - 1].next_base_offset;
+        let has_txn_index = out.finish(modified)?;
         let (dir, generation) = (job.dir.clone(), job.generation);
-        Ok(Some(CleanedGroup { dir, generation, sources, size, has_txn_index, last_removed_marker }))
+        Ok(Some(CleanedGroup { dir, generation, sources, size, gap, has_txn_index, last_removed_marker }))
     }
 }
 

@@ -1,107 +1,74 @@
-//! Finds indexes of aborted transactions that are missing or cut, and builds them again.
+//! Rebuilds transaction indexes that are missing or cut.
 //!
-//! In Kafka only a segment with aborted transactions has such an index, and nothing says how long it is. So a lost one looks
-//! like none, and aborted records would count as committed. Three rules show the loss without a read of the records:
-//!
-//! - In a log that has had transactions, each segment has an index. It may be empty.
-//! - The producer snapshots show that a log has had transactions, even after their producers have expired.
-//! - An index is not newer than its segment: a roll and a close give it the time of the `.log` file.
-//!
-//! A log of Apache Kafka does not keep these rules. If it has transactions, its headers are read once.
+//! In Kafka only a segment with aborted transactions has a `.txnindex`, and nothing says how long it is. A lost one looks like
+//! none, and aborted records would be served as committed. So the [manifest](super::manifest) has the size of each index. An
+//! index is rebuilt from the batches if it is shorter than that, empty, or ends within an entry. As in Kafka, it is also
+//! rebuilt if its segment has no offset index: people remove all indexes, or restore only the `.log` files.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 
 use super::Log;
-use super::inventory::TxnIndexes;
+use super::flush::sync_files;
+use super::inventory::Inventory;
+use super::manifest::MUST_REBUILD;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::FileKind;
 use crate::segment::Segment;
+use crate::txn_index::TXN_ENTRY_SIZE;
 
 impl Log {
     /// Finds the producers when the log is opened. The files about them are trusted up to `trusted_to`.
     pub(super) fn open_producers(
         &mut self,
         trusted_to: i64,
-        found: &TxnIndexes,
+        found: &Inventory,
         now_ms: i64,
     ) -> Result<(), StorageError> {
-        let trusted = |base_offset: Option<i64>| base_offset.filter(|from| *from < trusted_to);
-        let (doubtful, absent) = (trusted(found.first_doubtful), trusted(found.first_absent));
-        let is_restored = doubtful.is_none();
-        if is_restored {
-            self.restore_producers(trusted_to, now_ms)?;
+        let mut trusted =
+            self.segments.iter().map(Segment::base_offset).take_while(|base| *base < trusted_to);
+        if let Some(from) = trusted.find(|base_offset| self.must_rebuild(*base_offset, found)) {
+            self.rebuild_txn_indexes(from, trusted_to, found, now_ms)?;
         }
-        let absent = absent.filter(|_| !is_restored || self.producers.has_had_transactions());
-        if let Some(from) = doubtful.into_iter().chain(absent).min() {
-            self.rebuild_txn_indexes(from, trusted_to, now_ms)?;
-            // The newest snapshot knows more than the batches: the producers whose records are deleted.
-            self.restore_producers(trusted_to, now_ms)?;
-            self.complete_txn_indexes()?;
-        } else if self.producers.has_had_transactions() {
-            self.producers.completed_to = trusted_to.min(found.first_absent.unwrap_or(i64::MAX));
-        }
+        // The newest snapshot knows more than the batches: the producers whose records are deleted.
+        self.restore_producers(trusted_to, now_ms)?;
         self.remove_stray_snapshots()
     }
 
+    fn must_rebuild(&self, base_offset: i64, found: &Inventory) -> bool {
+        let size = found.txn_indexes.get(&base_offset).copied();
+        let manifest = self.manifest.as_ref();
+        let recorded = manifest.and_then(|file| file.get(|all| all.txn_indexes.get(&base_offset).copied()));
+        size.map(u64::cast_signed) < recorded
+            || size.is_some_and(|size| size == 0 || !size.is_multiple_of(TXN_ENTRY_SIZE as u64))
+            || found.without_index.contains(&base_offset)
+    }
+
     /// Builds the indexes from the segment at `from` on. Those below `trusted_to` should have been whole.
-    fn rebuild_txn_indexes(&mut self, from: i64, trusted_to: i64, now_ms: i64) -> Result<(), StorageError> {
-        let size = |segment: &Segment| fs::metadata(segment.path(FileKind::TxnIndex)).map_or(0, |m| m.len());
-        let first = self.segment_index(from);
-        let sizes: Vec<u64> = self.segments[first..].iter().map(size).collect();
+    fn rebuild_txn_indexes(
+        &mut self,
+        from: i64,
+        trusted_to: i64,
+        found: &Inventory,
+        now_ms: i64,
+    ) -> Result<(), StorageError> {
+        // The old indexes are removed first, so a crash must lead here again.
+        self.manifest().update(|entries| _ = entries.txn_indexes.insert(from, MUST_REBUILD))?;
         self.restore_producers(from, now_ms)?;
-        let mut has_written = false;
-        for (segment, before) in self.segments[first..].iter().zip(sizes) {
-            let (path, after) = (segment.path(FileKind::TxnIndex), size(segment));
-            if after > before && segment.base_offset() < trusted_to {
-                tracing::warn!(index = %path.display(), "the index of aborted transactions was missing or cut, and is rebuilt");
+        for base_offset in self.producers.txn_indexes.at_least(from) {
+            let path = self.dir.join(FileKind::TxnIndex.name(*base_offset));
+            let size = fs::metadata(&path).map_err(StorageError::of("stat", &path))?.len();
+            if Some(&size) > found.txn_indexes.get(base_offset) && *base_offset < trusted_to {
+                tracing::warn!("{} was missing or cut, and was rebuilt", path.display());
             }
-            if after > 0 {
-                // No later flush comes to these segments.
-                File::open(&path)
-                    .and_then(|file| durable::sync_all(&file, &path))
-                    .map_err(StorageError::of("sync", &path))?;
-                has_written = true;
-            }
+            // No later flush comes to these segments.
+            sync_files(&[path])?;
         }
-        if has_written {
-            durable::sync_dir(&self.dir)?;
-        }
-        // A missing offset index is a sign for this work, so it goes last.
+        durable::sync_dir(&self.dir)?;
+        let first = self.segment_index(from);
         self.segments[first..].iter_mut().try_for_each(Segment::write_missing_indexes)?;
+        self.listing(i64::MAX).map_or(Ok(()), |listing| listing.write(0))?;
         let active = self.segments.len() - 1;
         self.segments[..active].iter_mut().try_for_each(Segment::release)
     }
-
-    /// Gives each segment an index that is not newer than the segment, if the log has had transactions.
-    pub(super) fn complete_txn_indexes(&mut self) -> Result<(), StorageError> {
-        if self.producers.has_had_transactions() {
-            self.segments[self.segment_index(self.producers.completed_to)..].iter().try_for_each(complete)?;
-            self.producers.completed_to = self.active().base_offset();
-        }
-        Ok(())
-    }
-
-    /// Does the same for a segment that compaction has written. After an error the next start reads its headers.
-    pub(super) fn complete_txn_index(&self, base_offset: i64) {
-        if self.producers.has_had_transactions()
-            && let Err(error) = complete(&self.segments[self.segment_index(base_offset)])
-        {
-            tracing::warn!("{error}");
-        }
-    }
-}
-
-fn complete(segment: &Segment) -> Result<(), StorageError> {
-    let complete = || -> io::Result<()> {
-        let written = fs::metadata(segment.path(FileKind::Log))?.modified()?;
-        let index = File::options().append(true).create(true).open(segment.path(FileKind::TxnIndex))?;
-        match index.set_modified(written) {
-            // Only the owner of a file may set its time. Each start then reads the headers of this segment.
-            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
-            done => done,
-        }
-    };
-    if segment.size() == 0 { Ok(()) } else { complete().map_err(segment.failed("touch", FileKind::TxnIndex)) }
 }

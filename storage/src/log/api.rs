@@ -8,18 +8,6 @@ use crate::names::MAX_END_OFFSET;
 use crate::producer_state::{AppendOrigin, VerificationGuard};
 use crate::segment_file::SegmentFile;
 
-/// What [`crate::Log::open`] does about damaged bytes. An incomplete write at the end of the log is no damage.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OnDamage {
-    /// Remove the damaged bytes and keep the records after them. For a log that has no other copy.
-    TakeOut,
-    /// End the log before the damage: other replicas have the rest. A copy of the removed bytes is kept, since the
-    /// other replicas may have lost records too.
-    CutOff,
-    /// Do not open the log ([`crate::OpenError::Left`]).
-    Leave,
-}
-
 /// What the caller knows about a log before its files are read.
 #[derive(Debug, Clone, Copy)]
 pub struct OpenArgs {
@@ -35,8 +23,8 @@ pub struct OpenArgs {
     /// them is missing, or if anything is damaged, the log is not opened and its files stay as they are. Only an
     /// incomplete write at the end is no damage.
     pub durable_end: Option<i64>,
-    /// What to do about damage if `durable_end` is `None`.
-    pub on_damage: OnDamage,
+    /// From `cleaner-offset-checkpoint`; 0 if the log is not in it.
+    pub clean_offset: i64,
     /// Now, milliseconds since 1970.
     pub now_ms: i64,
 }
@@ -50,7 +38,7 @@ impl OpenArgs {
             high_watermark: 0,
             clean_shutdown: true,
             durable_end: None,
-            on_damage: OnDamage::TakeOut,
+            clean_offset: 0,
             now_ms,
         }
     }
@@ -79,16 +67,17 @@ impl OpenArgs {
 pub struct RecoveryReport {
     /// Segments whose batches were read and checked.
     pub scanned_segments: usize,
-    /// Bytes after the last good batch that were cut off: an incomplete write.
+    /// Bytes that were cut off: an incomplete write, and everything after it.
     pub torn_bytes: u64,
-    /// Damaged ranges that were removed from the segments, and what was cut off after them.
-    /// Copies of the bytes are kept.
+    /// Damaged ranges that were removed from the segments. Copies of the bytes are kept.
     pub quarantined: Vec<Quarantined>,
     /// The first offset whose records were removed as damaged, also at an earlier start, unless that loss is settled
     /// ([`Log::forget_missing`](super::Log::forget_missing)).
     pub missing_from: Option<i64>,
     /// Offsets that had records, whose segment is missing or cut. They count in `missing_from`.
     pub holes: Vec<Range<i64>>,
+    /// The first gap between two segments that probably had records. Nothing proves that.
+    pub suspected_hole: Option<Range<i64>>,
     /// The first batch whose leader epoch may be wrong. Its records are good.
     pub doubtful_from: Option<i64>,
     /// Base offsets of the segments whose indexes were rebuilt.
@@ -194,7 +183,7 @@ pub struct TimestampOffset {
     pub leader_epoch: i32,
 }
 
-/// Files that were renamed to `*.deleted`. The caller removes them after `file.delete.delay.ms`.
+/// Files or folders that were renamed for deletion. The caller removes them after `file.delete.delay.ms`.
 #[derive(Debug, Default)]
 #[must_use = "the files stay on the disk until `remove` is called"]
 pub struct DoomedFiles {
@@ -213,7 +202,7 @@ impl DoomedFiles {
     /// Removes the files. A file that does not exist is no error.
     pub fn remove(self) -> std::io::Result<()> {
         for path in self.paths {
-            match std::fs::remove_file(&path) {
+            match if path.is_dir() { std::fs::remove_dir_all(&path) } else { std::fs::remove_file(&path) } {
                 Err(e) if e.kind() != std::io::ErrorKind::NotFound => return Err(e),
                 _ => {}
             }

@@ -21,7 +21,7 @@ use crate::producer_state::ProducerStates;
 use crate::segment::Segment;
 
 /// Cleans the log that `lock` gives access to. The lock is held for short moments only. Replaced files are added to
-/// `doomed`, after an error too.
+/// `doomed`, after an error too. The caller has flushed the part that is cleaned.
 pub fn clean<G: DerefMut<Target = Log>>(
     lock: impl Fn() -> G,
     cleanable: &Cleanable,
@@ -29,11 +29,15 @@ pub fn clean<G: DerefMut<Target = Log>>(
     doomed: &mut DoomedFiles,
 ) -> Result<Cleaned, CleanError> {
     let job = lock().prepare_cleaning(cleanable)?;
+    let manifest = lock().manifest();
     let mut cleaning = job.start(args)?;
     let end_offset = cleaning.end_offset();
     let mut cleaned = Cleaned { end_offset, bytes_before: 0, bytes_after: 0 };
     while let Some(group) = cleaning.next_group()? {
-        let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| lock().begin_swap(&group));
+        let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| {
+            manifest.update(|entries| entries.add_gap(&group.gap))?;
+            lock().begin_swap(&group)
+        });
         if let Err(e) = begun {
             // Only the first error matters. The next open removes the files that are left here.
             let _ = group.discard();
@@ -48,6 +52,9 @@ pub fn clean<G: DerefMut<Target = Log>>(
         doomed.log_bytes += replaced.log_bytes;
         doomed.paths.extend(replaced.paths);
     }
+    let upper_bound = cleaning.job().upper_bound;
+    let listing = lock().listing(upper_bound);
+    listing.map_or(Ok(()), |listing| listing.write(upper_bound))?;
     lock().complete_cleaning(cleaning.job(), end_offset);
     Ok(cleaned)
 }
@@ -91,15 +98,15 @@ impl Log {
         self.clean_offset
     }
 
-    /// Sets the offset where the next cleaning begins, from the `cleaner-offset-checkpoint`.
+    /// Sets the offset where the next cleaning begins.
     pub fn set_clean_offset(&mut self, offset: i64) {
         self.clean_offset = offset;
     }
 
-    /// What can be cleaned; `None` if `cleanup.policy` does not contain `compact`, or while the log has a hole, which a
+    /// What can be cleaned; `None` if `cleanup.policy` does not contain `compact`, or while the log lacks records, which a
     /// cleaning would hide. Reads little or nothing from the disk.
     pub fn cleanable(&mut self, now_ms: i64) -> Result<Option<Cleanable>, StorageError> {
-        if !self.config.cleanup_compact || !self.holes().is_empty() {
+        if !self.config.cleanup_compact || self.lacks_records || self.is_replacing || !self.holes.is_empty() {
             return Ok(None);
         }
         let in_log = self.log_start_offset..=self.log_end_offset;
@@ -151,6 +158,9 @@ impl Log {
 
     /// Collects what a cleaning needs. The cleaning then works without the lock of the log.
     pub(crate) fn prepare_cleaning(&self, cleanable: &Cleanable) -> Result<CleaningJob, CleanError> {
+        if self.is_replacing {
+            return Err(CleanError::Stale);
+        }
         let upper_bound = cleanable.first_uncleanable_offset;
         let pairs = self.segments.iter().zip(self.segments.iter().skip(1));
         let below = pairs.take_while(|(segment, _)| segment.base_offset() < upper_bound);

@@ -26,7 +26,7 @@ use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::Segment;
 
 /// What a log belongs to.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Replica,
     /// Raft compares the epoch of the last record. Snapshots have those that are not in the log.
@@ -42,7 +42,7 @@ impl Kind {
 /// The epochs, and whether the file has them.
 #[derive(Debug)]
 pub(super) struct Epochs {
-    known: LeaderEpochs,
+    pub(super) known: LeaderEpochs,
     /// The content of the file when the log was opened. It may have epochs from the log end on.
     at_open: LeaderEpochs,
     /// The file differs from `known`. It is written before the log grows.
@@ -146,7 +146,8 @@ fn fitting_epoch(before: i32, epoch: i32, next: Option<i32>) -> i32 {
 
 impl Log {
     /// Adapts the epochs to the log that was opened. `found` has the epochs of the batches that recovery checked.
-    pub(super) fn restore_epochs(&mut self, found: &[EpochRun], kind: Kind) -> Result<(), StorageError> {
+    pub(super) fn restore_epochs(&mut self, found: &[EpochRun]) -> Result<(), StorageError> {
+        let kind = self.kind;
         let was_emptied = kind == Kind::Replica && self.log_start_offset == self.log_end_offset;
         let end = self.log_end_offset + i64::from(was_emptied);
         // An epoch below the first segment would tell the next open that a segment is missing.

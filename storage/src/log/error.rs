@@ -29,14 +29,6 @@ pub enum OpenError {
         /// See [`crate::OpenArgs::durable_end`].
         durable_end: i64,
     },
-    /// The log is damaged, and the caller asked to leave it as it is ([`crate::OnDamage::Leave`]).
-    #[error("{path} is damaged from offset {first_offset} on")]
-    Left {
-        /// The segment.
-        path: PathBuf,
-        /// First offset that may be missing.
-        first_offset: i64,
-    },
     /// The folder has an entry that cannot be part of a replica log.
     #[error("{path}: {reason}")]
     NotALog {

@@ -4,11 +4,15 @@
 //! [`FlushJob::run`] syncs them, and [`Log::complete_flush`] raises the recovery point. A failed sync is final: the
 //! log takes no more appends. The kernel may have dropped the pages, and would report the next sync as a success. A
 //! file that could not be opened, because too many files are open, is synced by the next flush.
+//!
+//! Invariant: every file of a segment that ends at or below the recovery point is synced, with its folder. The indexes of the
+//! other segments need not be, because recovery rebuilds them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::Log;
+use super::manifest::Listing;
 use crate::durable;
 use crate::error::{StorageError, is_shortage};
 use crate::leader_epochs::LEADER_EPOCH_FILE;
@@ -31,26 +35,38 @@ pub struct FlushJob {
     /// Indexes and producer snapshots of sealed segments. A file that was deleted in the meantime is skipped.
     others: Vec<PathBuf>,
     dirs: Vec<PathBuf>,
+    /// The base offset of the segment in which the flush ends.
+    sealed_to: i64,
+    listing: Option<Listing>,
+}
+
+const INDEXES: [FileKind; 3] = [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex];
+
+/// Syncs those of the files that exist.
+pub(super) fn sync_files(paths: &[PathBuf]) -> Result<(), StorageError> {
+    paths.iter().try_for_each(|path| match std::fs::File::open(path) {
+        Ok(file) => durable::sync_data(&file, path).map_err(|e| StorageError::of("sync", path)(e).lasting()),
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => Ok(()),
+        Err(e) => Err(StorageError::of("open", path)(e)),
+    })
 }
 
 impl FlushJob {
     /// Syncs the files.
     pub fn run(&self) -> Result<(), StorageError> {
-        if !durable::is_kept(&self.of) {
-            return Ok(());
+        if durable::is_kept(&self.of) {
+            self.sync()?;
         }
+        self.listing.as_ref().map_or(Ok(()), |listing| listing.write(self.sealed_to))
+    }
+
+    fn sync(&self) -> Result<(), StorageError> {
         for (file, path) in &self.logs {
             let synced =
                 file.with_file(|file| Ok(file.sync_data())).map_err(StorageError::of("open", path))?;
             synced.map_err(|e| StorageError::of("sync", path)(e).lasting())?;
         }
-        for path in &self.others {
-            match std::fs::File::open(path) {
-                Ok(file) => file.sync_data().map_err(|e| StorageError::of("sync", path)(e).lasting())?,
-                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {}
-                Err(e) => return Err(StorageError::of("open", path)(e)),
-            }
-        }
+        sync_files(&self.others)?;
         for dir in &self.dirs {
             durable::sync_dir(dir)?;
         }
@@ -66,6 +82,9 @@ impl Log {
         if up_to <= self.recovery_point {
             return Ok(None);
         }
+        self.flushing_to = self.flushing_to.max(up_to);
+        let last = self.segment_index(up_to);
+        let sealed_to = self.segments[last].base_offset();
         let mut job = FlushJob {
             of: self.dir.clone(),
             up_to,
@@ -74,6 +93,8 @@ impl Log {
             logs: Vec::new(),
             others: Vec::new(),
             dirs: Vec::new(),
+            sealed_to,
+            listing: if last > 0 && sealed_to > self.listed_to { self.listing(sealed_to) } else { None },
         };
         let first = self.segment_index(self.recovery_point.max(self.segments[0].base_offset()));
         let active = self.segments.len() - 1;
@@ -89,9 +110,7 @@ impl Log {
                 segment.write_indexes()?;
                 let next = self.segments[at + 1].path(FileKind::Snapshot);
                 let segment = &self.segments[at];
-                job.others.extend(
-                    [FileKind::Index, FileKind::TimeIndex, FileKind::TxnIndex].map(|k| segment.path(k)),
-                );
+                job.others.extend(INDEXES.map(|k| segment.path(k)));
                 job.others.push(next);
             }
         }
@@ -128,6 +147,7 @@ impl Log {
         if job.generation == self.generation {
             self.recovery_point = self.recovery_point.max(job.up_to);
             self.unsynced_parent &= job.dirs.len() < 2;
+            self.listed_to = self.listed_to.max(job.sealed_to);
         }
         Ok(())
     }
@@ -147,7 +167,7 @@ impl Log {
     }
 
     /// Writes a producer snapshot and completes the indexes, so that the next open reads
-    /// almost nothing. Syncs nothing.
+    /// almost nothing. Syncs only the manifest, if that has changed.
     ///
     /// To stop many logs cleanly, the caller makes these steps: [`Log::seal`] each log,
     /// [`crate::dirs::LogDir::sync_filesystem`] once, [`Log::set_flushed`] each log, write the checkpoints,
@@ -158,20 +178,50 @@ impl Log {
             return Err(StorageError::of("close", &*self.dir)(reason));
         }
         self.snapshot_producers(self.log_end_offset)?;
-        self.segments.iter_mut().try_for_each(Segment::seal)
+        self.segments.iter_mut().try_for_each(Segment::seal)?;
+        let has_entries = self.segments.len() > 1 || !self.producers.txn_indexes.all().is_empty();
+        if (has_entries || self.manifest.is_some())
+            && let Some(listing) = self.listing(i64::MAX)
+        {
+            listing.write(self.recovery_point.min(self.active().base_offset()))?;
+        }
+        Ok(())
     }
 
     /// Notes that the caller has synced everything that was appended so far.
     pub fn set_flushed(&mut self) {
         self.recovery_point = self.log_end_offset;
+        self.flushing_to = self.log_end_offset;
+        self.indexes_synced_at = self.log_end_offset;
         self.dir_synced = self.dir_changes;
         self.unsynced_parent = false;
     }
 
-    /// [`Log::seal`] and [`Log::flush`]. The last snapshot and the last indexes are not synced. They are checked when
-    /// they are read, and rebuilt from the log if they are bad.
+    /// [`Log::seal`], and a sync of every file that the next open trusts after a clean shutdown.
     pub fn close(&mut self) -> Result<(), StorageError> {
         self.seal()?;
-        self.flush(i64::MAX)
+        self.flush(i64::MAX)?;
+        self.sync_active_indexes(self.log_end_offset)
+    }
+
+    /// Whether [`Log::close`] has something to sync.
+    pub fn has_unsynced_files(&self) -> bool {
+        self.recovery_point < self.log_end_offset || self.has_unsynced_indexes()
+    }
+
+    fn has_unsynced_indexes(&self) -> bool {
+        self.indexes_synced_at != self.log_end_offset && self.active().size() > 0
+    }
+
+    /// Syncs what a flush leaves out for the active segment, and the producer snapshot at `snapshot_offset`.
+    pub(super) fn sync_active_indexes(&mut self, snapshot_offset: i64) -> Result<(), StorageError> {
+        if self.has_unsynced_indexes() {
+            // A truncation changes the `.log` file below the recovery point.
+            sync_files(&FileKind::SEGMENT.map(|kind| self.active().path(kind)))?;
+            sync_files(&[self.dir.join(FileKind::Snapshot.name(snapshot_offset))])?;
+            durable::sync_dir(&self.dir)?;
+            self.indexes_synced_at = self.log_end_offset;
+        }
+        Ok(())
     }
 }

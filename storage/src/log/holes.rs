@@ -1,22 +1,17 @@
-//! Finds records that are missing between two segments, without reading the records.
+//! Finds gaps between two segments without reading the records, and decides what a gap means.
 //!
-//! A segment ends where the next one begins. So the open reads the headers after the last index entry of each segment. A gap
-//! is a loss for sure if an index still knows of offsets in it. Our cleaner notes the gaps that it leaves ([`joined`]). Apache Kafka
-//! and earlier releases do not. So any other gap is a hole unless they explain it ([`Log::find_hole`]).
-//!
-//! A gap that is no loss, or whose records no replica has, gets an empty segment. Then no later start stops at it.
+//! A segment normally ends where the next one begins. The [manifest](super::manifest) lists each exception before the
+//! exception exists. So any other gap is a hole, unless another program has written the log.
 
-use std::fs;
 use std::ops::Range;
-use std::path::Path;
-use std::time::SystemTime;
 
-use super::Log;
+use super::api::OpenArgs;
+use super::manifest::Entries;
 use crate::error::StorageError;
 use crate::index::{OffsetIndex, TimeIndex};
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step};
-use crate::segment::{Segment, joined};
+use crate::segment::Segment;
 
 /// The end of a segment.
 #[derive(Debug, Clone, Copy)]
@@ -27,33 +22,53 @@ pub(super) struct End {
     pub(super) epoch: i32,
 }
 
-/// The offsets between the end of a segment and the base of the next one, with signs that the open goes on to remove.
-#[derive(Debug)]
-pub(super) struct Gap {
-    offsets: Range<i64>,
-    /// The size that the gap had when the segment was last seen whole.
-    marked: Option<i64>,
-    /// The first producer snapshot in the gap.
-    snapshot: Option<i64>,
+/// What the files of a log say about a gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Trace {
+    None,
+    /// An index of the segment before the gap has an offset in it.
+    Indexed,
+    /// The gap has indexes without a `.log` file.
+    Orphan,
 }
 
-/// What the open has found between the segments.
-#[derive(Debug, Default)]
-pub(super) struct Gaps {
-    /// Compaction may be the reason for these.
-    pub(super) unexplained: Vec<Gap>,
-    /// These had records.
-    pub(super) holes: Vec<Range<i64>>,
-    /// Base offsets of the segments that end where the next one begins.
-    pub(super) without_gap: Vec<i64>,
+/// The meaning of a gap.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    /// Nothing is lost.
+    Expected,
+    /// The end of the segment never reached the disk. The log ends here.
+    LostWrite,
+    /// Records that were on the disk are gone.
+    Hole,
+    /// The same, unless another program has compacted the log.
+    SuspectedHole,
 }
 
-impl Gaps {
-    /// The form in which a log keeps them.
-    pub(super) fn boxed(self) -> Option<Box<Self>> {
-        let is_empty = self.unexplained.is_empty() && self.holes.is_empty() && self.without_gap.is_empty();
-        (!is_empty).then(|| Box::new(self))
+/// Decides what a gap means. `manifest` is the file that the open has found.
+pub(super) fn judge(gap: &Range<i64>, trace: Trace, manifest: Option<&Entries>, args: &OpenArgs) -> Verdict {
+    let synced_to = synced_to(manifest, args);
+    // Our cleaner records how far the log is synced before it begins.
+    let is_cleaned_by_other = |manifest: &Entries| {
+        args.clean_shutdown && args.clean_offset > manifest.synced_to && gap.end <= args.clean_offset
+    };
+    match manifest {
+        Some(manifest) if manifest.has_gap(gap) => Verdict::Expected,
+        Some(_) if gap.start >= synced_to && trace != Trace::Orphan => Verdict::LostWrite,
+        _ if trace != Trace::None => Verdict::Hole,
+        Some(manifest) if is_cleaned_by_other(manifest) => Verdict::Expected,
+        None if gap.end <= synced_to => Verdict::Expected,
+        _ => Verdict::SuspectedHole,
     }
+}
+
+/// The offset below which no write can be lost. The checkpoint of the recovery point may be a minute old, so the manifest and the
+/// cleaner, which works on synced segments, often know more.
+pub(super) fn synced_to(manifest: Option<&Entries>, args: &OpenArgs) -> i64 {
+    if args.clean_shutdown {
+        return i64::MAX;
+    }
+    args.recovery_point.max(args.clean_offset).max(manifest.map_or(0, |manifest| manifest.synced_to))
 }
 
 /// Finds the end of a segment. `None` if its last bytes are no whole batches. Without a usable index, all headers are read.
@@ -98,148 +113,4 @@ pub(super) fn is_indexed(segment: &Segment, gap: &Range<i64>) -> Result<bool, St
     let time = time.filter(|entry| entry.timestamp > 0).map(|entry| entry.relative);
     let mut known = offset.into_iter().chain(time);
     Ok(known.any(|relative| gap.contains(&segment.base_offset().saturating_add(relative.into()))))
-}
-
-/// Whether compaction has removed a record from the segment, at or above `from`. Reads headers up to the first sign of that.
-fn is_thinned(segment: &Segment, from: i64) -> Result<bool, StorageError> {
-    let file = segment.file()?;
-    let mut scan = BatchScan::new(&file, 0, segment.size(), Depth::Header);
-    let mut next_offset = segment.base_offset();
-    while let Step::Batch(header) = scan.step().map_err(segment.failed("read", FileKind::Log))? {
-        // A compressed message of an old format has its count inside.
-        let exact =
-            if header.is_wrapper() { file.header_at(scan.position(), segment.size()) } else { Ok(None) };
-        let header = exact.map_err(segment.failed("read", FileKind::Log))?.unwrap_or(header);
-        let is_whole = i64::from(header.records_count) == header.next_offset() - next_offset;
-        next_offset = header.next_offset();
-        if !is_whole && next_offset > from {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// Whether a file has a time before its creation. A cleaning gives its new `.log` file the time of the old one. A copy may
-/// do that too. `None` if the file system does not tell.
-fn is_backdated(file: &fs::Metadata) -> Option<bool> {
-    Some(file.modified().ok()? < file.created().ok()?)
-}
-
-/// Whether the file was replaced by a cleaning in this folder. The records of a copy are older than its folder.
-fn was_cleaned_in(dir: &Path, file: &fs::Metadata) -> bool {
-    let begun = fs::metadata(dir).and_then(|dir| dir.created());
-    is_backdated(file) == Some(true)
-        && begun.is_ok_and(|begun| file.modified().is_ok_and(|time| time >= begun))
-}
-
-impl Gap {
-    /// The gap at `offsets` after a segment. `snapshots` are the offsets of the producer snapshots, in order.
-    pub(super) fn after(segment: &Segment, offsets: Range<i64>, dir: &Path, snapshots: &[i64]) -> Self {
-        let marked = joined::marked_gap(dir, segment.base_offset());
-        let snapshot = snapshots.get(snapshots.partition_point(|offset| *offset < offsets.start));
-        let snapshot = snapshot.copied().filter(|offset| *offset < offsets.end);
-        Gap { offsets, marked, snapshot }
-    }
-}
-
-impl Log {
-    /// The first gap between two segments that compaction does not explain. Nothing proves that it had records. The log
-    /// must have the settings of its topic and its [clean offset](Log::set_clean_offset).
-    pub fn find_hole(&mut self) -> Result<Option<Range<i64>>, StorageError> {
-        let mut first = None;
-        let Some(gaps) = &mut self.gaps else { return Ok(None) };
-        let (unexplained, without_gap) =
-            (std::mem::take(&mut gaps.unexplained), std::mem::take(&mut gaps.without_gap));
-        for gap in unexplained {
-            if !self.is_explained(&gap)? {
-                first.get_or_insert(gap.offsets.start.max(self.log_start_offset)..gap.offsets.end);
-                self.gaps.get_or_insert_default().holes.push(gap.offsets);
-            }
-        }
-        self.gaps = self.gaps.take().and_then(|gaps| gaps.boxed());
-        if self.config.cleanup_compact || self.clean_offset > 0 {
-            // Another program may have cleaned them, and our next cleaning may be far away.
-            without_gap
-                .into_iter()
-                .for_each(|base| joined::mark(&self.dir.join(FileKind::Index.name(base)), 0));
-        }
-        Ok(first)
-    }
-
-    /// Whether a cleaner may have made this one. The clean offset is not enough: a cleaning may have been
-    /// interrupted, a follower copies what its leader has cleaned, and the topic may have had another `cleanup.policy`.
-    fn is_explained(&mut self, gap: &Gap) -> Result<bool, StorageError> {
-        let Gap { offsets, marked, snapshot } = gap;
-        let Some(next) = self.segment_after(offsets) else { return Ok(true) };
-        let is_compacted = self.config.cleanup_compact;
-        let clean_offset = if self.clean_offset <= self.log_end_offset { self.clean_offset } else { 0 };
-        let before = self.opened(next - 1);
-        let file = fs::metadata(before.path(FileKind::Log)).map_err(before.failed("stat", FileKind::Log))?;
-        let is_filler = file.modified().is_ok_and(|time| time == SystemTime::UNIX_EPOCH);
-        if let Some(marked) = marked.filter(|_| !is_filler) {
-            return Ok(offsets.end - offsets.start <= marked);
-        }
-        if before.size() == 0 && (is_filler || is_compacted) {
-            return Ok(true);
-        }
-        let may_be_cleaned = is_backdated(&file).unwrap_or(true);
-        if offsets.end <= clean_offset {
-            // A segment that began in the gap had a snapshot. But a stop leaves one too, among records that may be removed.
-            return Ok(may_be_cleaned || *snapshot != Some(offsets.start) || is_thinned(before, 0)?);
-        }
-        // A cleaning that no checkpoint shows may have removed only the end of a segment.
-        if snapshot.is_none() && (is_compacted && may_be_cleaned || was_cleaned_in(&self.dir, &file)) {
-            return Ok(true);
-        }
-        Ok(offsets.start > clean_offset && is_thinned(before, clean_offset)?
-            || is_thinned(self.opened(next), clean_offset)?)
-    }
-
-    /// The index of the segment that begins at the end of the gap, unless it is the first one.
-    fn segment_after(&self, gap: &Range<i64>) -> Option<usize> {
-        self.segments.binary_search_by_key(&gap.end, Segment::base_offset).ok().filter(|at| *at > 0)
-    }
-
-    /// The gaps that had records.
-    pub(super) fn holes(&self) -> &[Range<i64>] {
-        self.gaps.as_ref().map_or(&[], |gaps| &gaps.holes)
-    }
-
-    /// Accepts the holes that the log still has.
-    pub(super) fn fill_holes(&mut self) -> Result<(), StorageError> {
-        while let Some(hole) = self.holes().last().cloned() {
-            self.fill_gap(&hole)?;
-            self.gaps.get_or_insert_default().holes.pop();
-        }
-        Ok(())
-    }
-
-    /// Puts an empty segment into a gap, as compaction leaves it if it removes all records of a segment.
-    pub(super) fn fill_gap(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
-        let Some(mut at) = self.segment_after(gap) else { return Ok(()) };
-        if self.segments[at - 1].base_offset() < gap.start {
-            let mut filler = Segment::create(&self.dir, gap.start, &self.config, 0)?;
-            filler.seal()?;
-            self.segments.insert(at, filler);
-            self.dir_changes += 1;
-            at += 1;
-        }
-        let filler = &mut self.segments[at - 1];
-        // Retention takes the time of the file for the age of an empty segment, and must not wait for this one. The time
-        // also tells it from a segment that has lost all its bytes. A cleaning would pass the time on to records.
-        if filler.size() == 0 && !self.config.cleanup_compact {
-            let aged = filler.file()?.with_file(|file| file.set_modified(SystemTime::UNIX_EPOCH));
-            if let Err(error) = aged {
-                tracing::warn!("{}", filler.failed("touch", FileKind::Log)(error));
-            }
-        }
-        filler.release()
-    }
-
-    /// Forgets the gaps above the log end after a truncation. New records may come there.
-    pub(super) fn forget_gaps_above(&mut self, end: i64) {
-        let Some(gaps) = &mut self.gaps else { return };
-        gaps.unexplained.retain(|gap| gap.offsets.end < end);
-        gaps.holes.retain(|gap| gap.end < end);
-    }
 }

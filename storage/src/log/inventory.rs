@@ -8,15 +8,14 @@ use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use super::error::OpenError;
+use crate::durable;
 use crate::error::StorageError;
-use crate::names::{FileKind, missing_offset};
+use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::doom_file;
 use crate::segment_file::SegmentFile;
-use crate::txn_index::TXN_ENTRY_SIZE;
 
 /// The files in the folder.
 #[derive(Debug, Default)]
@@ -25,48 +24,27 @@ pub(super) struct Inventory {
     pub(super) logs: BTreeMap<i64, u64>,
     /// Offsets of the `.snapshot` files, in order.
     pub(super) snapshots: Vec<i64>,
-    pub(super) txn_indexes: TxnIndexes,
+    /// Base offset and size of the `.txnindex` files.
+    pub(super) txn_indexes: BTreeMap<i64, u64>,
+    /// Base offsets of the segments with records but without an offset index.
+    pub(super) without_index: BTreeSet<i64>,
     /// Base offsets of the segments that have an index, but no `.log` file, although their deletion has not begun.
     pub(super) orphans: Vec<i64>,
     /// A crash came between the deletion of the first segments and the write of the leader epochs.
     pub(super) was_trimming: bool,
-    /// The first offset that is known to be missing since an earlier start.
-    pub(super) missing_from: Option<i64>,
     /// Number of files that were removed.
     pub(super) removed: usize,
 }
 
-/// The `.txnindex` files ([`super::aborted`]). Empty segments do not count.
-#[derive(Debug, Default)]
-pub(super) struct TxnIndexes {
-    /// Base offsets of the files that are not empty.
-    pub(super) filled: Vec<i64>,
-    /// The first segment without such a file.
-    pub(super) first_absent: Option<i64>,
-    /// The first segment whose file has changed after its records, or that has no offset index. As in Kafka, the latter is
-    /// a sign too: people remove all indexes, or bring back only the `.log` files.
-    pub(super) first_doubtful: Option<i64>,
-}
-
-impl TxnIndexes {
-    /// Notes the next segment, whose `.log` file was last changed at `written`.
-    fn note(&mut self, base_offset: i64, written: Option<SystemTime>, index: Option<&fs::Metadata>) {
-        let Some(index) = index else {
-            self.first_absent.get_or_insert(base_offset);
-            return;
-        };
-        if !index.len().is_multiple_of(TXN_ENTRY_SIZE as u64) || index.modified().ok() > written {
-            self.first_doubtful.get_or_insert(base_offset);
-        }
-    }
-}
-
 impl Inventory {
-    /// Lists the folder, completes what was unfinished, and removes files that belong to nothing.
+    /// Completes what was unfinished in the folder, which has the entries `names`, and removes files that belong to nothing.
     ///
     /// `first_epoch_start` is where the leader epochs of the log begin, if the log was not closed.
-    pub(super) fn take(dir: &Path, first_epoch_start: Option<i64>) -> Result<Inventory, OpenError> {
-        let mut names = list(dir)?;
+    pub(super) fn take(
+        dir: &Path,
+        mut names: Vec<OsString>,
+        first_epoch_start: Option<i64>,
+    ) -> Result<Inventory, OpenError> {
         let mut inventory = Inventory::default();
         let mut doomed = BTreeSet::new();
         if names.iter().any(is_unfinished) {
@@ -75,7 +53,6 @@ impl Inventory {
             inventory.removed = finish(dir, &names)?;
             names = list(dir)?;
         }
-        inventory.missing_from = names.iter().filter_map(|name| missing_offset(name)).min();
         let files: Vec<_> = names.iter().filter_map(|name| file_of(name.to_str()?)).collect();
         let of = |kind| files.iter().filter(move |file| file.0 == kind).map(|file| file.1);
         let [logs, indexed, with_txn_index] = [FileKind::Log, FileKind::Index, FileKind::TxnIndex]
@@ -91,15 +68,11 @@ impl Inventory {
                 return Err(OpenError::NotALog { path, reason: "not a file".into() });
             }
             inventory.logs.insert(offset, log.len());
-            let index =
-                with_txn_index.contains(&offset).then(|| stat(FileKind::TxnIndex, offset)).transpose()?;
-            let txn_indexes = &mut inventory.txn_indexes;
-            txn_indexes.filled.extend(index.as_ref().filter(|index| index.len() > 0).map(|_| offset));
-            if log.len() > 0 {
-                txn_indexes.note(offset, log.modified().ok(), index.as_ref());
-                if !indexed.contains(&offset) {
-                    txn_indexes.first_doubtful.get_or_insert(offset);
-                }
+            if with_txn_index.contains(&offset) {
+                inventory.txn_indexes.insert(offset, stat(FileKind::TxnIndex, offset)?.len());
+            }
+            if log.len() > 0 && !indexed.contains(&offset) {
+                inventory.without_index.insert(offset);
             }
         }
         inventory.snapshots = of(FileKind::Snapshot).collect();
@@ -116,7 +89,7 @@ impl Inventory {
 }
 
 /// The base offsets of the `.log` files whose names have this further suffix.
-fn logs_named(names: &[OsString], suffix: &str) -> BTreeSet<i64> {
+pub(super) fn logs_named(names: &[OsString], suffix: &str) -> BTreeSet<i64> {
     let files = names.iter().filter_map(|name| FileKind::parse(name.to_str()?.strip_suffix(suffix)?));
     files.filter(|(kind, _)| *kind == FileKind::Log).map(|(_, offset)| offset).collect()
 }
@@ -147,17 +120,16 @@ fn is_unfinished(name: &OsString) -> bool {
 /// Completes or drops an interrupted deletion or compaction. Returns the number of removed files.
 fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
     let offset_of = |name: &str, suffix: &str| FileKind::parse(name.strip_suffix(suffix)?);
-    let mut removed = 0;
     let mut smallest_cleaned = i64::MAX;
     let mut swaps = Vec::new();
+    let mut leftovers = Vec::new();
     for name in names {
         let name = name.to_string_lossy();
         if let Some((_, offset)) = offset_of(&name, ".cleaned") {
             smallest_cleaned = smallest_cleaned.min(offset);
         }
         if name.ends_with(".deleted") || name.ends_with(".cleaned") || name.ends_with(".log.tmp") {
-            remove(&dir.join(&*name))?;
-            removed += 1;
+            leftovers.push(dir.join(&*name));
         } else if let Some((kind, offset)) = offset_of(&name, ".swap") {
             swaps.push((kind, offset, dir.join(&*name)));
         }
@@ -165,10 +137,13 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
     // The highest segment is swapped first. So a `.swap` above a `.cleaned` belongs to a swap that did not happen.
     let (dropped, mut swaps): (Vec<_>, Vec<_>) =
         swaps.into_iter().partition(|(_, offset, _)| *offset >= smallest_cleaned);
-    for (_, _, path) in dropped {
-        remove(&path)?;
-        removed += 1;
+    let mut removed = dropped.len() + leftovers.len();
+    if !dropped.is_empty() {
+        // These go first: without the `.cleaned` files, they would look like a complete swap.
+        dropped.iter().try_for_each(|(_, _, path)| remove(path))?;
+        durable::sync_dir(dir)?;
     }
+    leftovers.iter().try_for_each(remove)?;
     for (_, offset, path) in swaps.iter().filter(|(kind, ..)| *kind == FileKind::Log) {
         let next_offset = next_offset_of(path, *offset)?;
         for name in names {
@@ -190,7 +165,8 @@ fn finish(dir: &Path, names: &[OsString]) -> Result<usize, StorageError> {
     Ok(removed)
 }
 
-fn next_offset_of(path: &Path, base_offset: i64) -> Result<i64, StorageError> {
+/// The offset after the last batch of a `.log` file. Reads all headers.
+pub(super) fn next_offset_of(path: &Path, base_offset: i64) -> Result<i64, StorageError> {
     let read = || -> io::Result<i64> {
         let file = SegmentFile::open(path, base_offset, false)?;
         let mut next = base_offset;

@@ -1,42 +1,71 @@
-//! Remembers over a crash that the log lacks records, which other replicas may have.
+//! Remembers across restarts that the log lacks records which other replicas may have.
 //!
-//! A start removes damage from the log. After that, nothing in the log shows that records are missing, and the node can
-//! die again before it has asked the other replicas. So an empty file `<first missing offset>.missing` stays in the folder
-//! until the loss is settled. It is there before the damage is removed. Apache Kafka ignores it.
+//! Recovery removes damage from the log. After that, nothing in the log shows the loss, and the node can die again before it
+//! has asked the other replicas. So the [manifest](super::manifest) gets the range of the lost offsets before the damage is
+//! removed, and keeps it until the replica leads or is in sync.
 
-use std::fs::File;
-use std::path::Path;
+use std::ops::Range;
 
 use super::Log;
-use super::inventory::{list, remove};
-use crate::durable;
+use super::manifest::Entries;
 use crate::error::StorageError;
-use crate::names::{missing_file, missing_offset};
 
-/// Creates the file. The caller syncs the folder.
-pub(super) fn remember(dir: &Path, first_offset: i64) -> Result<(), StorageError> {
-    let path = dir.join(missing_file(first_offset));
-    File::create(&path).map(drop).map_err(StorageError::of("create", path))
+/// The range if records are missing only after the log end, wherever that is by now.
+const AFTER_THE_END: Range<i64> = Range { start: i64::MAX, end: 0 };
+
+impl Entries {
+    /// Extends the missing range so that it covers `lost`.
+    pub(super) fn add_missing(&mut self, lost: &Range<i64>) {
+        let known = self.missing.take().unwrap_or(AFTER_THE_END);
+        self.missing = Some(known.start.min(lost.start)..known.end.max(lost.end));
+    }
+
+    /// Notes that the log has no hole from `offset` on.
+    pub(super) fn set_whole_from(&mut self, offset: i64) {
+        if self.missing.as_ref().is_some_and(|missing| missing.start >= offset) {
+            self.missing = Some(AFTER_THE_END);
+        }
+    }
 }
 
 impl Log {
-    /// Remembers that the records from `first_offset` on are missing, until [`Log::forget_missing`].
+    /// Remembers that records are missing from `first_offset` on, until [`Log::forget_missing`].
     pub fn remember_missing(&mut self, first_offset: i64) -> Result<(), StorageError> {
-        remember(&self.dir, first_offset)?;
+        let lost = if first_offset < self.log_end_offset { first_offset..i64::MAX } else { AFTER_THE_END };
         self.lacks_records = true;
-        durable::sync_dir(&self.dir)
+        self.manifest().update(|entries| entries.add_missing(&lost))
     }
 
-    /// The loss of records is settled: the log has them again, or no replica has them.
+    /// Whether records are missing inside the log, but only below `offset`.
+    pub fn lacks_only_below(&self, offset: i64) -> bool {
+        let missing = self.manifest.as_ref().and_then(|file| file.get(|entries| entries.missing.clone()));
+        let lost = missing.iter().chain(&self.holes).filter(|range| !range.is_empty());
+        lost.map(|range| range.end).max().is_some_and(|end| end <= offset)
+    }
+
+    /// Settles the loss: the log has the records again, or no replica has them. The holes that are left become ordinary gaps.
     pub fn forget_missing(&mut self) -> Result<(), StorageError> {
-        self.fill_holes()?;
-        if !self.lacks_records {
-            return Ok(());
+        if self.lacks_records || !self.holes.is_empty() {
+            self.manifest().update(|entries| {
+                entries.missing = None;
+                self.holes.iter().for_each(|hole| entries.add_gap(hole));
+            })?;
+            self.lacks_records = false;
+            self.holes = Box::default();
         }
-        for name in list(&self.dir)?.iter().filter(|name| missing_offset(name).is_some()) {
-            remove(&self.dir.join(name))?;
-        }
-        self.lacks_records = false;
         Ok(())
+    }
+
+    /// Updates the manifest after the log has become shorter. It has no hole from `whole_from` on.
+    pub(super) fn record_truncation(&mut self, whole_from: i64) -> Result<(), StorageError> {
+        let active_base = self.active().base_offset();
+        let is_left = |hole: &&Range<i64>| hole.end <= active_base && hole.start < whole_from;
+        self.holes = self.holes.iter().filter(is_left).cloned().collect();
+        self.listed_to = self.listed_to.min(active_base);
+        let Some(manifest) = self.manifest.as_ref().filter(|_| !self.is_replacing) else { return Ok(()) };
+        manifest.update_if_written(|entries| {
+            entries.forget_after(active_base);
+            entries.set_whole_from(whole_from);
+        })
     }
 }

@@ -7,7 +7,7 @@
 use std::fs;
 use std::path::Path;
 
-use protocol::batch::{BatchHeader, HEADER_SIZE, RawBatch};
+use protocol::batch::{HEADER_SIZE, RawBatch};
 
 use super::Log;
 use super::api::DoomedFiles;
@@ -17,7 +17,7 @@ use crate::config::LogConfig;
 use crate::durable;
 use crate::error::{ReadError, StorageError};
 use crate::names::FileKind;
-use crate::producer_state::{ProducerEntry, ProducerStates, ProducerUpdate};
+use crate::producer_state::{ProducerStates, ProducerUpdate};
 use crate::segment::{Segment, doom_file};
 use crate::txn_index::{AbortedTxn, TransactionIndex, TxnIndexError};
 
@@ -27,12 +27,8 @@ pub(super) struct Producers {
     pub(super) states: ProducerStates,
     /// Offsets of the snapshot files.
     snapshots: OffsetSet,
-    /// Base offsets of the segments whose transaction index has entries.
-    txn_indexes: OffsetSet,
-    /// Some producer that has ended a transaction in this log. The snapshots keep it ([`super::aborted`]).
-    transactional: Option<Box<(i64, ProducerEntry)>>,
-    /// The segments below this offset keep the rules of [`super::aborted`].
-    pub(super) completed_to: i64,
+    /// Base offsets of the segments that have a transaction index.
+    pub(super) txn_indexes: OffsetSet,
 }
 
 impl Producers {
@@ -47,24 +43,7 @@ impl Producers {
             states: ProducerStates::new(log_start_offset, config.producer_id_expiration_ms),
             snapshots: OffsetSet::new(snapshots),
             txn_indexes: OffsetSet::new(txn_indexes),
-            transactional: None,
-            completed_to: 0,
         }
-    }
-
-    pub(super) fn has_had_transactions(&self) -> bool {
-        self.transactional.is_some() || !self.txn_indexes.all().is_empty()
-    }
-
-    /// Notes a producer whose marker was just applied.
-    fn note_marker(&mut self, producer_id: i64) {
-        if self.transactional.is_none() {
-            self.transactional = self.states.get(producer_id).map(|entry| Box::new((producer_id, *entry)));
-        }
-    }
-
-    fn snapshot(&self) -> Vec<u8> {
-        self.states.snapshot_keeping(self.transactional.as_deref().copied())
     }
 
     fn snapshots_from(&self, offset: i64) -> Vec<i64> {
@@ -91,12 +70,7 @@ impl Log {
             let path = self.dir.join(FileKind::Snapshot.name(offset));
             let bytes = fs::read(&path).map_err(StorageError::of("read", &path))?;
             match self.producers.states.load_snapshot(&bytes, offset, now_ms) {
-                Ok(()) => {
-                    let known = self.producers.transactional.take();
-                    self.producers.transactional =
-                        known.or_else(|| ProducerStates::transactional_in(&bytes).map(Box::new));
-                    break;
-                }
+                Ok(()) => break,
                 Err(e) => {
                     tracing::warn!(path = %path.display(), error = %e, "removing a producer snapshot");
                     self.remove_snapshot(offset)?;
@@ -159,9 +133,6 @@ impl Log {
                         tracing::warn!(log = %path.display(), error = %e, "skipping a control batch")
                     }
                 }
-                if header.is_control() {
-                    self.producers.note_marker(header.producer_id);
-                }
             }
             for txn in aborted {
                 self.index_aborted(base_offset, &txn)?;
@@ -177,12 +148,8 @@ impl Log {
         now_ms: i64,
     ) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();
-        let ended = update.ended_by();
         for txn in self.producers.states.commit(update, self.log_end_offset, now_ms) {
             self.index_aborted(base_offset, &txn)?;
-        }
-        if let Some(producer_id) = ended {
-            self.producers.note_marker(producer_id);
         }
         Ok(())
     }
@@ -191,12 +158,10 @@ impl Log {
     pub(super) fn follow_producers(&mut self, records: &[u8], now_ms: i64) -> Result<(), StorageError> {
         let base_offset = self.active().base_offset();
         for batch in protocol::batch::batches(records).flatten() {
-            let Some(header) = batch.header().ok().filter(BatchHeader::has_producer_id) else { continue };
-            let replayed = self.producers.states.replay(&batch, now_ms);
-            if header.is_control() {
-                self.producers.note_marker(header.producer_id);
+            if !batch.header().is_ok_and(|header| header.has_producer_id()) {
+                continue;
             }
-            match replayed {
+            match self.producers.states.replay(&batch, now_ms) {
                 Ok(Some(txn)) => self.index_aborted(base_offset, &txn)?,
                 Ok(None) => {}
                 Err(e) => {
@@ -243,13 +208,12 @@ impl Log {
     /// Writes a snapshot for `offset`, where a new segment begins or the log ends. Does nothing if nothing was
     /// appended since the last snapshot. The snapshot is synced together with the segments below it.
     pub(super) fn snapshot_producers(&mut self, offset: i64) -> Result<(), StorageError> {
-        self.complete_txn_indexes()?;
         self.producers.states.set_map_end_offset(offset);
         if !self.producers.states.needs_snapshot() {
             return Ok(());
         }
         let path = self.dir.join(FileKind::Snapshot.name(offset));
-        fs::write(&path, self.producers.snapshot()).map_err(StorageError::of("write", path))?;
+        fs::write(&path, self.producers.states.snapshot()).map_err(StorageError::of("write", path))?;
         self.producers.states.set_snapshot_offset(offset);
         self.producers.snapshots.insert(offset);
         Ok(())
@@ -260,9 +224,13 @@ impl Log {
         let base_offset = self.active().base_offset();
         if self.producers.txn_indexes.contains(base_offset) {
             let path = self.dir.join(FileKind::TxnIndex.name(base_offset));
-            let cut = TransactionIndex::open(path.clone())
-                .and_then(|mut index| index.truncate_to(self.log_end_offset));
-            cut.map_err(|e| corrupt_index(&path, e))?;
+            let mut index = TransactionIndex::open(path.clone()).map_err(|e| corrupt_index(&path, e))?;
+            index.truncate_to(self.log_end_offset).map_err(|e| corrupt_index(&path, e))?;
+            if index.is_empty() {
+                // The next open would take an empty file for a lost write.
+                remove(&path)?;
+                self.forget_txn_index(base_offset);
+            }
         }
         self.restore_producers(self.log_end_offset, self.appended_ms)
     }
@@ -273,7 +241,7 @@ impl Log {
         let end = self.log_end_offset;
         if end > self.log_start_offset {
             let path = self.dir.join(FileKind::Snapshot.name(end));
-            fs::write(&path, from.producers.snapshot()).map_err(StorageError::of("write", path))?;
+            fs::write(&path, from.producers.states.snapshot()).map_err(StorageError::of("write", path))?;
             self.producers.snapshots.insert(end);
             self.dir_changes += 1;
         }
@@ -330,11 +298,8 @@ impl Log {
                 self.producers.snapshots.remove(*base_offset);
             }
         }
-        if let Some(&base_offset) = base_offsets.first() {
-            if has_txn_index {
-                self.producers.txn_indexes.insert(base_offset);
-            }
-            self.complete_txn_index(base_offset);
+        if let Some(&base_offset) = base_offsets.first().filter(|_| has_txn_index) {
+            self.producers.txn_indexes.insert(base_offset);
         }
     }
 

@@ -1,10 +1,11 @@
 //! Checks a segment that may have incomplete writes: which bytes are good, torn or damaged.
 //!
-//! An incomplete batch at the very end of a log is a write that a crash interrupted. It is cut off. A bad batch that
-//! is followed by good ones, or that lies below the recovery point, was complete once and has changed since. Its
-//! bytes are copied to a `.quarantined` file and removed from the segment. This leaves a gap in the offsets, as
-//! compaction does. So damaged bytes are never served, and no good batch is lost. If other replicas have the log
-//! ([`super::OnDamage::CutOff`]), it ends before the damage instead, and a copy of the rest is kept.
+//! A write that never reached the disk leaves a file that ends early, or zeros. Above the recovery point, the log ends at the
+//! first such place, as in Kafka. So a power loss always leaves a prefix of the log.
+//!
+//! Any other bad batch that is followed by good ones, or that lies below the recovery point, was complete once and has changed
+//! since. Its bytes are copied to a `.quarantined` file and removed from the segment. This leaves a gap in the offsets, as
+//! compaction does. So damaged bytes are never served, and no good batch is lost.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,11 +19,15 @@ use super::api::Quarantined;
 use crate::durable;
 use crate::error::StorageError;
 use crate::leader_epochs::EpochRun;
-use crate::scan::{BatchScan, Bounds, Depth, OLD_FORMAT, Search, Step};
+use crate::scan::{BatchScan, Bounds, CUT_OFF, Depth, OLD_FORMAT, Search, Step, is_unknown_magic};
 use crate::segment_file::SegmentFile;
 
 /// Bytes that are copied in one step.
 const COPY_CHUNK: usize = 1 << 20;
+/// The kernel writes a file back in pages of at least this size, in any order.
+const PAGE: u64 = 4096;
+/// The reason for a batch that looks like one of a later format.
+const LATER_FORMAT: &str = "unknown magic";
 
 /// A range of bytes that is not a valid part of the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,9 +37,11 @@ pub(super) struct Damage {
     pub(super) first_offset: i64,
     /// First offset after the range; equal to `first_offset` at the end of a segment.
     pub(super) next_offset: i64,
-    /// Never treat the range as a torn write that can be cut off. It may be a whole batch: of an old
-    /// format, or with a wrong offset.
+    /// Keep a copy even if the range is cut off as a torn write. It may be a whole batch: of another format, or with a
+    /// wrong offset.
     pub(super) keep: bool,
+    /// The file ends within the batch, or a part of the batch is zeros.
+    pub(super) is_unwritten: bool,
 }
 
 /// The result of a check.
@@ -46,8 +53,8 @@ pub(super) struct Checked {
     pub(super) damage: Vec<Damage>,
     /// The offset after the last good record, or the base offset if there is none.
     pub(super) next_offset: i64,
-    /// Offsets are missing between two batches.
-    pub(super) has_gap: bool,
+    /// The first offset that is missing between two batches.
+    pub(super) first_gap: Option<i64>,
     /// The batches of each leader epoch that is higher than those before.
     pub(super) epochs: Vec<EpochRun>,
     pub(super) wrong_epochs: Vec<WrongEpoch>,
@@ -85,13 +92,16 @@ pub(super) fn write_epoch(file: &SegmentFile, position: u64, epoch: i32) -> io::
 }
 
 impl Checked {
-    /// Extends the first damage to the end of the file.
-    pub(super) fn cut_off(&mut self) {
-        let Some(first) = self.damage.first().cloned() else { return };
-        let end = first.first_offset;
-        self.damage = vec![Damage { bytes: first.bytes.start..self.file_size, next_offset: end, ..first }];
-        self.forget_epochs_from(end);
-        self.next_offset = end;
+    /// Ends the segment before the damage with this index. Returns that damage.
+    pub(super) fn cut_before(&mut self, at: usize) -> Damage {
+        let torn = self.damage[at].clone();
+        self.damage.truncate(at);
+        self.file_size = torn.bytes.start;
+        self.next_offset = torn.first_offset;
+        self.forget_epochs_from(torn.first_offset);
+        self.wrong_epochs.retain(|wrong| wrong.base_offset < torn.first_offset);
+        self.first_gap.take_if(|gap| *gap >= torn.first_offset);
+        torn
     }
 
     fn forget_epochs_from(&mut self, end: i64) {
@@ -100,18 +110,10 @@ impl Checked {
             !run.offsets.is_empty()
         });
     }
-
-    /// The position where the good bytes end, if only the end of the file is bad.
-    pub(super) fn bad_end(&self) -> Option<u64> {
-        match &self.damage[..] {
-            [only] if only.bytes.end == self.file_size => Some(only.bytes.start),
-            _ => None,
-        }
-    }
 }
 
-/// Reads and checks every byte of a segment.
-pub(super) fn check(file: &SegmentFile, bounds: Bounds) -> io::Result<Checked> {
+/// Reads and checks every byte of a segment. Writes may be incomplete from the offset `synced_to` on.
+pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::Result<Checked> {
     let file_size = file.len()?;
     let mut checked = Checked { file_size, next_offset: bounds.base_offset, ..Checked::default() };
     let mut scan = BatchScan::new(file, 0, file_size, Depth::Checked);
@@ -119,8 +121,14 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds) -> io::Result<Checked> {
     // The previous batch, if there is a gap before it: its bytes, and the first offset of the gap.
     let mut leap: Option<(Range<u64>, i64)> = None;
     loop {
-        let step = scan.step()?;
-        let keep = matches!(step, Step::Bad(OLD_FORMAT));
+        let step = match scan.step() {
+            Err(error) if checked.next_offset >= synced_to && is_unknown_magic(&error) => {
+                Step::Bad(LATER_FORMAT)
+            }
+            step => step?,
+        };
+        let keep = matches!(step, Step::Bad(OLD_FORMAT | LATER_FORMAT));
+        let is_cut_off = matches!(step, Step::Bad(CUT_OFF));
         let header = match step {
             Step::End => return Ok(checked),
             Step::Batch(header) if bounds.hold(&header) => Some(header),
@@ -140,6 +148,7 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds) -> io::Result<Checked> {
                 first_offset: before,
                 next_offset: header.base_offset,
                 keep: true,
+                is_unwritten: false,
             });
             checked.next_offset = before;
         }
@@ -154,15 +163,41 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds) -> io::Result<Checked> {
                 let found = search.next_good(position + 1, checked.next_offset)?;
                 let (end, next_offset) = found.unwrap_or((file_size, checked.next_offset));
                 let first_offset = checked.next_offset;
-                checked.damage.push(Damage { bytes: position..end, first_offset, next_offset, keep });
+                // The last page of a file is shorter.
+                let pages_end = if found.is_some() { end } else { end.next_multiple_of(PAGE) };
+                let is_unwritten =
+                    is_cut_off && found.is_none() || has_unwritten_page(file, position..pages_end)?;
+                checked.damage.push(Damage {
+                    bytes: position..end,
+                    first_offset,
+                    next_offset,
+                    keep,
+                    is_unwritten,
+                });
                 scan.seek(end);
             }
         }
     }
 }
 
+/// Whether `bytes` has a page of zeros. Of the first page, an earlier part may have been written.
+fn has_unwritten_page(file: &SegmentFile, bytes: Range<u64>) -> io::Result<bool> {
+    let mut page = [0; PAGE as usize];
+    for end in ((bytes.start + 1).next_multiple_of(PAGE)..=bytes.end).step_by(PAGE as usize) {
+        let start = bytes.start.max(end - PAGE);
+        let filled = file.read_at(&mut page[..(end - start) as usize], start)?;
+        // A good batch begins with a few zeros too: the upper bytes of its offset.
+        if filled >= size_of::<i64>() && page[..filled].iter().all(|byte| *byte == 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 fn note(checked: &mut Checked, header: &BatchHeader, position: u64) {
-    checked.has_gap |= header.base_offset > checked.next_offset;
+    if header.base_offset > checked.next_offset {
+        checked.first_gap.get_or_insert(checked.next_offset);
+    }
     checked.next_offset = header.last_offset() + 1;
     let epoch = header.partition_leader_epoch;
     let (previous, position) = std::mem::replace(&mut checked.last_batch, (header.base_offset, position));
@@ -224,7 +259,8 @@ pub(super) fn quarantine_path(path: &Path, position: u64) -> PathBuf {
     PathBuf::from(name)
 }
 
-fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>]) -> Result<(), StorageError> {
+/// Copies parts of a segment to a new file, and syncs that.
+pub(super) fn write_ranges(to: &Path, from: &SegmentFile, ranges: &[Range<u64>]) -> Result<(), StorageError> {
     let mut out = File::create(to).map_err(StorageError::of("create", to))?;
     let longest = ranges.iter().map(|range| range.end - range.start).max().unwrap_or(0);
     let mut buffer = vec![0; longest.min(COPY_CHUNK as u64) as usize];

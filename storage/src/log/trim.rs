@@ -22,10 +22,13 @@ impl Log {
         }
         active.seal()?;
         self.snapshot_producers(base_offset)?;
-        let gap = self.log_end_offset..base_offset;
-        self.begin_segment(base_offset, now_ms)?;
+        if self.flushing_to >= self.log_end_offset {
+            // The recovery point may already be at the new segment. Then neither a flush nor recovery comes back to this one.
+            self.sync_active_indexes(base_offset)?;
+        }
         // A follower copies the gaps of its leader.
-        if gap.is_empty() { Ok(()) } else { self.fill_gap(&gap) }
+        self.record_roll(&(self.log_end_offset..base_offset))?;
+        self.begin_segment(base_offset, now_ms)
     }
 
     /// Creates a new segment and makes it the active one.
@@ -69,7 +72,7 @@ impl Log {
         self.cut_off(offset).map_err(StorageError::lasting)
     }
 
-    fn cut_off(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+    pub(super) fn cut_off(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         self.generation += 1;
         self.cancel_swap()?;
         let mut doomed = DoomedFiles::default();
@@ -83,12 +86,15 @@ impl Log {
             durable::sync_dir(&self.dir)?;
         }
         let end = self.active_mut().truncate_to(offset)?;
-        self.forget_gaps_above(end);
+        self.record_truncation(end)?;
         if let Some(next_offset) = self.active_mut().next_offset()?.filter(|next_offset| *next_offset < end) {
             // The cut is in a gap of the offsets. Only the name of a new segment can store where the log ends now.
+            self.record_roll(&(next_offset..end))?;
             self.begin_segment(end, 0)?;
-            self.fill_gap(&(next_offset..end))?;
         }
+        self.dir_changes += 1;
+        self.indexes_synced_at = -1;
+        self.flushing_to = self.flushing_to.min(end);
         self.log_end_offset = end;
         self.log_start_offset = self.log_start_offset.min(end);
         self.high_watermark = self.high_watermark.clamp(self.log_start_offset, end);
@@ -123,7 +129,9 @@ impl Log {
         self.high_watermark = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.clean_offset = 0;
-        self.forget_gaps_above(0);
+        self.indexes_synced_at = -1;
+        self.flushing_to = self.flushing_to.min(offset);
+        self.record_truncation(0)?;
         self.clear_epochs()?;
         self.clear_producers(&mut doomed)?;
         Ok(doomed)
@@ -233,9 +241,13 @@ impl Log {
     }
 
     fn doom_segment(&mut self, segment: &Segment, doomed: &mut DoomedFiles) -> Result<(), StorageError> {
-        tracing::info!(log = %segment.path(FileKind::Log).display(), bytes = segment.size(), "deleting a segment");
+        let paths = segment.doom()?;
+        // A segment that was set aside has no files here.
+        if !paths.is_empty() {
+            tracing::info!(log = %segment.path(FileKind::Log).display(), bytes = segment.size(), "deleting a segment");
+        }
         doomed.log_bytes += segment.size();
-        doomed.paths.extend(segment.doom()?);
+        doomed.paths.extend(paths);
         self.forget_txn_index(segment.base_offset());
         Ok(())
     }

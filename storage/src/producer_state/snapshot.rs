@@ -12,7 +12,7 @@
 use bytes::BufMut;
 use protocol::batch::NO_SEQUENCE;
 
-use super::{BatchMetadata, ProducerEntry, ProducerStates, ProducerUpdate, is_expired};
+use super::{BatchMetadata, ProducerEntry, ProducerStates, is_expired};
 
 const VERSION: i16 = 1;
 const CRC_END: usize = 6;
@@ -146,38 +146,7 @@ fn put_entry(
     out.put_i64(txn_first_offset.unwrap_or(-1));
 }
 
-impl ProducerUpdate {
-    /// A producer whose transaction ends with this update.
-    pub(crate) fn ended_by(&self) -> Option<i64> {
-        self.completed.first().map(|txn| txn.producer_id)
-    }
-}
-
-/// Only a marker brings the epoch of a coordinator.
-fn is_transactional((_, entry): &(i64, ProducerEntry)) -> bool {
-    entry.coordinator_epoch >= 0
-}
-
 impl ProducerStates {
-    /// Like [`ProducerStates::snapshot`]. If no producer with transactions is left, `expired` is written too. It has the
-    /// earliest time, so whoever loads the snapshot leaves it out, Apache Kafka too.
-    pub(crate) fn snapshot_keeping(&self, expired: Option<(i64, ProducerEntry)>) -> Vec<u8> {
-        let mut producers = self.producers();
-        if let Some((id, last)) = expired.filter(|_| !producers.iter().any(is_transactional)) {
-            let (producer_epoch, coordinator_epoch) = (last.producer_epoch, last.coordinator_epoch.max(0));
-            producers.insert(
-                0,
-                (id, ProducerEntry { producer_epoch, coordinator_epoch, ..ProducerEntry::empty() }),
-            );
-        }
-        encode(&producers)
-    }
-
-    /// A producer in a valid snapshot that has ended a transaction. It may have expired.
-    pub(crate) fn transactional_in(snapshot: &[u8]) -> Option<(i64, ProducerEntry)> {
-        snapshot.get(HEADER..)?.as_chunks::<ENTRY>().0.iter().map(decode_entry).find(is_transactional)
-    }
-
     /// Whether something was appended since the last snapshot.
     pub fn needs_snapshot(&self) -> bool {
         self.map_end_offset > self.snapshot_offset

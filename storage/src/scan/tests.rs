@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use protocol::batch::{BatchBuilder, batches, patch_crc};
 
 use super::*;
-use crate::{Log, LogConfig, OnDamage, OpenArgs};
+use crate::{Log, LogConfig, OpenArgs};
 
 /// Written by Apache Kafka. The offsets 0 to 19 have format 0, and 20 to 44 have format 1. In each format, the first
 /// five are plain, and each further five are a wrapper. The last wrapper has 40, 42 and 44. Offset 45 has format 0 again.
@@ -20,7 +20,7 @@ fn config() -> LogConfig {
 }
 
 fn args(clean_shutdown: bool) -> OpenArgs {
-    OpenArgs { clean_shutdown, on_damage: OnDamage::TakeOut, ..OpenArgs::new_log(START) }
+    OpenArgs { clean_shutdown, ..OpenArgs::new_log(START) }
 }
 
 /// A folder with only a first segment.
@@ -147,11 +147,24 @@ fn a_log_with_an_unknown_batch_is_neither_opened_nor_changed() {
             let dir = folder(&[batch(0), unknown.clone(), after].concat());
             fs::write(dir.path().join("00000000000000000000.index"), []).unwrap();
             let before = files(dir.path());
-            let error = Log::open(dir.path(), config(), args(clean_shutdown)).unwrap_err();
+            let synced = OpenArgs { recovery_point: 2, ..args(clean_shutdown) };
+            let error = Log::open(dir.path(), config(), synced).unwrap_err();
             assert!(is_unknown_format(&error) && error.to_string().contains(name), "{error}");
             assert_eq!(files(dir.path()), before);
         }
     }
+}
+
+#[test]
+fn an_unknown_magic_above_the_recovery_point_is_a_torn_write() {
+    let [(later, _), (packed, _), _] = unknown_batches();
+    let dir = folder(&[batch(0), later.clone()].concat());
+    let (log, report) = Log::open(dir.path(), config(), args(false)).unwrap();
+    assert_eq!((log.log_end_offset(), report.torn_bytes), (1, later.len() as u64));
+    assert!(files(dir.path()).values().any(|copy| *copy == later), "its bytes are kept");
+    let dir = folder(&[batch(0), packed].concat());
+    let error = Log::open(dir.path(), config(), args(false)).unwrap_err();
+    assert!(is_unknown_format(&error), "the checksum shows that a batch with an unknown codec is whole");
 }
 
 #[test]
@@ -182,7 +195,7 @@ fn one_flipped_bit_in_a_magic_is_damage_if_the_checksum_shows_format_2() {
         odd[16] = magic;
         odd[17] ^= u8::from(!has_checksum);
         let dir = folder(&[batch(0), odd, batch(2)].concat());
-        let opened = Log::open(dir.path(), config(), args(false));
+        let opened = Log::open(dir.path(), config(), OpenArgs { recovery_point: 3, ..args(false) });
         let found = opened.map(|(log, report)| (report.missing_from, log.log_end_offset()));
         let expected = if is_damage { Ok((Some(1), 3)) } else { Err(true) };
         assert_eq!(found.map_err(|error| is_unknown_format(&error)), expected, "magic {magic}");

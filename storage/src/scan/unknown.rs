@@ -1,6 +1,7 @@
 //! Tells a batch that this version cannot read from one that is damaged.
 //!
-//! Damage is cut out of a log. A batch that a later version may have written is not: the log is not opened then.
+//! Damage is cut out of a log. A batch that a later version may have written is not: the log is not opened then. The
+//! exception is an unknown magic above the recovery point after a crash: no checksum shows that such a batch is intact.
 
 use std::error::Error;
 use std::io;
@@ -87,4 +88,10 @@ pub fn is_unknown_format(error: &(dyn Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(error), |error| (*error).source());
     let mut inner = causes.filter_map(|error| error.downcast_ref::<io::Error>()?.get_ref());
     inner.any(|error| error.is::<UnknownFormat>())
+}
+
+/// Whether a step of a scan failed at a batch of a later format.
+pub(crate) fn is_unknown_magic(error: &io::Error) -> bool {
+    let unknown = error.get_ref().and_then(|error| error.downcast_ref::<UnknownFormat>());
+    unknown.is_some_and(|unknown| matches!(unknown.what, Unknown::Magic(_)))
 }

@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use protocol::batch::BatchHeader;
 
-use super::{Indexes, Largest, joined};
+use super::{Indexes, Largest};
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::FileKind;
@@ -114,13 +114,11 @@ impl CleanedSegment {
     }
 
     /// Completes the files and makes them durable. `modified` becomes the modification time of the `.log` file:
-    /// retention needs it for segments without timestamps. The next segment begins at `limit`. Returns whether there is a
-    /// transaction index.
-    pub(crate) fn finish(mut self, modified: Option<SystemTime>, limit: i64) -> Result<bool, StorageError> {
+    /// retention needs it for segments without timestamps. Returns whether there is a transaction index.
+    pub(crate) fn finish(mut self, modified: Option<SystemTime>) -> Result<bool, StorageError> {
         let path = |kind| Self::path(&self.dir, kind, self.base_offset);
         self.indexes.complete(self.base_offset, self.largest)?;
         self.txns.flush()?;
-        joined::mark(&path(FileKind::Index), limit - self.next_offset);
         for kind in [FileKind::Index, FileKind::TimeIndex] {
             let synced = File::open(path(kind)).and_then(|file| durable::sync_all(&file, &self.dir));
             synced.map_err(StorageError::of("sync", path(kind)))?;

@@ -12,7 +12,7 @@ use minikafka_storage::dirs::{Checkpoint, LogDir, read_partition_metadata};
 use minikafka_storage::log::clean;
 use minikafka_storage::names::{FileKind, PartitionDir};
 use minikafka_storage::producer_state::{BatchMetadata, ProducerEntry, ProducerStates};
-use minikafka_storage::{AppendArgs, DoomedFiles, LogConfig, OnDamage, OpenArgs};
+use minikafka_storage::{AppendArgs, DoomedFiles, LogConfig, OpenArgs};
 
 use super::{LEADER, NOW, open, read_all};
 
@@ -55,6 +55,7 @@ fn settings(topic: &str) -> LogConfig {
 
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
+    let entries = entries.filter(|entry| entry.file_name() != minikafka_storage::names::MANIFEST_FILE);
     entries.map(|e| (e.file_name().into_string().unwrap(), fs::read(e.path()).unwrap())).collect()
 }
 
@@ -107,9 +108,7 @@ fn rewrite(name: &str, topic: &str, as_leader: bool) {
         log.set_high_watermark(header.next_offset());
     }
     log.close().unwrap();
-    let mut found = files(&dir);
-    // Kafka has no index for a segment without aborted transactions, and takes an empty one for the same.
-    found.retain(|file, bytes| !(file.ends_with(".txnindex") && bytes.is_empty()));
+    let found = files(&dir);
     let names = |files: &BTreeMap<String, Vec<u8>>| files.keys().cloned().collect::<BTreeSet<_>>();
     assert_eq!(names(&found), names(&expected), "{name}");
     for (file, bytes) in expected {
@@ -173,7 +172,7 @@ fn open_args(dir: &LogDir, partition: &minikafka_storage::TopicPartition, clean_
         high_watermark: at(Checkpoint::HighWatermark),
         clean_shutdown,
         durable_end: None,
-        on_damage: OnDamage::TakeOut,
+        clean_offset: 0,
         now_ms: NOW,
     }
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use bytes::BytesMut;
 use minikafka_storage::names::FileKind;
-use minikafka_storage::{AppendArgs, AppendError, AppendOrigin, LogConfig, OnDamage, OpenArgs};
+use minikafka_storage::{AppendArgs, AppendError, AppendOrigin, LogConfig, OpenArgs};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 
@@ -16,7 +16,7 @@ const CRASH: OpenArgs = OpenArgs {
     high_watermark: 0,
     clean_shutdown: false,
     durable_end: None,
-    on_damage: OnDamage::TakeOut,
+    clean_offset: 0,
     now_ms: NOW,
 };
 

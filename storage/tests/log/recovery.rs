@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use minikafka_storage::names::FileKind;
-use minikafka_storage::{Log, LogConfig, OnDamage, OpenArgs, OpenError, RecoveryReport};
+use minikafka_storage::{Log, LogConfig, OpenArgs, OpenError, RecoveryReport};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 
@@ -132,40 +132,6 @@ fn missing_records_are_remembered_until_the_loss_is_settled() {
     log.forget_missing().unwrap();
     drop(log);
     assert_eq!(crashed(&dir, 0).1.missing_from, None);
-}
-
-#[test]
-fn where_others_have_the_records_the_log_ends_before_the_damage() {
-    let temp = super::temp_dir();
-    let (dir, all, size) = written(temp.path());
-    let files = segments(&dir);
-    let good: Vec<_> = files.iter().map(|file| fs::read(file).unwrap()).collect();
-    let mut bytes = good[1].clone();
-    for batch in [2, 4] {
-        bytes[batch * size + 100] ^= 4;
-    }
-    fs::write(&files[1], &bytes).unwrap();
-    let args = |on_damage| OpenArgs { clean_shutdown: false, on_damage, ..OpenArgs::new_log(NOW) };
-
-    // With `OnDamage::Leave` nothing changes, however often the log is opened.
-    for _ in 0..2 {
-        let left = Log::open(&dir, config(), args(OnDamage::Leave)).unwrap_err();
-        let first_batch = good[0].len() / size + 2;
-        let OpenError::Left { path, first_offset } = left else { panic!("for another reason") };
-        assert_eq!((path, first_offset), (files[1].clone(), 2 * first_batch as i64));
-        assert_eq!(fs::read(&files[1]).unwrap(), bytes);
-    }
-    let (log, report) = open(&dir, &config(), args(OnDamage::CutOff));
-    let kept = good[0].len() + 2 * size;
-    assert_eq!(read_all(&log, 0, 1000), all[..kept]);
-    assert_eq!(log.log_end_offset(), 2 * (kept / size) as i64);
-    assert_eq!(segments(&dir), files[..2]);
-    let mut aside: Vec<_> = report.quarantined.iter().map(|q| fs::read(&q.file).unwrap()).collect();
-    aside.reverse();
-    assert_eq!(aside, [&[bytes[2 * size..].to_vec()][..], &good[2..]].concat());
-    drop(log);
-    let (_, report) = crashed(&dir, 0);
-    assert_eq!((report.quarantined, report.torn_bytes), (Vec::new(), 0));
 }
 
 #[test]

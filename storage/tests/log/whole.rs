@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use minikafka_storage::compaction::CleanArgs;
 use minikafka_storage::leader_epochs::LEADER_EPOCH_FILE;
 use minikafka_storage::log::clean;
-use minikafka_storage::names::FileKind;
+use minikafka_storage::names::{FileKind, MANIFEST_FILE};
 use minikafka_storage::txn_index::TXN_ENTRY_SIZE;
 use minikafka_storage::{AppendArgs, AppendOrigin, DoomedFiles, Log, LogConfig, OpenArgs, RecoveryReport};
 use protocol::batch::{BatchBuilder, patch_base_offset, patch_leader_epoch};
@@ -19,22 +19,22 @@ use super::{LEADER, NOW, batch, open, read_all, temp_dir};
 
 const DAY: i64 = 86_400_000;
 
-fn size() -> usize {
+pub(super) fn size() -> usize {
     batch(1, 100, NOW).len()
 }
 
 /// Ten batches fill a segment.
-fn config() -> LogConfig {
+pub(super) fn config() -> LogConfig {
     let segment_bytes = 10 * size() as u32;
     LogConfig { segment_bytes, index_interval_bytes: 300, retention_ms: -1, ..LogConfig::default() }
 }
 
-fn compacted() -> LogConfig {
+pub(super) fn compacted() -> LogConfig {
     LogConfig { cleanup_compact: true, cleanup_delete: false, ..config() }
 }
 
 /// Appends the record at `offset` as a follower does.
-fn follow(log: &mut Log, offset: i64, epoch: i32) {
+pub(super) fn follow(log: &mut Log, offset: i64, epoch: i32) {
     let mut bytes = batch(1, 100, NOW + offset);
     patch_base_offset(&mut bytes, offset);
     patch_leader_epoch(&mut bytes, epoch);
@@ -42,7 +42,7 @@ fn follow(log: &mut Log, offset: i64, epoch: i32) {
 }
 
 /// A closed log with the offsets 0 to 39 in four segments. Epoch 2 begins at offset 25.
-fn written(temp: &Path) -> PathBuf {
+pub(super) fn written(temp: &Path) -> PathBuf {
     let dir = temp.join("t-0");
     let (mut log, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
     (0..40).for_each(|offset| follow(&mut log, offset, if offset < 25 { 0 } else { 2 }));
@@ -50,19 +50,19 @@ fn written(temp: &Path) -> PathBuf {
     dir
 }
 
-fn stopped(clean_shutdown: bool) -> OpenArgs {
+pub(super) fn stopped(clean_shutdown: bool) -> OpenArgs {
     OpenArgs { clean_shutdown, recovery_point: 40, high_watermark: 40, ..OpenArgs::new_log(NOW) }
 }
 
-fn path(dir: &Path, kind: FileKind, base_offset: i64) -> PathBuf {
+pub(super) fn path(dir: &Path, kind: FileKind, base_offset: i64) -> PathBuf {
     dir.join(kind.name(base_offset))
 }
 
-fn cut(path: &Path, len: usize) {
+pub(super) fn cut(path: &Path, len: usize) {
     fs::File::options().write(true).open(path).unwrap().set_len(len as u64).unwrap();
 }
 
-fn remove_segment(dir: &Path, base_offset: i64) {
+pub(super) fn remove_segment(dir: &Path, base_offset: i64) {
     for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
         fs::remove_file(path(dir, kind, base_offset)).unwrap();
     }
@@ -74,9 +74,9 @@ fn remove_without_a_trace(dir: &Path, base_offset: i64) {
 }
 
 #[track_caller]
-fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Log {
-    let (mut log, report) = open(dir, config, args);
-    assert_eq!((report.missing_from, report.doubtful_from, log.find_hole().unwrap()), (None, None, None));
+pub(super) fn assert_whole(dir: &Path, config: &LogConfig, args: OpenArgs) -> Log {
+    let (log, report) = open(dir, config, args);
+    assert_eq!((report.missing_from, report.doubtful_from, report.suspected_hole), (None, None, None));
     log
 }
 
@@ -110,7 +110,6 @@ fn a_loss_that_the_files_prove_is_found_and_can_be_settled() {
             let (mut log, _) = open(&dir, &config, stopped(is_clean));
             let left = read_all(&log, log.log_start_offset(), 1 << 20);
             assert_eq!(left.len() / size(), 30 + first as usize % 10, "all other records stay");
-            log.find_hole().unwrap();
             log.forget_missing().unwrap();
             log.close().unwrap();
             let log = assert_whole(&dir, &config, stopped(is_clean));
@@ -120,20 +119,15 @@ fn a_loss_that_the_files_prove_is_found_and_can_be_settled() {
 }
 
 #[test]
-fn a_segment_that_is_gone_without_a_trace_is_a_hole_unless_it_was_compacted() {
-    let found = |config: LogConfig, clean_offset| {
+fn a_segment_that_is_gone_without_a_trace_is_a_hole() {
+    // After a crash, the checkpoint may not show yet that the segment was synced.
+    for args in [stopped(true), stopped(false), OpenArgs { recovery_point: 0, ..stopped(false) }] {
         let temp = temp_dir();
         let dir = written(temp.path());
         remove_without_a_trace(&dir, 10);
-        let (mut log, report) = open(&dir, &config, stopped(true));
-        assert_eq!(report, RecoveryReport::default());
-        log.set_clean_offset(clean_offset);
-        log.find_hole().unwrap()
-    };
-    assert_eq!(found(config(), 0), Some(10..20));
-    assert_eq!(found(compacted(), 10), Some(10..20));
-    assert_eq!(found(compacted(), 20), None);
-    assert_eq!(found(config(), 30), None, "the topic was compacted earlier");
+        let (log, report) = open(&dir, &compacted(), args);
+        assert_eq!((report.suspected_hole, log.log_end_offset()), (Some(10..20), 40));
+    }
 }
 
 #[test]
@@ -143,7 +137,6 @@ fn records_that_are_fetched_again_close_the_hole() {
         let dir = written(temp.path());
         remove_segment(&dir, gone);
         let (mut log, _) = open(&dir, &config(), stopped(true));
-        log.find_hole().unwrap();
         log.truncate_to(gone).unwrap().remove().unwrap();
         again.for_each(|offset| follow(&mut log, offset, 2));
         log.forget_missing().unwrap();
@@ -192,10 +185,11 @@ fn a_cleaning_that_no_checkpoint_shows_is_no_loss() {
         let temp = temp_dir();
         let dir = written(temp.path());
         let bytes = fs::read(path(&dir, FileKind::Log, 0)).unwrap();
-        // The process died while it replaced the first two segments.
+        // Apache Kafka died while it replaced the first two segments.
         fs::write(dir.join(FileKind::Log.name(0) + ".swap"), &bytes[kept.start * size()..kept.end * size()])
             .unwrap();
         fs::rename(path(&dir, FileKind::Log, 10), dir.join(FileKind::Log.name(10) + ".deleted")).unwrap();
+        fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
         for is_clean in [false, true] {
             let log = assert_whole(&dir, &compacted(), stopped(is_clean));
             assert_eq!(read_all(&log, 0, 1 << 20).len() / size(), 20 + kept.len());
@@ -204,10 +198,9 @@ fn a_cleaning_that_no_checkpoint_shows_is_no_loss() {
 }
 
 fn hole(dir: &Path, config: &LogConfig, clean_offset: i64) -> Option<Range<i64>> {
-    let (mut log, report) = open(dir, config, stopped(true));
+    let (_, report) = open(dir, config, OpenArgs { clean_offset, ..stopped(true) });
     assert_eq!(report.missing_from, None, "nothing proves the loss");
-    log.set_clean_offset(clean_offset);
-    log.find_hole().unwrap()
+    report.suspected_hole
 }
 
 /// Cleans everything below the active segment, and joins no segments. Returns the bytes that were written.
@@ -267,7 +260,6 @@ fn a_segment_that_is_lost_from_the_cleaned_part_is_a_hole() {
             assert_eq!(hole(&dir, &compacted(), 40), Some(first_end..20), "{replaced:?}");
         }
         let (mut log, _) = open(&dir, &compacted(), stopped(true));
-        log.find_hole().unwrap();
         assert_eq!(log.cleanable(NOW).unwrap(), None, "a cleaning would hide the hole");
         log.forget_missing().unwrap();
         log.close().unwrap();
@@ -275,67 +267,66 @@ fn a_segment_that_is_lost_from_the_cleaned_part_is_a_hole() {
     }
 }
 
-/// Removes the last batch of the first segment as a cleaner that leaves gaps does. The new file gets the time `modified`.
-fn clean_with_a_gap(dir: &Path, modified: SystemTime) {
-    let segment = path(dir, FileKind::Log, 0);
-    let bytes = fs::read(&segment).unwrap();
-    // The clock of the file system is coarse.
-    while fs::metadata(&segment).unwrap().created().is_ok_and(|created| created <= modified) {
-        fs::remove_file(&segment).unwrap();
-        fs::write(&segment, []).unwrap();
+/// Removes the last batch of the first segment, as the cleaner of another program does.
+fn clean_with_a_gap(dir: &Path) {
+    cut(&path(dir, FileKind::Log, 0), 9 * size());
+    [FileKind::Index, FileKind::TimeIndex].iter().for_each(|kind| cut(&path(dir, *kind, 0), 0));
+}
+
+#[test]
+fn a_log_without_a_manifest_keeps_its_gaps_and_is_watched_from_then_on() {
+    let harms: [fn(&Path); 2] = [|file| fs::remove_file(file).unwrap(), |file| cut(file, 12)];
+    for harm in harms {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        clean_with_a_gap(&dir);
+        harm(&dir.join(MANIFEST_FILE));
+        let (log, report) = open(&dir, &compacted(), OpenArgs { recovery_point: 0, ..stopped(false) });
+        assert_eq!(
+            (report.suspected_hole, log.log_end_offset()),
+            (Some(9..10), 40),
+            "it may be a lost write"
+        );
+        assert_whole(&dir, &compacted(), stopped(true)).close().unwrap();
+        remove_without_a_trace(&dir, 20);
+        assert_eq!(hole(&dir, &compacted(), 30), Some(20..30));
     }
-    fs::write(&segment, &bytes[..9 * size()]).unwrap();
-    fs::File::open(&segment).unwrap().set_modified(modified).unwrap();
-    for kind in [FileKind::Index, FileKind::TimeIndex] {
-        fs::write(path(dir, kind, 0), []).unwrap();
+}
+
+#[test]
+fn a_stale_manifest_costs_no_record() {
+    let temp = temp_dir();
+    let (mut short, _) = open(&temp.path().join("t-1"), &config(), OpenArgs::new_log(NOW));
+    (0..11).for_each(|offset| follow(&mut short, offset, 0));
+    let dir = written(temp.path());
+    clean_with_a_gap(&dir);
+    for (is_clean, suspected) in [(true, None), (false, Some(9..10))] {
+        fs::copy(short.dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
+        // The second open has lost the cleaner's checkpoint too.
+        for (clean_offset, is_clean) in [(30, is_clean), (0, false)] {
+            let args = OpenArgs { clean_offset, recovery_point: 0, ..stopped(is_clean) };
+            let (log, report) = open(&dir, &compacted(), args);
+            assert_eq!((&report.suspected_hole, log.log_end_offset()), (&suspected, 40));
+        }
     }
 }
 
-fn modified(dir: &Path) -> SystemTime {
-    fs::metadata(path(dir, FileKind::Log, 0)).unwrap().modified().unwrap()
-}
-
 #[test]
-fn the_gap_of_an_interrupted_cleaning_is_no_hole() {
+fn the_marks_of_earlier_formats_are_understood() {
     let temp = temp_dir();
     let dir = written(temp.path());
-    assert_whole(&dir, &compacted(), stopped(true));
-    clean_with_a_gap(&dir, modified(&dir));
-    assert_eq!(hole(&dir, &compacted(), 0), None);
-    if fs::metadata(&dir).unwrap().created().is_ok() {
-        assert_eq!(hole(&dir, &config(), 0), None, "the topic is no longer compacted");
+    fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
+    for kind in [FileKind::Log, FileKind::Index, FileKind::TimeIndex] {
+        let filler = fs::File::create(path(&dir, kind, 10)).unwrap();
+        filler.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(10)).unwrap();
     }
-    remove_segment(&dir, 10);
-    assert_eq!(hole(&dir, &compacted(), 0), Some(9..20), "the snapshot shows that a segment began there");
-}
-
-#[test]
-fn the_times_of_a_copy_do_not_explain_a_gap() {
-    let temp = temp_dir();
-    let dir = written(temp.path());
-    clean_with_a_gap(&dir, modified(&dir) - Duration::from_secs(60));
-    assert_eq!(hole(&dir, &config(), 0), Some(9..10));
-}
-
-#[test]
-fn a_log_that_another_program_has_cleaned_is_watched_from_its_first_start() {
-    let temp = temp_dir();
-    let dir = written(temp.path());
-    clean_with_a_gap(&dir, modified(&dir));
-    // A stop has left this snapshot.
-    fs::copy(path(&dir, FileKind::Snapshot, 10), path(&dir, FileKind::Snapshot, 9)).unwrap();
-    assert_eq!(hole(&dir, &compacted(), 30), None);
-    remove_without_a_trace(&dir, 20);
-    assert_eq!(hole(&dir, &compacted(), 30), Some(20..30));
-}
-
-#[test]
-fn a_snapshot_after_a_segment_that_no_cleaning_has_changed_shows_a_hole() {
-    let temp = temp_dir();
-    let dir = written(temp.path());
-    remove_segment(&dir, 10);
-    let has_times = fs::metadata(&dir).unwrap().created().is_ok();
-    assert_eq!(hole(&dir, &compacted(), 30), has_times.then_some(10..20));
+    assert_eq!(read_all(&assert_whole(&dir, &config(), stopped(true)), 0, 1 << 20).len() / size(), 30);
+    fs::write(dir.join("00000000000000000033.missing"), []).unwrap();
+    for _ in 0..2 {
+        assert_eq!(open(&dir, &config(), stopped(true)).1.missing_from, Some(33));
+    }
+    open(&dir, &config(), stopped(true)).0.forget_missing().unwrap();
+    assert_whole(&dir, &config(), stopped(true));
 }
 
 fn epochs(log: &Log) -> Vec<(i32, i64)> {
@@ -403,13 +394,6 @@ fn txn_indexes(dir: &Path) -> Vec<PathBuf> {
     files.filter(|path| path.extension() == Some("txnindex".as_ref())).collect()
 }
 
-/// Gives all files one time in the past, so that a change shows without a wait.
-fn age(dir: &Path) {
-    for entry in fs::read_dir(dir).unwrap() {
-        fs::File::open(entry.unwrap().path()).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
-    }
-}
-
 #[test]
 fn a_missing_or_cut_index_of_aborted_transactions_is_rebuilt() {
     let harms: [fn(&Path); 4] = [
@@ -423,7 +407,6 @@ fn a_missing_or_cut_index_of_aborted_transactions_is_rebuilt() {
         let log = with_transactions(temp.path());
         let aborted = log.aborted_transactions(0, 40).unwrap();
         assert_eq!(aborted.len(), 6);
-        age(log.dir());
         let mut indexes = txn_indexes(log.dir());
         indexes.sort_by_key(|index| std::cmp::Reverse(fs::metadata(index).unwrap().len()));
         indexes.iter().take(count).for_each(|index| harm(index));
@@ -439,15 +422,25 @@ fn whole_indexes_of_aborted_transactions_are_not_built_again() {
         let temp = temp_dir();
         let dir = with_transactions(temp.path()).dir().to_owned();
         if has_kafkas_files {
-            let is_empty = |index: &PathBuf| fs::metadata(index).unwrap().len() == 0;
-            txn_indexes(&dir).into_iter().filter(is_empty).for_each(|index| fs::remove_file(index).unwrap());
-            assert_whole(&dir, &config(), stopped(true)).close().unwrap();
+            fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
         }
         // A second name keeps the old file, if the open replaces it.
         let indexes = txn_indexes(&dir);
         indexes.iter().for_each(|index| fs::hard_link(index, index.with_extension("link")).unwrap());
-        assert_eq!(indexes.len(), assert_whole(&dir, &config(), stopped(true)).segment_count());
+        assert_eq!(
+            assert_whole(&dir, &config(), stopped(true)).aborted_transactions(0, 40).unwrap().len(),
+            6
+        );
         let names = |index: &PathBuf| std::os::unix::fs::MetadataExt::nlink(&fs::metadata(index).unwrap());
         assert!(indexes.iter().all(|index| names(index) == 2));
     }
+}
+
+#[test]
+fn an_empty_transaction_index_is_rebuilt_without_a_manifest_too() {
+    let temp = temp_dir();
+    let dir = with_transactions(temp.path()).dir().to_owned();
+    fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
+    txn_indexes(&dir).iter().for_each(|index| cut(index, 0));
+    assert_eq!(assert_whole(&dir, &config(), stopped(true)).aborted_transactions(0, 40).unwrap().len(), 6);
 }

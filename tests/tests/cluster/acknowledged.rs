@@ -302,9 +302,7 @@ fn damage_is_remembered_until_the_others_are_heard() {
     zero(&cluster, 2, "t", &[10, 11, 20]);
     cluster.node_mut(2).start();
     let folder = cluster.node(2).data().join("t-0");
-    let names =
-        || fs::read_dir(&folder).expect("the folder of the replica").flatten().map(|file| file.file_name());
-    let is_marked = || names().any(|name| name.to_string_lossy().ends_with(".missing"));
+    let is_marked = || remembers_a_loss(&folder);
     wait_for("the damage is removed", is_marked);
     cluster.node_mut(2).kill();
     cluster.start_all();
@@ -422,7 +420,7 @@ fn a_lost_end_is_remembered_until_the_others_are_heard() {
     fs::write(data.join("t-0/00000000000000000000.log"), "").expect("the segment can be emptied");
     cluster.node_mut(2).start();
     cluster.node_mut(2).kill();
-    assert!(data.join("t-0/00000000000000000000.missing").exists());
+    assert!(remembers_a_loss(&data.join("t-0")));
     cluster.start_all();
     cluster.wait_partition(3, "t", 0, |view| view.isr == [2, 3, 4]);
     assert!(cluster.wait_identical(&[2, 3, 4], "t", 0) == good, "records are gone");
@@ -466,4 +464,9 @@ fn a_gap_does_not_make_the_last_leader_give_way_to_a_shorter_log() {
     cluster.start_all();
     cluster.wait_partition(2, "t", 0, |view| view.isr == [2, 3]);
     assert_eq!(cluster.produce("t", 0, "goes on"), 31);
+}
+
+/// Whether the manifest in the folder of a replica says that records are missing.
+fn remembers_a_loss(folder: &std::path::Path) -> bool {
+    std::fs::read_to_string(folder.join("minikafka-manifest")).is_ok_and(|text| text.contains("\nmissing "))
 }

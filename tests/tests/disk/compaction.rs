@@ -127,8 +127,6 @@ fn markers_and_tombstones_wait_for_an_absent_replica(mode: Mode) {
     write_until(&cluster, &[1, 2, 3], 6, &[4, 5]);
 }
 
-in_both_modes!(markers_and_tombstones_wait_for_an_absent_replica);
-
 #[test]
 fn a_replica_that_has_lost_a_tombstone_drops_the_value_too() {
     let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::KRAFT, &EAGER);
@@ -151,6 +149,38 @@ fn a_replica_that_has_lost_a_tombstone_drops_the_value_too() {
     cluster.node_mut(2).start();
     write_until(&cluster, &[2], 2, &[]);
 }
+
+fn a_replica_from_an_old_backup_drops_deleted_and_aborted_records(mode: Mode) {
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], mode, &EAGER);
+    cluster.create_assigned(1, "t", &[&[1, 2]]);
+    put(&cluster, "t", "deleted", Some("value"));
+    put_in_transaction(&cluster, 0, "aborted");
+    cluster.node_mut(2).stop();
+    let data = cluster.node(2).data().to_owned();
+    let backup = data.with_extension("backup");
+    let copied = std::process::Command::new("cp").arg("-R").args([&data, &backup]).status();
+    assert!(copied.expect("cp runs").success());
+    cluster.node_mut(2).start();
+    end_transaction(&cluster, 1, false);
+    assert_eq!(put(&cluster, "t", "deleted", None), 3);
+    write_until(&cluster, &[1], 4, &[]);
+    cluster.node_mut(2).stop();
+    std::fs::remove_dir_all(&data).expect("the data can be removed");
+    std::fs::rename(backup, data).expect("the backup can be restored");
+    let from = cluster.node(2).output().len();
+    cluster.node_mut(2).start();
+    write_until(&cluster, &[2], 4, &[]);
+    let said = cluster.node(2).output().text(from);
+    assert!(
+        said.contains("t-0: the leader has compacted records that this replica never received"),
+        "{said}"
+    );
+}
+
+in_both_modes!(
+    markers_and_tombstones_wait_for_an_absent_replica,
+    a_replica_from_an_old_backup_drops_deleted_and_aborted_records
+);
 
 #[test]
 fn a_crash_does_not_open_a_transaction_whose_marker_is_gone() {

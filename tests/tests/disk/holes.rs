@@ -158,3 +158,20 @@ fn the_only_copy_serves_the_rest_and_tells_of_its_loss_once() {
         node.stop();
     }
 }
+
+#[test]
+fn recovery_logs_its_progress_and_what_it_cuts() {
+    let mut node = Node::fresh(Target::Ours, &[ROLL, ("log.retention.ms", "-1")]);
+    let mut wire = Wire::connect(&node.bootstrap()).expect("the node listens");
+    assert_eq!(wire.create_topic("t", 1).expect("a response"), ErrorCode::NONE);
+    write(&mut wire, "t");
+    node.kill();
+    cut(&segment(&node.data().join("t-0"), 9), 1, 20);
+    let from = node.spawn();
+    node.wait_ready(from);
+    let said = node.output().text(from);
+    for line in ["Recovering 1 logs after an unclean shutdown", "ends at offset 10", "Recovered 1 of 1 logs"]
+    {
+        assert!(said.contains(line), "{line}:\n{said}");
+    }
+}

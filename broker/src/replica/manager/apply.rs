@@ -33,7 +33,6 @@ impl ReplicaManager {
         new.iter().for_each(|mine| self.displace(mine));
         self.rename_folders(turn);
         if !turn.is_over() {
-            self.open_damaged(&new);
             self.make_logs(&new, &mut settings, turn);
         }
         for mine in local.leads.iter().chain(&local.follows) {
@@ -189,7 +188,7 @@ impl ReplicaManager {
         let found = match self.claim(mine, &name) {
             Some(mut found) => {
                 found.log.set_config(settings.log.clone());
-                found.check(&name, &mine.state)?;
+                found.check(&mine.state)?;
                 if found.topic_id.is_none() {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }

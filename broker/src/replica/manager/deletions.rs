@@ -182,8 +182,6 @@ impl ReplicaManager {
         for (name, logs) in found {
             logs.iter().for_each(|log| self.mark_stray(&name, log.log_dir, log.log.dir()));
         }
-        let damaged: Vec<_> = self.damaged.lock().drain().flat_map(|(_, logs)| logs).collect();
-        damaged.iter().for_each(|log| self.mark_stray(&log.name, log.log_dir, &log.path));
         self.unavailable.lock().folders_have_gone();
     }
 

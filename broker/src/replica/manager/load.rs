@@ -1,22 +1,19 @@
 //! Opens the logs of a node at its start, several at a time.
 //!
-//! A damaged log is treated differently if other replicas have its records. The metadata shows
-//! this, but only after the broker has registered. Until then, a damaged log is not changed.
-//!
 //! A node with many logs may leave some of them for later ([`super::unopened`]).
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
+use std::time::Instant;
 
 use metadata::image::MetadataImage;
-use metadata::local::LocalPartition;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use storage::dirs::{Checkpoint, read_partition_metadata, remove_dir};
 use storage::names::PartitionDir;
-use storage::{Log, LogConfig, OnDamage, OpenArgs, OpenError, RecoveryReport, StorageError, TopicPartition};
+use storage::{Log, LogConfig, OpenArgs, OpenError, RecoveryReport, StorageError, TopicPartition};
 use uuid::Uuid;
 
 use crate::blocking::disk_wait::DiskWait;
@@ -41,8 +38,6 @@ type Logs = HashMap<TopicPartition, Vec<FoundLog>>;
 pub(crate) struct Loaded {
     /// A partition has several logs only if someone has moved folders by hand.
     pub(crate) logs: Logs,
-    /// Damaged logs. They are unchanged.
-    pub(crate) damaged: HashMap<TopicPartition, Vec<ClosedLog>>,
     /// Logs that nobody has looked at. Their node has stopped cleanly, and has one directory.
     pub(crate) unopened: BTreeMap<TopicPartition, ClosedLog>,
     /// Copies from interrupted moves between directories.
@@ -50,7 +45,7 @@ pub(crate) struct Loaded {
     /// The broker epoch at the last stop, if it was clean in every directory.
     clean_epoch: Option<i64>,
     /// Whether records are missing that had been on the disk.
-    has_lost: bool,
+    pub(super) has_lost: bool,
     /// Names a log with an intact batch that this version cannot read. The broker must not start then.
     pub(crate) unknown_format: Option<String>,
 }
@@ -84,10 +79,6 @@ impl Loaded {
             }
         }
         self.logs.extend(opened.logs);
-        opened
-            .damaged
-            .into_iter()
-            .for_each(|log| self.damaged.entry(log.name.clone()).or_default().push(log));
         self.has_lost |= opened.has_lost;
     }
 
@@ -104,14 +95,8 @@ impl Loaded {
 
     /// A partition with two logs of the same topic, and their folders.
     pub(crate) fn duplicate(&self) -> Option<(TopicPartition, [PathBuf; 2])> {
-        let names = self.logs.keys().chain(self.damaged.keys());
-        names.into_iter().find_map(|name| {
-            let open = self.logs.get(name).into_iter().flatten();
-            let closed = self.damaged.get(name).into_iter().flatten();
-            let folders: Vec<(Option<Uuid>, &Path)> = open
-                .map(|found| (found.topic_id, found.log.dir()))
-                .chain(closed.map(|closed| (None, closed.path.as_path())))
-                .collect();
+        self.logs.iter().find_map(|(name, logs)| {
+            let folders: Vec<_> = logs.iter().map(|found| (found.topic_id, found.log.dir())).collect();
             let is_same = |a: Option<Uuid>, b: Option<Uuid>| a.is_none() || b.is_none() || a == b;
             let pairs = folders
                 .iter()
@@ -130,7 +115,6 @@ pub(crate) struct ClosedLog {
     pub(crate) path: PathBuf,
     pub(crate) log_dir: usize,
     pub(crate) args: OpenArgs,
-    clean_offset: i64,
     /// See [`LastState::stopped_at`].
     stopped_at: Option<i64>,
 }
@@ -142,7 +126,7 @@ impl ClosedLog {
             Checkpoint::RecoveryPoint => self.stopped_at,
             Checkpoint::HighWatermark => Some(self.args.high_watermark),
             Checkpoint::LogStart => Some(self.args.log_start_offset).filter(|offset| *offset > 0),
-            Checkpoint::Cleaner => Some(self.clean_offset).filter(|offset| *offset > 0),
+            Checkpoint::Cleaner => Some(self.args.clean_offset).filter(|offset| *offset > 0),
         }
     }
 }
@@ -162,10 +146,25 @@ pub(super) fn may_wait(image: &MetadataImage, name: &TopicPartition, node_id: i3
 #[derive(Default)]
 struct Opened {
     logs: Logs,
-    damaged: Vec<ClosedLog>,
     failed: Vec<(usize, Box<dyn std::error::Error + Send>)>,
     /// Whether one of the logs lacks records that had been on the disk.
     has_lost: bool,
+    /// The number of logs that were checked after a crash.
+    recovered: usize,
+    /// The second of the recovery in which its progress was last logged.
+    logged_second: u64,
+}
+
+impl Opened {
+    /// Logs the progress at most once a second, and at the end.
+    fn count_recovered(&mut self, total: usize, began: Instant) {
+        self.recovered += 1;
+        let elapsed = began.elapsed();
+        if self.recovered == total || elapsed.as_secs() > self.logged_second {
+            self.logged_second = elapsed.as_secs();
+            tracing::info!("Recovered {} of {total} logs in {} ms", self.recovered, elapsed.as_millis());
+        }
+    }
 }
 
 /// Opens the replicas in the directories. A directory that fails goes offline. If the metadata comes before the registration
@@ -242,15 +241,13 @@ impl Folders {
         match kind {
             PartitionDir::Current(name) if &*name.topic == METADATA_TOPIC => {}
             PartitionDir::Current(name) => {
-                let args = OpenArgs { on_damage: OnDamage::Leave, ..last.open_args(&name, now_ms) };
-                let clean_offset = last.clean_offset(&name);
+                let args = last.open_args(&name, now_ms);
                 let stopped_at = last.stopped_at(&name);
-                self.replicas.push(ClosedLog { name, path, log_dir, args, clean_offset, stopped_at });
+                self.replicas.push(ClosedLog { name, path, log_dir, args, stopped_at });
             }
             PartitionDir::Future(name) if !self.copies.contains_key(&name) => {
                 let args = last.copy_args(&name, now_ms);
-                let copy =
-                    ClosedLog { name: name.clone(), path, log_dir, args, clean_offset: 0, stopped_at: None };
+                let copy = ClosedLog { name: name.clone(), path, log_dir, args, stopped_at: None };
                 self.copies.insert(name, copy);
             }
             PartitionDir::Deleted | PartitionDir::Future(_) => {
@@ -267,19 +264,24 @@ impl Folders {
 fn open_all(closed: &[ClosedLog], config: &Arc<LogConfig>) -> Opened {
     let opened = Mutex::new(Opened::default());
     let next = AtomicUsize::new(0);
+    let unclean = closed.iter().filter(|log| !log.args.clean_shutdown).count();
+    if unclean > 0 {
+        tracing::info!(
+            "Recovering {unclean} logs after an unclean shutdown: checking all records above their recovery points"
+        );
+    }
+    let began = Instant::now();
     let work = || {
         while let Some(log) = closed.get(next.fetch_add(1, Ordering::Relaxed)) {
             let result = open(log, config);
             let mut opened = opened.lock().unwrap_or_else(|e| e.into_inner());
+            if !log.args.clean_shutdown {
+                opened.count_recovered(unclean, began);
+            }
             match result {
                 Ok((found, has_lost)) => {
                     opened.has_lost |= has_lost;
                     opened.logs.entry(log.name.clone()).or_insert_with(|| Vec::with_capacity(1)).push(found);
-                }
-                Err(LoadError::Open(OpenError::Left { path, first_offset })) => {
-                    tell_damage(&log.name, &path, first_offset);
-                    opened.has_lost = true;
-                    opened.damaged.push(log.clone());
                 }
                 Err(error) => opened.failed.push((log.log_dir, Box::new(error))),
             }
@@ -305,11 +307,10 @@ pub(super) enum LoadError {
 
 /// Opens a log. Also returns whether records are missing that had been on the disk.
 fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool), LoadError> {
-    let ClosedLog { name, path, log_dir, args, clean_offset, stopped_at } = closed;
+    let ClosedLog { name, path, log_dir, args, stopped_at } = closed;
     let _wait = DiskWait::at(path);
     let topic_id = read_partition_metadata(path)?;
     let (mut log, report) = Log::open(path, config.clone(), *args)?;
-    log.set_clean_offset(*clean_offset);
     tell(name, log.log_end_offset(), &report);
     let high_watermark = log.high_watermark();
     let end = log.log_end_offset();
@@ -319,37 +320,23 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
     }
     let missing =
         report.missing_from.or(report.proved_loss.then_some(end)).or(stopped_at.filter(|at| *at < end));
-    let loss = match (missing, report.doubtful_from) {
+    let suspected = report.suspected_hole.iter().map(|hole| hole.start).chain(report.doubtful_from).min();
+    let loss = match (missing, suspected) {
         (Some(offset), doubtful) => Loss::From(doubtful.unwrap_or(offset).min(offset)),
         (None, Some(offset)) => Loss::Suspected(offset),
         (None, None) if args.clean_shutdown => Loss::None,
         (None, None) => Loss::Possible,
     };
-    let has_lost = report.proved_loss || !report.holes.is_empty();
+    let has_lost = report.proved_loss
+        || args.recovery_point > end
+        || !report.holes.is_empty()
+        || !report.quarantined.is_empty();
     Ok((FoundLog { topic_id, log_dir: *log_dir, log, high_watermark, loss }, has_lost))
 }
 
 impl FoundLog {
-    /// Makes the checks that need the metadata: for leader epochs that nobody has had, and for gaps that compaction does not
-    /// explain. The log must have the settings of its topic.
-    pub(super) fn check(
-        &mut self,
-        name: &TopicPartition,
-        state: &PartitionRegistration,
-    ) -> Result<(), StorageError> {
-        // After a crash, the high watermark may be too low to show that a shorter log lacks committed records.
-        let is_sure = self.loss == Loss::None && !self.log.config().cleanup_compact;
-        if let Some(hole) = self.log.find_hole()? {
-            let (first, last) = (hole.start, hole.end - 1);
-            tracing::error!(
-                "{name}: no segment has the offsets {first} to {last}, and compaction does not explain that"
-            );
-            self.suspect(first);
-            if is_sure {
-                self.loss = Loss::From(first);
-                self.log.remember_missing(first)?;
-            }
-        }
+    /// Looks for leader epochs that no leader has had.
+    pub(super) fn check(&mut self, state: &PartitionRegistration) -> Result<(), StorageError> {
         if let Some(offset) = self.log.check_epochs(state.leader_epoch)? {
             self.suspect(offset);
         }
@@ -365,19 +352,18 @@ impl FoundLog {
     }
 }
 
-fn tell_damage(name: &TopicPartition, path: &Path, first_offset: i64) {
-    tracing::error!("{name}: offset {first_offset} is damaged in {}", path.display());
-}
-
 fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     if report.proved_loss {
         tracing::error!("{name}: the log ends at offset {end}, but it was longer when the node stopped");
     }
+    if let Some(hole) = &report.suspected_hole {
+        let (first, last) = (hole.start, hole.end - 1);
+        tracing::error!(
+            "{name}: no segment has the offsets {first} to {last}, and compaction does not explain that"
+        );
+    }
     if let Some(offset) = report.doubtful_from {
         tracing::error!("{name}: the leader epoch of the batch at offset {offset} may be damaged");
-    }
-    if report.torn_bytes > 0 {
-        tracing::info!("{name}: removed {} bytes of an unfinished append", report.torn_bytes);
     }
     for damage in &report.quarantined {
         tracing::error!(
@@ -407,14 +393,6 @@ pub(super) fn may_begin_anew(state: &PartitionRegistration, node_id: i32) -> boo
     others_lead || is_elsewhere(state, node_id)
 }
 
-/// What to do with the damage in a replica of this node.
-pub(crate) fn on_damage(state: &PartitionRegistration, node_id: i32) -> OnDamage {
-    if planted::is(planted::Bug::TailAfterDamage) {
-        return OnDamage::TakeOut;
-    }
-    if is_elsewhere(state, node_id) { OnDamage::CutOff } else { OnDamage::TakeOut }
-}
-
 /// What a new, empty log of this node lacks, and whether that must be remembered over a crash.
 ///
 /// A partition that has changed since its creation may have had records here. A follower gets them again before it can be
@@ -430,36 +408,9 @@ pub(crate) fn loss_of_new_log(state: &PartitionRegistration, node_id: i32) -> (L
 impl ReplicaManager {
     /// Opens a log that the start has left closed, and adds it to those that it has found.
     pub(super) fn find_late(&self, closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(), LoadError> {
-        match open(closed, config) {
-            Ok((found, _)) => drop(self.found.lock().insert(closed.name.clone(), vec![found])),
-            Err(LoadError::Open(OpenError::Left { path, first_offset })) => {
-                tell_damage(&closed.name, &path, first_offset);
-                self.damaged.lock().insert(closed.name.clone(), vec![closed.clone()]);
-            }
-            Err(error) => return Err(error),
-        }
+        let (found, _) = open(closed, config)?;
+        self.found.lock().insert(closed.name.clone(), vec![found]);
         Ok(())
-    }
-
-    /// Opens the damaged logs of the partitions that the metadata assigns now. Other threads
-    /// that apply metadata wait for this lock. Otherwise they would treat these replicas as new.
-    pub(super) fn open_damaged(&self, claimed: &[&LocalPartition]) {
-        let mut damaged = self.damaged.lock();
-        if damaged.is_empty() {
-            return;
-        }
-        let mut closed = Vec::new();
-        for mine in claimed {
-            let name = TopicPartition::new(&mine.topic, mine.partition);
-            let on_damage = on_damage(&mine.state, self.node_id);
-            for log in damaged.remove(&name).into_iter().flatten() {
-                closed.push(ClosedLog { args: OpenArgs { on_damage, ..log.args }, ..log });
-            }
-        }
-        let opened = open_all(&closed, &self.settings.default_topic().log);
-        opened.failed.iter().for_each(|(log_dir, error)| self.dir_failed(*log_dir, error));
-        let mut found = self.found.lock();
-        opened.logs.into_iter().for_each(|(name, logs)| found.entry(name).or_default().extend(logs));
     }
 }
 

@@ -21,9 +21,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use storage::dirs::{Checkpoint, DirError, remove_dir, write_partition_metadata};
 use storage::names::marked_dir_name;
-use storage::{
-    AppendError, Log, LogConfig, OnDamage, OpenArgs, OpenError, ReadError, StorageError, TopicPartition,
-};
+use storage::{AppendError, Log, LogConfig, OpenArgs, OpenError, ReadError, StorageError, TopicPartition};
 use uuid::Uuid;
 
 use crate::clock;
@@ -73,6 +71,8 @@ struct FutureLog {
     log: Log,
     /// The number of truncations of the replica when the copy was last compared with it.
     compared_at: Option<u64>,
+    /// The number of its replacements at that time.
+    replacements: u32,
 }
 
 /// The progress of a move.
@@ -158,16 +158,17 @@ impl Move {
         self.closed_at.store(-1, Ordering::Release);
         let config = self.partition.settings().log.clone();
         let log = match Log::open(&closed.path, config.clone(), closed.args) {
-            Ok((log, _)) => log,
-            Err(error) => {
-                tracing::warn!("{} is copied again: {error}", closed.path.display());
+            Ok((log, report)) if report.missing_from.is_none() && report.suspected_hole.is_none() => log,
+            opened => {
+                let reason = opened.map_or_else(|error| error.to_string(), |_| "it is damaged".to_owned());
+                tracing::warn!("{} is copied again: {reason}", closed.path.display());
                 remove_dir(&closed.path)?;
                 begin_copy(&closed.path, &self.partition, config)?
             }
         };
         let mut copy = self.copy.lock();
         if copy.is_some() {
-            *copy = Some(Replacement::Open(Box::new(FutureLog { log, compared_at: None })));
+            *copy = Some(Replacement::Open(Box::new(FutureLog { log, compared_at: None, replacements: 0 })));
         } else {
             remove_dir(&closed.path)?;
         }
@@ -237,6 +238,13 @@ impl FutureLog {
     /// Removes records at both ends of the copy that the replica no longer has.
     fn fit(&mut self, partition: &Partition, state: &PartitionState) -> Result<(), MoveError> {
         let current = &state.log;
+        if std::mem::replace(&mut self.replacements, state.replacements) != state.replacements {
+            // Leader epochs do not show which records were fetched again.
+            self.log
+                .truncate_fully_and_start_at(current.log_start_offset())?
+                .remove()
+                .map_err(of(&self.log))?;
+        }
         if self.compared_at != Some(state.truncations) {
             while let Some(latest) = self.log.latest_epoch() {
                 let end = self.log.log_end_offset();
@@ -321,7 +329,11 @@ impl ReplicaManager {
         self.checkpoints.forget(to, &self.dirs[to].dir, &[&partition.name].into())?;
         let log = begin_copy(&path, partition, partition.settings().log.clone())?;
         drop(work);
-        self.start_move(partition, to, Replacement::Open(Box::new(FutureLog { log, compared_at: None })));
+        self.start_move(
+            partition,
+            to,
+            Replacement::Open(Box::new(FutureLog { log, compared_at: None, replacements: 0 })),
+        );
         Ok(())
     }
 
@@ -419,7 +431,7 @@ impl ReplicaManager {
         }
         let Some(_files) = partition.files.try_lock() else { return Ok(Progress::Copied(0)) };
         let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
-        if partition.is_deleted() || ending.is_given_up() {
+        if partition.is_deleted() || ending.is_given_up() || state.is_under_repair() {
             return Ok(Progress::Copied(0));
         }
         let to = ending.to;
@@ -491,7 +503,7 @@ impl ReplicaManager {
             high_watermark: partition.high_watermark(),
             clean_shutdown: true,
             durable_end: None,
-            on_damage: OnDamage::Leave,
+            clean_offset: 0,
             now_ms: clock::now_ms(),
         };
         let path = future.dir().to_path_buf();

@@ -3,7 +3,7 @@
 //! In KRaft mode this ends before clients come. In ZooKeeper mode it lasts until the controller names the replica, either
 //! with a role or to delete it. Until then, the logs keep their offsets in the checkpoints, and a clean stop closes them.
 
-use storage::dirs::{Checkpoint, LogDir};
+use storage::dirs::Checkpoint;
 use storage::{StorageError, TopicPartition};
 use uuid::Uuid;
 
@@ -23,9 +23,7 @@ impl ReplicaManager {
             return LogState::Unavailable;
         }
         let has_failed_dir = self.dirs.iter().any(DirState::is_offline);
-        // While damaged logs are being opened, their list is locked.
-        let is_damaged = || self.damaged.try_lock().is_none_or(|damaged| damaged.contains_key(name));
-        if has_failed_dir && !self.found.lock().contains_key(name) && !is_damaged() {
+        if has_failed_dir && !self.found.lock().contains_key(name) {
             return LogState::PerhapsOffline;
         }
         LogState::Usable
@@ -43,9 +41,8 @@ impl ReplicaManager {
             self.found.lock().insert(name.clone(), kept);
         }
         if topic_id.is_nil() {
-            let damaged = self.damaged.lock().remove(name).unwrap_or_default();
             let copy = self.copies.lock().remove(name);
-            damaged.into_iter().chain(copy).for_each(|log| delete(log.log_dir, log.path));
+            copy.into_iter().for_each(|log| delete(log.log_dir, log.path));
         }
     }
 
@@ -73,10 +70,5 @@ impl ReplicaManager {
         let mut found = self.found.lock();
         let mut here = found.values_mut().flatten().filter(|log| log.log_dir == at);
         here.try_for_each(|found| found.log.close())
-    }
-
-    /// Whether a directory has damaged logs that nobody has repaired. The next start must find the damage again.
-    pub(crate) fn has_unclaimed_damage(&self, dir: &LogDir) -> bool {
-        self.damaged.lock().values().flatten().any(|log| log.path.starts_with(dir.path()))
     }
 }

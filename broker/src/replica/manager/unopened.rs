@@ -193,7 +193,6 @@ impl ReplicaManager {
     ) -> Result<(), Failure> {
         let of_topic = settings.of(&mine.topic);
         self.find_late(closed, &of_topic.log)?;
-        self.open_damaged(&[mine]);
         let partition = self.new_replica(mine, of_topic)?;
         if mine.state.replicas.len() == 1 && awaited_epoch(&partition, &mine.state).is_none() {
             // No request may find the replica before it has its role.

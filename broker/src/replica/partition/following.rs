@@ -27,6 +27,8 @@ pub(crate) struct LeaderOffsets {
 pub(crate) enum Truncation {
     To(i64),
     FullyAndStartAt(i64),
+    /// Keeps the records until they are fetched again ([`super::repair`]).
+    ToReplace,
 }
 
 /// Appends records from another replica. The leader may have deleted the first records of a batch, so that an
@@ -81,6 +83,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
         let lag = leader.high_watermark.saturating_sub(state.log.log_end_offset());
         self.lag.store(lag.max(0), Ordering::Relaxed);
+        state.may_be_outdated &= lag > 0 || !state.isr.contains(&self.home.node_id);
         let committed = leader.high_watermark.min(state.log.log_end_offset());
         let committed = match planted::is(planted::Bug::HighWatermarkBeyondLog) {
             true => leader.high_watermark,
@@ -119,17 +122,21 @@ impl<L: ReplicaLog> Partition<L> {
         let doomed = match truncation {
             Truncation::To(offset) => state.log.truncate_to(offset)?,
             Truncation::FullyAndStartAt(offset) => state.log.truncate_fully_and_start_at(offset)?,
+            Truncation::ToReplace => self.begin_replacement(state)?,
         };
-        let (start, end) = (state.log.log_start_offset(), state.log.log_end_offset());
-        if end < checkpointed {
+        if state.log.log_end_offset() < checkpointed {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);
         }
-        let high_watermark = self.high_watermark().clamp(start, end);
-        self.high_watermark.store(high_watermark, Ordering::Release);
-        state.log.set_high_watermark(high_watermark);
-        self.log_end_offset.store(end, Ordering::Release);
-        self.waiters.wake_all();
+        state.await_lost_end();
+        self.publish_offsets(state, self.high_watermark());
         Ok(doomed)
+    }
+
+    /// Tells readers the offsets of a log that has changed other than by an append.
+    pub(super) fn publish_offsets(&self, state: &mut PartitionState<L>, high_watermark: i64) {
+        self.high_watermark.store(state.log.set_high_watermark(high_watermark), Ordering::Release);
+        self.log_end_offset.store(state.log.log_end_offset(), Ordering::Release);
+        self.waiters.wake_all();
     }
 }
 

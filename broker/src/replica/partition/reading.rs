@@ -32,7 +32,8 @@ impl<L: ReplicaLog> PartitionState<L> {
                 _ => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             });
         }
-        let serves = self.is_leader() || reader.is_served_by_followers && self.role.is_follower();
+        let serves = self.is_leader()
+            || reader.is_served_by_followers && self.role.is_follower() && !self.is_under_repair();
         if serves { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 

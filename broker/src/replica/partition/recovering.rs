@@ -9,11 +9,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use metadata::directory;
 use metadata::partition::{LeaderRecoveryState, PartitionRegistration};
 use storage::{Log, StorageError};
 
-use super::{IsrProposal, Partition, PartitionState, Reader, Role, Truncation};
+use super::{IsrProposal, Partition, PartitionState, Reader, Role};
 use crate::replica::log::{Loss, ReplicaLog};
 use crate::replica::recovery::{Course, LogEnd, Own, Peer, course};
 
@@ -86,10 +85,10 @@ impl<L: ReplicaLog> PartitionState<L> {
     ///
     /// This also holds if the leader epoch is new. A reassignment ends with the record that adds its last replica, and
     /// this record raises the epoch. The controller adds a follower only after a proposal of its leader. The only other
-    /// replica that it adds is one that it elects. Such a replica does not follow.
+    /// replica that it adds is one that it elects. Such a replica is alone in the set.
     pub(super) fn joins_isr(&self, registration: &PartitionRegistration, me: i32) -> bool {
         let joins = !self.isr.contains(&me) && registration.isr.contains(&me);
-        self.role.is_follower() && joins
+        self.role.is_follower() && joins && (registration.leader != me || registration.isr.len() > 1)
     }
 
     /// Notes the end of a follower's log, if this replica is in recovery.
@@ -199,46 +198,13 @@ impl<L: ReplicaLog> Partition<L> {
         };
         others.map(peer).collect()
     }
-
-    /// Repairs the log of a follower that has lost records. It removes
-    /// everything after the loss, and then gets all records from the leader.
-    pub(super) fn make_up_for_loss(
-        &self,
-        state: &mut PartitionState<L>,
-        has_caught_up: bool,
-    ) -> Result<(), StorageError> {
-        if let Loss::From(from) | Loss::Suspected(from) = state.loss {
-            state.may_lack_markers = self.settings().log.cleanup_compact;
-            let is_kept = planted::is(planted::Bug::TailAfterDamage);
-            if from < state.log.log_end_offset() && !is_kept {
-                tracing::warn!("{}: the records from offset {from} on are fetched again", self.name);
-                let doomed = self.truncate(state, Truncation::To(from))?;
-                doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
-            }
-            state.loss = Loss::Outstanding;
-        }
-        if has_caught_up {
-            state.log.forget_missing()?;
-            (state.loss, state.may_lack_markers) = (Loss::None, false);
-        }
-        Ok(())
-    }
-
-    /// Whether the controller may elect this replica, although the leader has records that this replica
-    /// lacks. This can happen if the leadership changed in a different way than this replica had requested.
-    pub(crate) fn is_trusted_too_much(&self, registration: &PartitionRegistration) -> bool {
-        let me = self.home.node_id;
-        registration.may_elect(me)
-            && registration.leader != me
-            && registration.directory(me) != Some(directory::LOST)
-            && self.enter().is_ok_and(|state| state.loss == Loss::Outstanding)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use protocol::batch::BatchBuilder;
 
+    use super::super::Truncation;
     use super::super::tests::{partition, settings_source};
     use super::*;
     use crate::metadata_cache::MetadataCache;
@@ -320,14 +286,14 @@ mod tests {
 
     /// The leader may be dead. Then this log is the best that there is.
     #[test]
-    fn a_compacted_log_keeps_what_it_has_not_lost_until_its_leader_answers() {
-        for lost_from in [5, 3] {
-            let dir = tempfile::tempdir().unwrap();
-            let partition = following_after_loss(dir.path(), lost_from);
-            let state = partition.lock();
-            assert_eq!((state.log.log_start_offset(), state.log.log_end_offset()), (0, lost_from));
-            assert!(state.may_lack_markers);
-        }
+    fn a_log_with_a_hole_keeps_its_records_until_they_are_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let partition = following_after_loss(dir.path(), 3);
+        assert_eq!(partition.lock().log.log_end_offset(), 5);
+        partition.truncate(&mut partition.lock(), Truncation::ToReplace).unwrap().remove().unwrap();
+        assert_eq!(partition.log_end_offset(), 0, "a compacted log is replaced as a whole");
+        partition.apply(&PartitionRegistration { leader: -1, ..registration(&[2, 1], &[2], 2) }).unwrap();
+        assert_eq!((partition.log_end_offset(), partition.lock().hole()), (5, Some(3)));
     }
 
     #[test]
@@ -335,6 +301,7 @@ mod tests {
         for (lost_from, waited_ms, leads) in [(3, 10_000, false), (3, 60_000, true), (0, 60_000, false)] {
             let dir = tempfile::tempdir().unwrap();
             let partition = following_after_loss(dir.path(), lost_from);
+            partition.truncate(&mut partition.lock(), Truncation::To(lost_from)).unwrap().remove().unwrap();
             partition.apply(&PartitionRegistration { leader: 1, ..registration(&[2, 1], &[1], 2) }).unwrap();
             match &mut partition.lock().role {
                 Role::Recovering(recovery) => recovery.began_ms -= waited_ms,

@@ -21,7 +21,7 @@ use super::session::{FollowerSession, Position};
 use crate::clock::millis;
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
-use crate::replica::partition::Partition;
+use crate::replica::partition::{Partition, Truncation};
 use crate::replica::waiters::{IdlePartitions, IdlePlace, WaitsFor};
 use crate::wire::TopicKey;
 
@@ -337,8 +337,16 @@ impl<L: ReplicaLog> Fetcher<L> {
             if !response::is_followed(&state, followed.leader_epoch) {
                 return Some(FetcherStep::Stop);
             }
-            let log_end = state.log.log_end_offset();
-            let truncation = response::into_range(log_end, earliest, latest)?;
+            let log_end = state.hole().unwrap_or(state.log.log_end_offset());
+            let truncation = match response::into_range(log_end, earliest, latest)? {
+                Truncation::FullyAndStartAt(_) if state.hole().is_some() => {
+                    if state.accept_hole_below(earliest) {
+                        return Some(FetcherStep::Fetch);
+                    }
+                    Truncation::ToReplace
+                }
+                truncation => truncation,
+            };
             tracing::warn!(
                 "{}: offset {log_end} is out of the leader's range {earliest} to {latest}: {truncation:?}",
                 partition.name
@@ -385,11 +393,15 @@ impl<L: ReplicaLog> Followed<L> {
         }
         self.sync = None;
         let is_throttled = state.settings.follower_throttled.has(index, me) && !state.isr.contains(&me);
+        if state.is_replacement_complete() {
+            response::finish_replacement(host, partition, state);
+            return Look::Paused(now_ms + STALL_PAUSE_MS);
+        }
         if is_throttled && host.is_over_quota() {
             return Look::Paused(now_ms + THROTTLE_PAUSE_MS);
         }
         // The leader reports deleted records as deleted only if no crash can bring them back.
-        let position = Position { log_start: partition.log_start_on_disk(&state), ..Position::of(&state) };
+        let position = Position::of(&state, partition.log_start_on_disk(&state));
         match is_throttled || position.log_start < state.log.log_start_offset() {
             true => Look::AtForNow(position),
             false => Look::At(position),

@@ -73,17 +73,20 @@ pub(super) fn take<L: ReplicaLog>(
         }
         // The replica goes on asking, because a leader that recovers must learn where its log ends.
         FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
-        // Only now: the leader has shown that it lives, and it does not take this replica for one in sync.
-        FollowerVerdict::Append if state.may_lack_markers && asked.offset < data.high_watermark => {
-            state.may_lack_markers = false;
-            tracing::warn!("{}: the whole compacted log is fetched again", partition.name);
-            let start = state.log.log_start_offset();
-            truncate(host, partition, &mut state, Truncation::To(start))
+        FollowerVerdict::Append if state.hole().is_some() => {
+            truncate(host, partition, &mut state, Truncation::ToReplace)
         }
-        FollowerVerdict::Append => {
-            state.may_lack_markers = false;
-            append(host, partition, state, data)
+        FollowerVerdict::Append
+            if state.has_missed_compaction(data.records.as_deref().unwrap_or_default()) =>
+        {
+            tracing::warn!(
+                "{}: the leader has compacted records that this replica never received, so the replica may still have deleted \
+                 keys or aborted records. This is expected after a restore from a backup or a long outage",
+                partition.name
+            );
+            truncate(host, partition, &mut state, Truncation::ToReplace)
         }
+        FollowerVerdict::Append => append(host, partition, state, data),
         FollowerVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
         FollowerVerdict::Refused(ErrorCode::FENCED_LEADER_EPOCH) => {
             tracing::info!("{}: the leader has a newer epoch than {}", partition.name, asked.leader_epoch);
@@ -119,13 +122,14 @@ fn judge<L: ReplicaLog>(state: &PartitionState<L>, asked: Position, data: &Parti
     if !is_followed(state, asked.leader_epoch) {
         return FollowerVerdict::NotFollowed;
     }
+    let log_end = state.hole().unwrap_or(state.log.log_end_offset());
     match ErrorCode(data.error_code) {
-        ErrorCode::NONE if state.log.log_end_offset() < asked.offset => FollowerVerdict::Overtaken,
-        ErrorCode::NONE if state.log.log_end_offset() > asked.offset => FollowerVerdict::OffsetsOnly,
+        ErrorCode::NONE if log_end < asked.offset => FollowerVerdict::Overtaken,
+        ErrorCode::NONE if log_end > asked.offset => FollowerVerdict::OffsetsOnly,
         ErrorCode::NONE if data.diverging_epoch.epoch >= 0 => {
             let (epoch, end_offset) = (data.diverging_epoch.epoch, data.diverging_epoch.end_offset);
             let own = state.log.end_offset_for_epoch(epoch);
-            FollowerVerdict::Truncate(where_logs_part(own, state.log.log_end_offset(), epoch, end_offset))
+            FollowerVerdict::Truncate(where_logs_part(own, log_end, epoch, end_offset))
         }
         ErrorCode::NONE => FollowerVerdict::Append,
         code => FollowerVerdict::Refused(code),
@@ -220,6 +224,22 @@ pub(super) fn truncate<L: ReplicaLog>(
                 FetcherStep::Pause
             }
         }
+    }
+}
+
+/// Removes the records that were set aside if the new ones are synced, and requests that sync otherwise.
+pub(super) fn finish_replacement<L: ReplicaLog>(
+    host: &impl Host<L>,
+    partition: &Arc<Partition<L>>,
+    mut state: Locked<'_, L>,
+) {
+    let log_end = state.log.log_end_offset();
+    let finished = (state.log.recovery_point() >= log_end).then(|| state.finish_replacement());
+    drop(state);
+    match finished {
+        None => host.flush_later(partition, log_end),
+        Some(Ok(doomed)) => host.remove_later(doomed, 0),
+        Some(Err(error)) => host.truncation_failed(partition, &error),
     }
 }
 

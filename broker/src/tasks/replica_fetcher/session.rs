@@ -26,13 +26,17 @@ pub(super) struct Position {
 }
 
 impl Position {
-    /// The current position of the replica.
-    pub(super) fn of<L: ReplicaLog>(state: &PartitionState<L>) -> Self {
+    /// The current position of a replica whose disk has this log start. A log with a hole counts only up to the hole.
+    pub(super) fn of<L: ReplicaLog>(state: &PartitionState<L>, log_start: i64) -> Self {
+        let (offset, last_epoch) = match state.hole() {
+            Some(hole) => (hole, state.log.epoch_for_offset(hole - 1)),
+            None => (state.log.log_end_offset(), state.log.latest_epoch()),
+        };
         Self {
             leader_epoch: state.leader_epoch,
-            offset: state.log.log_end_offset(),
-            last_epoch: state.log.latest_epoch().unwrap_or(-1),
-            log_start: state.log.log_start_offset(),
+            offset,
+            last_epoch: last_epoch.unwrap_or(-1),
+            log_start: log_start.min(offset),
         }
     }
 }

@@ -18,7 +18,7 @@ use storage::producer_state::ProducerStates;
 
 const TOPIC_ID_FILE: &str = "partition.metadata";
 
-/// A file. The times of indexes have a meaning.
+/// A file. Retention uses the time of a segment whose records have no timestamps.
 #[derive(Clone, Debug)]
 pub(super) struct SavedFile {
     pub(super) bytes: Bytes,

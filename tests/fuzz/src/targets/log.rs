@@ -15,7 +15,7 @@ use std::path::Path;
 
 use protocol::batch::{self, BatchBuilder, BatchHeader};
 use storage::compaction::CleanArgs;
-use storage::{AppendArgs, AppendOrigin, Log, LogConfig, OnDamage, OpenArgs, ReadError};
+use storage::{AppendArgs, AppendOrigin, Log, LogConfig, OpenArgs, ReadError};
 
 use super::batches::repair;
 use crate::scratch::with_folder;
@@ -39,7 +39,7 @@ pub(super) fn run(input: &[u8]) {
         high_watermark: source.long(),
         clean_shutdown: flags & 1 != 0,
         durable_end: (point < 0).then(|| point.saturating_neg()),
-        on_damage: [OnDamage::TakeOut, OnDamage::CutOff, OnDamage::Leave][usize::from(flags >> 6) % 3],
+        clean_offset: 0,
         now_ms: NOW_MS,
     };
     with_folder(|dir| {
@@ -128,7 +128,7 @@ fn reopen(dir: &Path, mut log: Log, config: LogConfig, checked: bool) {
         high_watermark: end,
         clean_shutdown: true,
         durable_end: None,
-        on_damage: OnDamage::TakeOut,
+        clean_offset: 0,
         now_ms: NOW_MS,
     };
     let (mut log, report) = Log::open(dir, config, args).expect("what was closed can be opened");

@@ -45,6 +45,9 @@ impl Batch {
     }
 }
 
+/// `missing_from` of a log that lacks only records after its end.
+const AFTER_THE_END: i64 = i64::MAX;
+
 #[derive(Debug)]
 pub(crate) struct DataLog {
     batches: Vec<Batch>,
@@ -73,6 +76,8 @@ pub(crate) struct DataLog {
     missing_from: Option<i64>,
     /// What was found to be missing when the log was opened.
     loss: Loss,
+    /// The old log, while its records are fetched again.
+    replaced: Option<Box<DataLog>>,
 }
 
 impl Default for DataLog {
@@ -94,6 +99,7 @@ impl Default for DataLog {
             damaged: Vec::new(),
             missing_from: None,
             loss: Loss::None,
+            replaced: None,
         }
     }
 }
@@ -151,6 +157,7 @@ impl DataLog {
         self.epochs.truncate_from_end(self.end);
         self.gap = self.gap.filter(|gap| *gap < self.end);
         self.change(self.end);
+        self.forget_hole_at_end();
         self.restore_producers();
     }
 
@@ -161,6 +168,7 @@ impl DataLog {
         self.flushed = self.flushed.min(offset);
         self.epochs.clear();
         self.gap = None;
+        self.missing_from = self.missing_from.and(Some(AFTER_THE_END));
         self.snapshot = None;
         self.producers.clear(offset);
     }
@@ -279,6 +287,15 @@ impl ReplicaLog for DataLog {
         self.epochs.latest().map(|entry| entry.epoch)
     }
 
+    fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
+        self.epochs.epoch_for_offset(offset)
+    }
+
+    /// As in a real log with one segment, damage counts up to the log end.
+    fn lacks_only_below(&self, _: i64) -> bool {
+        false
+    }
+
     fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         self.epochs.end_offset_for(epoch, self.end)
     }
@@ -340,7 +357,6 @@ impl ReplicaLog for DataLog {
     }
 
     fn flush(&mut self, up_to: i64) -> Result<(), StorageError> {
-        self.write()?;
         self.flushed = self.flushed.max(up_to.min(self.end));
         Ok(())
     }
@@ -363,6 +379,24 @@ impl ReplicaLog for DataLog {
         self.write()?;
         self.restart_at(offset.max(0));
         Ok(DoomedFiles::default())
+    }
+
+    fn begin_replacement(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+        self.replaced = Some(Box::new(self.copy()));
+        self.truncate_fully_and_start_at(offset.min(self.start))
+    }
+
+    fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError> {
+        self.flush(self.end)?;
+        self.replaced = None;
+        Ok(DoomedFiles::default())
+    }
+
+    fn cancel_replacement(&mut self) -> Result<(), StorageError> {
+        self.write()?;
+        let old = self.replaced.take().unwrap();
+        self.restore(*old);
+        Ok(())
     }
 
     fn advance_log_start(&mut self, offset: i64) -> bool {

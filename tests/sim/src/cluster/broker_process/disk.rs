@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use broker::simulation::{self, Key, Replica, ReplicaState};
 use metadata::partition::PartitionRegistration;
 use raft::rng::Rng;
-use storage::{OnDamage, OpenArgs};
+use storage::OpenArgs;
 
 use crate::cluster::data_log::{DataLog, Harm};
 
@@ -23,14 +23,14 @@ impl Checkpoint {
         Checkpoint { high_watermark, recovery_point, log_start }
     }
 
-    fn args(&self, clean_shutdown: bool, on_damage: OnDamage) -> OpenArgs {
+    fn args(&self, clean_shutdown: bool) -> OpenArgs {
         OpenArgs {
             log_start_offset: self.log_start,
             recovery_point: self.recovery_point,
             high_watermark: self.high_watermark,
             clean_shutdown,
             durable_end: None,
-            on_damage,
+            clean_offset: 0,
             now_ms: 0,
         }
     }
@@ -65,16 +65,15 @@ impl BrokerDisk {
         replica.checkpointed();
     }
 
-    /// Opens the logs, except those with damage. Returns the broker epoch for the next registration.
+    /// Opens the logs. Returns the broker epoch for the next registration.
     pub(in crate::cluster) fn open(&mut self) -> i64 {
         let clean_epoch = self.clean_epoch;
         let is_clean = clean_epoch.is_some();
         let missing = self.checkpoints.iter().filter(|(key, _)| !self.logs.contains_key(key));
-        let mut has_lost =
-            missing.map(|(_, known)| known.args(is_clean, OnDamage::Leave)).any(|a| a.proves_loss(0));
+        let mut has_lost = missing.map(|(_, known)| known.args(is_clean)).any(|a| a.proves_loss(0));
         for (key, log) in &mut self.logs {
             let known = self.checkpoints.get(key).copied();
-            has_lost |= log.open(known.unwrap_or_default().args(is_clean, OnDamage::Leave));
+            has_lost |= log.open(known.unwrap_or_default().args(is_clean));
             if let Some(known) = known.filter(|_| is_clean) {
                 log.was_stopped_at(known.recovery_point);
             }
@@ -85,12 +84,7 @@ impl BrokerDisk {
     /// The log of a replica. The metadata says that broker `id` has this replica.
     pub(in crate::cluster) fn claim(&mut self, key: &Key, state: &PartitionRegistration, id: i32) -> DataLog {
         let new = || DataLog::begun_anew(simulation::loss_of_new_log(state, id));
-        let mut log = self.logs.remove(key).unwrap_or_else(new);
-        if log.is_damaged() {
-            let known = self.checkpoints.get(key).copied().unwrap_or_default();
-            log.open(known.args(false, simulation::on_damage(state, id)));
-        }
-        log
+        self.logs.remove(key).unwrap_or_else(new)
     }
 
     /// Applies the damage. Returns false if there is no log that it can damage.

@@ -2,10 +2,10 @@
 
 use broker::simulation::Loss;
 use raft::rng::Rng;
+use storage::OpenArgs;
 use storage::producer_state::ProducerStates;
-use storage::{OnDamage, OpenArgs};
 
-use super::{DataLog, EXPIRATION_MS};
+use super::{AFTER_THE_END, DataLog, EXPIRATION_MS};
 
 /// Damage to a log on the disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub(in crate::cluster) enum Harm {
 impl DataLog {
     /// An empty log with this loss. The next process knows of the loss only if it is remembered.
     pub(in crate::cluster) fn begun_anew((loss, is_remembered): (Loss, bool)) -> DataLog {
-        DataLog { loss, missing_from: is_remembered.then_some(0), ..DataLog::default() }
+        DataLog { loss, missing_from: is_remembered.then_some(AFTER_THE_END), ..DataLog::default() }
     }
 
     /// Notes that all records are on the disk.
@@ -44,6 +44,7 @@ impl DataLog {
             producers: ProducerStates::new(0, EXPIRATION_MS),
             snapshot: self.snapshot.clone(),
             damaged: self.damaged.clone(),
+            replaced: None,
             ..*self
         };
         copy.restore_producers();
@@ -95,24 +96,25 @@ impl DataLog {
     /// Opens the log like the start of a broker does ([`storage::Log::open`]). Returns whether records were lost.
     pub(in crate::cluster) fn open(&mut self, args: OpenArgs) -> bool {
         self.fuse = None;
+        if let Some(old) = self.replaced.take().filter(|old| self.end.min(args.recovery_point) < old.end) {
+            self.restore(*old);
+        }
         if self.epochs_at_open.as_ref() != Some(&self.epochs) {
             self.epochs_before_open = self.epochs.clone();
         }
         self.epochs = self.epochs_before_open.clone();
         self.loss = if args.clean_shutdown { Loss::None } else { Loss::Possible };
-        if self.is_damaged() && !args.clean_shutdown {
-            match args.on_damage {
-                OnDamage::Leave => return true,
-                OnDamage::CutOff => self.cut(self.damaged[0]),
-                OnDamage::TakeOut => self.take_out_damage(),
-            }
+        let is_damaged = self.is_damaged() && !args.clean_shutdown;
+        if is_damaged {
+            self.take_out_damage();
             self.missing_from = self.missing_from.into_iter().chain(self.damaged.drain(..)).min();
         }
-        self.loss = self.missing_from.map_or(self.loss, Loss::From);
+        self.loss = self.missing_from.map_or(self.loss, |from| Loss::From(from.min(self.end)));
+        self.forget_hole_at_end();
         let has_lost = args.proves_loss(self.end);
         if has_lost && !matches!(self.loss, Loss::From(_)) {
             self.loss = Loss::From(self.end);
-            self.missing_from = Some(self.end);
+            self.missing_from = Some(AFTER_THE_END);
         }
         if self.end < args.log_start_offset {
             self.restart_at(args.log_start_offset);
@@ -123,13 +125,26 @@ impl DataLog {
         self.epochs.truncate_from_start(self.start);
         self.epochs_at_open = Some(self.epochs.clone());
         self.restore_producers();
-        has_lost
+        has_lost || is_damaged
     }
 
     /// The recovery point of a clean stop is the end of the log, or the first record that was missing.
     pub(in crate::cluster) fn was_stopped_at(&mut self, recovery_point: i64) {
         if recovery_point < self.end && self.loss == Loss::None {
             self.loss = Loss::From(recovery_point);
+        }
+    }
+
+    /// Goes back to the log from before a replacement.
+    pub(super) fn restore(&mut self, old: DataLog) {
+        let start = self.start.clamp(old.start, old.end);
+        *self = DataLog { start, fuse: self.fuse, changed_from: Some(0), ..old };
+        self.gap = self.gap.filter(|gap| *gap >= start);
+    }
+
+    pub(super) fn forget_hole_at_end(&mut self) {
+        if self.replaced.is_none() && self.missing_from.is_some_and(|from| from >= self.end) {
+            self.missing_from = Some(AFTER_THE_END);
         }
     }
 

@@ -1,0 +1,153 @@
+//! A follower whose log has a hole, or may lack a tombstone or a transaction marker, fetches its records again.
+//!
+//! Invariants:
+//! - The log does not change before the leader has responded. Until then the follower reports the start of the hole as its
+//!   log end, so that nobody takes its log for complete.
+//! - The old records are deleted only when the new ones are synced. They come back if the leader changes before that.
+//!
+//! A compacted log is always replaced as a whole: what the leader has removed may delete or abort any earlier record. For the
+//! same reason, it is replaced if the leader has compacted records that this replica did not have at its start. A replica
+//! cannot tell whether it was only away, or was restored from a backup.
+
+use metadata::directory;
+use metadata::partition::PartitionRegistration;
+use storage::{DoomedFiles, StorageError};
+
+use super::{Partition, PartitionState, Truncation};
+use crate::replica::log::{Loss, ReplicaLog};
+
+/// The state of a replica before its old records were set aside.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Replaced {
+    loss: Loss,
+    high_watermark: i64,
+    /// The log end that the leader has heard.
+    fetch_offset: i64,
+    log_end: i64,
+}
+
+impl<L: ReplicaLog> PartitionState<L> {
+    /// The first offset that is missing or doubtful, if the log has records after it.
+    pub(crate) fn hole(&self) -> Option<i64> {
+        let (Loss::From(from) | Loss::Suspected(from)) = self.loss else { return None };
+        Some(from)
+            .filter(|from| *from < self.log.log_end_offset() && !planted::is(planted::Bug::TailAfterDamage))
+    }
+
+    /// Whether records of the log will be replaced, or are being replaced.
+    pub(crate) fn is_under_repair(&self) -> bool {
+        self.hole().is_some() || self.replaced.is_some()
+    }
+
+    /// Whether the new records reach as far as the old ones, which are still kept.
+    pub(crate) fn is_replacement_complete(&self) -> bool {
+        self.replaced.as_ref().is_some_and(|old| self.log.log_end_offset() >= old.log_end)
+    }
+
+    /// Whether the leader may have removed a tombstone or a marker from these `records` that this log needs.
+    pub(crate) fn has_missed_compaction(&self, records: &[u8]) -> bool {
+        self.may_be_outdated
+            && self.settings.log.cleanup_compact
+            && self.log.log_start_offset() < self.log.log_end_offset()
+            && !has_every_offset(records, self.log.log_end_offset())
+    }
+
+    /// The leader's log starts at `offset`, so a hole below it needs no repair. Returns whether that is all that was wrong.
+    pub(crate) fn accept_hole_below(&mut self, offset: i64) -> bool {
+        let is_accepted = self.log.lacks_only_below(offset);
+        if is_accepted {
+            self.loss = Loss::Outstanding;
+        }
+        is_accepted
+    }
+
+    /// A follower gets what is missing after its log end like any other records.
+    pub(super) fn await_lost_end(&mut self) {
+        if matches!(self.loss, Loss::From(_) | Loss::Suspected(_)) && self.hole().is_none() {
+            self.loss = Loss::Outstanding;
+        }
+    }
+
+    /// Syncs the new records, and returns the old ones for removal.
+    pub(crate) fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError> {
+        let doomed = self.log.finish_replacement()?;
+        self.replaced = None;
+        Ok(doomed)
+    }
+}
+
+/// Whether the batches have a record at each offset from `next_offset` on.
+fn has_every_offset(records: &[u8], mut next_offset: i64) -> bool {
+    let mut headers = protocol::batch::batches(records).flatten().flat_map(|batch| batch.exact_header());
+    headers.all(|header| {
+        next_offset = next_offset.saturating_add(header.records_count.into());
+        next_offset >= header.next_offset()
+    })
+}
+
+impl<L: ReplicaLog> Partition<L> {
+    /// Sets aside the records that must be fetched again. The leader has just responded.
+    pub(super) fn begin_replacement(
+        &self,
+        state: &mut PartitionState<L>,
+    ) -> Result<DoomedFiles, StorageError> {
+        let log_end = state.log.log_end_offset();
+        let fetch_offset = state.hole().unwrap_or(log_end);
+        let is_whole = state.settings.log.cleanup_compact;
+        let from = if is_whole { fetch_offset.min(state.log.log_start_offset()) } else { fetch_offset };
+        tracing::warn!("{}: the records from offset {from} on are fetched again", self.name);
+        let old = Replaced { loss: state.loss, high_watermark: self.high_watermark(), fetch_offset, log_end };
+        let doomed = state.log.begin_replacement(from)?;
+        state.replaced = Some(Box::new(old));
+        state.replacements += 1;
+        state.loss = Loss::Outstanding;
+        state.may_be_outdated = false;
+        Ok(doomed)
+    }
+
+    /// Ends a replacement, because the leader has changed or has taken this replica into the ISR (`is_in_sync`).
+    pub(super) fn end_replacement(
+        &self,
+        state: &mut PartitionState<L>,
+        is_in_sync: bool,
+    ) -> Result<(), StorageError> {
+        let Some(old) = state.replaced.as_deref().copied() else { return Ok(()) };
+        if state.log.log_end_offset() >= if is_in_sync { old.fetch_offset } else { old.log_end } {
+            return state
+                .finish_replacement()?
+                .remove()
+                .map_err(StorageError::of("remove files of", state.log.dir()));
+        }
+        state.log.cancel_replacement()?;
+        state.replaced = None;
+        state.truncations += 1;
+        state.loss = old.loss;
+        state.may_be_outdated = true;
+        self.publish_offsets(state, old.high_watermark);
+        Ok(())
+    }
+
+    /// The leader has taken this replica into the ISR, with the log end that it has reported. So nothing is missing.
+    pub(super) fn settle_loss(&self, state: &mut PartitionState<L>) -> Result<(), StorageError> {
+        if let Some(hole) = state.hole() {
+            let doomed = self.truncate(state, Truncation::To(hole))?;
+            doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
+        }
+        state.log.forget_missing()?;
+        state.loss = Loss::None;
+        Ok(())
+    }
+
+    /// Whether the controller may elect this replica, although the leader has records that this replica
+    /// lacks. This can happen if the leadership changed in a different way than this replica had requested.
+    pub(crate) fn is_trusted_too_much(&self, registration: &PartitionRegistration) -> bool {
+        let me = self.home.node_id;
+        let lacks_records = |state: &PartitionState<L>| {
+            state.loss == Loss::Outstanding || state.role.is_follower() && state.hole().is_some()
+        };
+        registration.may_elect(me)
+            && registration.leader != me
+            && registration.directory(me) != Some(directory::LOST)
+            && self.enter().is_ok_and(|state| lacks_records(&state))
+    }
+}

@@ -1,0 +1,242 @@
+//! The file `minikafka-manifest`: what recovery needs to know about a log, and Kafka's own files do not say.
+//!
+//! ```text
+//! 0                  version
+//! synced 900         the segments below this offset were synced
+//! gap 410 420        offsets between two segments that are absent on purpose, usually after compaction
+//! txnindex 420 68    a segment with aborted transactions, and the size of its .txnindex
+//! missing 650 700    records in this range were lost, and the replica has not caught up since
+//! crc 3735928559     CRC32C of everything above
+//! ```
+//!
+//! A log gets the file when it first has something to record. Apache Kafka ignores it. Without the file, or with a damaged one,
+//! recovery accepts the synced gaps and transaction indexes that it finds, as Kafka does. A stale file makes it rebuild an
+//! index or fetch records again without need.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+
+use super::Log;
+use super::epochs::Kind;
+use crate::durable;
+use crate::error::StorageError;
+use crate::names::{FileKind, MANIFEST_FILE};
+use crate::segment::Segment;
+
+const VERSION: &str = "0";
+/// No `.txnindex` has this size, so the next open rebuilds the index.
+pub(super) const MUST_REBUILD: i64 = i64::MAX;
+
+/// The lines of the file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Entries {
+    pub(super) synced_to: i64,
+    /// The start of each gap, by its end: the base offset of the segment after it.
+    gaps: BTreeMap<i64, i64>,
+    /// Sizes by base offset.
+    pub(super) txn_indexes: BTreeMap<i64, i64>,
+    /// See [`super::missing`].
+    pub(super) missing: Option<Range<i64>>,
+}
+
+impl Entries {
+    pub(super) fn synced_to(offset: i64) -> Self {
+        Self { synced_to: offset, ..Self::default() }
+    }
+
+    /// Reads the file. `None` if it is absent, damaged, or of another version.
+    pub(super) fn read(dir: &Path) -> Result<Option<Self>, StorageError> {
+        let path = dir.join(MANIFEST_FILE);
+        let bytes = match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => read.map_err(StorageError::of("read", &path))?,
+        };
+        let entries = str::from_utf8(&bytes).ok().and_then(Self::parse);
+        if entries.is_none() {
+            tracing::warn!("{} cannot be read, and is rebuilt from the log", path.display());
+        }
+        Ok(entries)
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        let (body, crc) = text.rsplit_once("crc ")?;
+        let mut lines = body.lines();
+        if crc.trim_end().parse() != Ok(crc32c::crc32c(body.as_bytes())) || lines.next()? != VERSION {
+            return None;
+        }
+        let mut entries = Self::default();
+        for line in lines {
+            let (name, numbers) = line.split_once(' ')?;
+            let numbers: Vec<i64> =
+                numbers.split(' ').map(|word| word.parse().ok()).collect::<Option<_>>()?;
+            match (name, &numbers[..]) {
+                ("synced", &[offset]) => entries.synced_to = offset,
+                ("gap", &[start, end]) => _ = entries.gaps.insert(end, start),
+                ("txnindex", &[base_offset, size]) => _ = entries.txn_indexes.insert(base_offset, size),
+                ("missing", &[start, end]) => entries.missing = Some(start..end),
+                _ => return None,
+            }
+        }
+        Some(entries)
+    }
+
+    fn encode(&self) -> String {
+        let mut body = format!("{VERSION}\nsynced {}\n", self.synced_to);
+        body.extend(self.gaps.iter().map(|(end, start)| format!("gap {start} {end}\n")));
+        body.extend(self.txn_indexes.iter().map(|(base, size)| format!("txnindex {base} {size}\n")));
+        body.extend(self.missing.iter().map(|range| format!("missing {} {}\n", range.start, range.end)));
+        format!("{body}crc {}\n", crc32c::crc32c(body.as_bytes()))
+    }
+
+    /// Whether these offsets are absent on purpose.
+    pub(super) fn has_gap(&self, gap: &Range<i64>) -> bool {
+        self.gaps.range(gap.end..).any(|(_, start)| *start <= gap.start)
+    }
+
+    /// Records a gap, together with one that ends where it begins.
+    pub(super) fn add_gap(&mut self, gap: &Range<i64>) {
+        if !gap.is_empty() {
+            let start = self.gaps.get(&gap.start).copied().unwrap_or(gap.start);
+            self.gaps.entry(gap.end).and_modify(|known| *known = start.min(*known)).or_insert(start);
+        }
+    }
+
+    /// Forgets the segments after the one at `active_base`. Other records may come to their offsets.
+    pub(super) fn forget_after(&mut self, active_base: i64) {
+        self.synced_to = self.synced_to.min(active_base);
+        self.gaps.retain(|end, _| *end <= active_base);
+        self.txn_indexes.retain(|base, _| *base <= active_base);
+    }
+}
+
+/// The manifest of an open log. Flushes and the cleaner write it without the lock of the log.
+#[derive(Debug)]
+pub(super) struct Manifest {
+    path: PathBuf,
+    entries: Mutex<Entries>,
+    /// Whether the file has `entries`.
+    is_written: AtomicBool,
+}
+
+impl Manifest {
+    pub(super) fn new(dir: &Path, entries: Entries, is_written: bool) -> Arc<Self> {
+        let path = dir.join(MANIFEST_FILE);
+        Arc::new(Self { path, entries: Mutex::new(entries), is_written: AtomicBool::new(is_written) })
+    }
+
+    pub(super) fn is_written(&self) -> bool {
+        self.is_written.load(Ordering::Acquire)
+    }
+
+    pub(super) fn get<T>(&self, read: impl FnOnce(&Entries) -> T) -> T {
+        read(&self.entries.lock())
+    }
+
+    /// Changes the entries, and syncs the file. After an error they are unchanged.
+    pub(super) fn update(&self, change: impl FnOnce(&mut Entries)) -> Result<(), StorageError> {
+        let mut entries = self.entries.lock();
+        let mut changed = entries.clone();
+        change(&mut changed);
+        if changed != *entries || !self.is_written() {
+            durable::replace(&self.path, changed.encode().as_bytes())?;
+            *entries = changed;
+            self.is_written.store(true, Ordering::Release);
+        }
+        Ok(())
+    }
+
+    /// Like [`Manifest::update`], but creates no file. A later update does that.
+    pub(super) fn update_if_written(&self, change: impl FnOnce(&mut Entries)) -> Result<(), StorageError> {
+        if self.is_written() {
+            return self.update(change);
+        }
+        change(&mut self.entries.lock());
+        Ok(())
+    }
+}
+
+/// The segments of a log below an offset, to be recorded in its manifest.
+#[derive(Debug)]
+pub(super) struct Listing {
+    manifest: Arc<Manifest>,
+    end: i64,
+    base_offsets: Vec<i64>,
+    txn_indexes: Vec<i64>,
+}
+
+impl Listing {
+    /// Writes the manifest. The segments below `synced_to` are synced.
+    pub(super) fn write(&self, synced_to: i64) -> Result<(), StorageError> {
+        let size = |base_offset: i64| {
+            let index = fs::metadata(self.manifest.path.with_file_name(FileKind::TxnIndex.name(base_offset)));
+            index.map_or(MUST_REBUILD, |index| index.len().cast_signed())
+        };
+        self.manifest.update(|entries| {
+            entries.synced_to = entries.synced_to.max(synced_to);
+            entries.gaps.retain(|end, _| *end > self.end || self.base_offsets.binary_search(end).is_ok());
+            entries.txn_indexes.retain(|base_offset, _| *base_offset >= self.end);
+            entries.txn_indexes.extend(self.txn_indexes.iter().map(|base| (*base, size(*base))));
+        })
+    }
+}
+
+impl Log {
+    /// Most logs of a node with many partitions never need a manifest, so it is created here.
+    pub(super) fn manifest(&mut self) -> Arc<Manifest> {
+        self.manifest.get_or_insert_with(|| Manifest::new(&self.dir, Entries::default(), false)).clone()
+    }
+
+    /// Lists the segments below `end`. `None` for a metadata log, which has neither gaps nor transactions, and during a
+    /// replacement, when the manifest must still describe the old segments.
+    pub(super) fn listing(&mut self, end: i64) -> Option<Listing> {
+        (self.kind == Kind::Replica && !self.is_replacing).then(|| Listing {
+            manifest: self.manifest(),
+            end,
+            base_offsets: self.segments.iter().map(Segment::base_offset).collect(),
+            txn_indexes: self.producers.txn_indexes.at_most(end - 1).to_vec(),
+        })
+    }
+
+    /// Prepares for a new segment after `gap`, which is usually empty. Only a manifest lets recovery tell a lost write from
+    /// a gap that Kafka's cleaner has left, so the first roll waits for the file.
+    pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
+        if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
+            return Ok(());
+        }
+        self.manifest().update(|entries| entries.add_gap(gap))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_read_as_it_was_written_or_not_at_all() {
+        let mut entries = Entries { synced_to: 900, missing: Some(650..700), ..Entries::default() };
+        entries.add_gap(&(410..420));
+        entries.txn_indexes.insert(420, 68);
+        let text = entries.encode();
+        assert!(text.starts_with("0\nsynced 900\ngap 410 420\ntxnindex 420 68\nmissing 650 700\ncrc "));
+        assert_eq!(Entries::parse(&text), Some(entries));
+        for at in 0..text.len() - 1 {
+            assert_eq!(Entries::parse(&text[..at]), None, "cut at {at}");
+            assert_eq!(Entries::parse(&format!("{}x{}", &text[..at], &text[at..])), None, "changed at {at}");
+        }
+    }
+
+    #[test]
+    fn a_gap_is_expected_only_within_a_recorded_one() {
+        let mut entries = Entries::default();
+        [10..20, 20..30, 35..40].iter().for_each(|gap| entries.add_gap(gap));
+        let expected = [10..30, 12..15, 35..40, 9..20, 10..40, 40..41].map(|gap| entries.has_gap(&gap));
+        assert_eq!(expected, [true, true, true, false, false, false]);
+    }
+}

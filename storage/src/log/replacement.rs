@@ -1,0 +1,151 @@
+//! Keeps the old segments while a follower fetches its records again.
+//!
+//! The segments move to a subfolder, and the log continues as after a truncation. They are deleted only when the new ones are
+//! synced. If the leader or this node fails before that, they move back. The name of the subfolder changes in one step, so a
+//! crash at any moment leaves one of these:
+//!
+//! | subfolder | meaning | the next open |
+//! |---|---|---|
+//! | `replaced.moving` | the old segments are on their way out or back | moves them back |
+//! | `replaced` | the log has new segments in their place | removes the new ones, and moves the old ones back |
+//! | `replaced.done` | the new segments are synced | removes the old ones |
+//!
+//! Apache Kafka ignores the subfolder, and finds a shorter log.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::Log;
+use super::api::{DoomedFiles, OpenArgs};
+use super::clean::rename_all;
+use super::error::OpenError;
+use super::inventory::{list, logs_named, next_offset_of, remove};
+use crate::dirs::remove_dir;
+use crate::durable;
+use crate::error::StorageError;
+use crate::leader_epochs::LEADER_EPOCH_FILE;
+use crate::names::FileKind;
+
+const MOVING: &str = "replaced.moving";
+const REPLACED: &str = "replaced";
+const DONE: &str = "replaced.done";
+
+impl Log {
+    /// Sets aside the segments from the one with `offset` on. The log then ends at or below `offset`.
+    pub fn begin_replacement(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+        self.cancel_swap()?;
+        self.close()?;
+        self.set_aside(offset).map_err(StorageError::lasting)
+    }
+
+    fn set_aside(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
+        let base_offset = self.segments[self.segment_index(offset)].base_offset();
+        let log_end = self.log_end_offset;
+        self.manifest().update(|entries| entries.synced_to = log_end)?;
+        let moving = self.dir.join(MOVING);
+        fs::create_dir(&moving).map_err(StorageError::of("create", &moving))?;
+        durable::replace(&moving.join(LEADER_EPOCH_FILE), self.epochs.known.encode().as_bytes())?;
+        move_files(&files_from(&self.dir, base_offset)?, &self.dir, &moving)?;
+        rename_folder(&self.dir, MOVING, REPLACED)?;
+        self.is_replacing = true;
+        if base_offset <= self.log_start_offset {
+            return self.truncate_fully_and_start_at(offset.min(self.log_start_offset));
+        }
+        let doomed = self.cut_off(base_offset)?;
+        // The segment before stays as it is, so that the old ones fit after it again.
+        self.roll(self.appended_ms)?;
+        Ok(doomed)
+    }
+
+    /// Syncs the new records. Returns the old segments, for removal.
+    pub fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError> {
+        self.flush(i64::MAX)?;
+        let done = self.dir.join(DONE);
+        if done.exists() {
+            remove_dir(&done)?;
+        }
+        rename_folder(&self.dir, REPLACED, DONE).map_err(StorageError::lasting)?;
+        self.is_replacing = false;
+        self.listed_to = 0;
+        self.record_truncation(0).map_err(StorageError::lasting)?;
+        Ok(DoomedFiles { paths: vec![done], log_bytes: 0 })
+    }
+
+    /// Removes the new records, and brings the old segments back.
+    pub fn cancel_replacement(&mut self) -> Result<(), StorageError> {
+        let args =
+            OpenArgs { log_start_offset: self.log_start_offset, ..OpenArgs::new_log(self.appended_ms) };
+        let reopened = Self::open_with(&self.dir, self.config.clone(), args, self.manifest.clone());
+        let (mut log, _) = reopened.map_err(|error| match error {
+            OpenError::Io(error) => error.lasting(),
+            other => StorageError::of("open", &*self.dir)(std::io::Error::other(other)),
+        })?;
+        log.generation = self.generation + 1;
+        log.ages = self.ages.take();
+        *self = log;
+        Ok(())
+    }
+}
+
+/// Whether a folder with these entries has a replacement that did not end.
+pub(super) fn is_interrupted(names: &[OsString]) -> bool {
+    names.iter().any(|name| name == MOVING || name == REPLACED || name == DONE)
+}
+
+/// Ends an interrupted replacement before the log is opened.
+pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageError> {
+    let [moving, replaced, done] = [MOVING, REPLACED, DONE].map(|name| dir.join(name));
+    if done.exists() {
+        remove_dir(&done)?;
+    }
+    if replaced.exists() {
+        let (old, new) = (logs_named(&list(&replaced)?, ""), logs_named(&list(dir)?, ""));
+        let end = |dir: &Path, base_offset: Option<&i64>| {
+            base_offset.map_or(Ok(0), |base| next_offset_of(&dir.join(FileKind::Log.name(*base)), *base))
+        };
+        let is_complete = end(dir, new.last())?.min(args.recovery_point) >= end(&replaced, old.last())?;
+        let Some(&old_start) = old.first().filter(|_| !is_complete) else {
+            rename_folder(dir, REPLACED, DONE)?;
+            return remove_dir(&done);
+        };
+        tracing::warn!(log = %dir.display(), "the records were not all fetched again, so the old segments are restored");
+        // A checkpoint has no log start that the name of the first segment shows.
+        args.log_start_offset = args.log_start_offset.max(new.first().copied().unwrap_or(0));
+        let before = new.range(..old_start).next_back();
+        let overlaps = end(dir, before)? > old_start;
+        let from = before.copied().filter(|_| overlaps).unwrap_or(old_start);
+        files_from(dir, from)?.iter().try_for_each(|name| remove(&dir.join(name)))?;
+        durable::sync_dir(dir)?;
+        rename_folder(dir, REPLACED, MOVING)?;
+    }
+    if moving.exists() {
+        move_files(&list(&moving)?, &moving, dir)?;
+        remove_dir(&moving)?;
+    }
+    Ok(())
+}
+
+/// The files of the segments from `base_offset` on, last first. The producer snapshot at that offset describes earlier records.
+fn files_from(dir: &Path, base_offset: i64) -> Result<Vec<OsString>, StorageError> {
+    let mut names = list(dir)?;
+    names.retain(|name| match name.to_str().and_then(FileKind::parse) {
+        Some((FileKind::Snapshot, offset)) => offset > base_offset,
+        file => file.is_some_and(|(_, offset)| offset >= base_offset),
+    });
+    names.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(names)
+}
+
+fn move_files(names: &[OsString], from: &Path, to: &Path) -> Result<(), StorageError> {
+    let renames: Vec<(PathBuf, PathBuf)> =
+        names.iter().map(|name| (from.join(name), to.join(name))).collect();
+    rename_all(&renames)?;
+    durable::sync_dir(to)?;
+    durable::sync_dir(from)
+}
+
+fn rename_folder(dir: &Path, from: &str, to: &str) -> Result<(), StorageError> {
+    fs::rename(dir.join(from), dir.join(to)).map_err(StorageError::of("rename", dir.join(from)))?;
+    durable::sync_dir(dir)
+}

@@ -1,0 +1,77 @@
+//! Whatever a power loss takes from the unsynced segments, the log that is left is a prefix of the one that was written.
+
+use std::fs;
+use std::path::Path;
+
+use minikafka_storage::names::FileKind;
+use minikafka_storage::{LogConfig, OpenArgs};
+
+use super::whole::{assert_whole, compacted, config, cut, follow, path, size};
+use super::{NOW, open, read_all, temp_dir};
+
+/// The size of the file has reached the disk, but only three batches have.
+fn zero_the_rest(segment: &Path) {
+    let mut bytes = fs::read(segment).unwrap();
+    bytes[3 * size()..].fill(0);
+    fs::write(segment, bytes).unwrap();
+}
+
+#[test]
+fn the_log_ends_at_the_first_lost_write() {
+    type Harm = fn(&Path);
+    let harms: [(Harm, usize); 4] = [
+        (|segment| cut(segment, 0), 0),
+        (|segment| cut(segment, 4 * size()), 4),
+        (|segment| cut(segment, 4 * size() + 70), 4),
+        (zero_the_rest, 3),
+    ];
+    for (harm, left) in harms {
+        for (config, base_offset) in [(config(), 0), (compacted(), 0), (compacted(), 10), (config(), 30)] {
+            let temp = temp_dir();
+            let dir = temp.path().join("t-0");
+            let (mut log, _) = open(&dir, &config, OpenArgs::new_log(NOW));
+            (0..40).for_each(|offset| follow(&mut log, offset, 0));
+            let all = read_all(&log, 0, 1 << 20);
+            harm(&path(&dir, FileKind::Log, base_offset));
+            [FileKind::Index, FileKind::TimeIndex]
+                .iter()
+                .for_each(|kind| cut(&path(&dir, *kind, base_offset), 0));
+            let crashed = OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(NOW) };
+            let (mut log, report) = open(&dir, &config, crashed);
+            assert!(base_offset == 30 || report.missing_from == Some(log.log_end_offset()));
+            assert_eq!(log.log_end_offset(), base_offset + left as i64);
+            let copy = fs::read(dir.join(FileKind::Log.name(30) + ".0.quarantined"));
+            assert!(base_offset == 30 || copy.unwrap() == all[30 * size()..], "the later segments are kept");
+            (log.log_end_offset()..40).for_each(|offset| follow(&mut log, offset, 0));
+            log.forget_missing().unwrap();
+            assert!(read_all(&assert_whole(&dir, &config, crashed), 0, 1 << 20) == all);
+        }
+    }
+}
+
+#[test]
+fn a_gap_that_a_follower_has_copied_is_no_lost_write_and_hides_none() {
+    let temp = temp_dir();
+    let dir = temp.path().join("t-0");
+    let (mut log, _) = open(&dir, &compacted(), OpenArgs::new_log(NOW));
+    (0..10).chain(15..30).for_each(|offset| follow(&mut log, offset, 0));
+    let crashed = OpenArgs { clean_shutdown: false, ..OpenArgs::new_log(NOW) };
+    assert_eq!(assert_whole(&dir, &compacted(), crashed).log_end_offset(), 30);
+    cut(&path(&dir, FileKind::Log, 0), 9 * size());
+    assert_eq!(open(&dir, &compacted(), crashed).0.log_end_offset(), 9);
+}
+
+#[test]
+fn a_page_of_zeros_ends_the_log_only_above_the_recovery_point() {
+    for (recovery_point, log_end) in [(0, 4096 / size() as i64), (100, 100)] {
+        let temp = temp_dir();
+        let dir = temp.path().join("t-0");
+        let (mut log, _) = open(&dir, &LogConfig::default(), OpenArgs::new_log(NOW));
+        (0..100).for_each(|offset| follow(&mut log, offset, 0));
+        let mut bytes = fs::read(path(&dir, FileKind::Log, 0)).unwrap();
+        bytes[4096..8192].fill(0);
+        fs::write(path(&dir, FileKind::Log, 0), bytes).unwrap();
+        let crashed = OpenArgs { clean_shutdown: false, recovery_point, ..OpenArgs::new_log(NOW) };
+        assert_eq!(open(&dir, &LogConfig::default(), crashed).0.log_end_offset(), log_end);
+    }
+}
