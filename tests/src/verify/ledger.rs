@@ -97,7 +97,9 @@ impl Ledger {
                 self.forgiven.insert(offset, value);
             }
         }
-        self.verified = self.verified.min(offsets.start);
+        // If this was the last batch and earlier damage has left a gap before it, the log now ends before that gap.
+        let last_left = self.acknowledged.last_key_value().map_or(0, |(offset, _)| *offset);
+        self.verified = self.verified.min(offsets.start).min(last_left);
         self.holes.push(offsets);
     }
 
