@@ -92,16 +92,21 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
 fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
     let view = cluster.steering().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
+    let zookeeper = cluster.steering().zookeeper().ok().map(|server| server.address);
     if as_json {
         let line = json!({
             "bootstrap": view.bootstrap, "url": url, "brokers": view.nodes,
-            "version": view.version, "client": view.client, "admin": view.admin,
+            "version": view.version, "client": view.client, "admin": view.admin, "zookeeper": zookeeper,
         });
         // A parent that has gone does not read it.
         let _ = writeln!(io::stdout(), "{line}");
     }
     if let Some(notice) = cluster.notice {
         tracing::info!(target: "minikafka", "{notice}");
+    }
+    // Scripts wait for the bootstrap address, so this line has to be in the log before it.
+    if let Some(address) = zookeeper {
+        tracing::info!(target: "minikafka", "ZooKeeper address: {address}");
     }
     node::tell_addresses(&view.bootstrap);
     if has_page {
