@@ -2,6 +2,11 @@
 //! is served, its handler, and the error codes in its response.
 //!
 //! A new API needs a file with its handler and a row in the table. CONTRIBUTING.md lists the steps.
+//!
+//! While a Fetch is waiting for records, later Produce and Fetch requests on its connection are still processed. Other
+//! requests wait their turn, so that a response never shows older state than the one before it. Any other waiting
+//! request blocks the whole connection, as in Kafka. A waiting Fetch or ShareFetch is cancelled when its client
+//! disconnects, and acquires no records.
 
 pub(crate) mod admin;
 pub(crate) mod api_versions;

@@ -1,4 +1,29 @@
-//! What keeps one client from stopping the others: limits for connections, memory and work, and quotas.
+//! Limits on connections, memory and CPU time, and client quotas. They keep one client from starving the others.
+//!
+//! The table lists the limits of a node, including those that other crates enforce.
+//!
+//! | Resource | Limit | Module |
+//! |---|---|---|
+//! | Connections | Kafka's `max.connections*` properties, and 3/4 of the file descriptor limit | `connections`, `net::quotas` |
+//! | Open segments | 1/8 of the file descriptor limit; others are reopened on demand | `storage::open_files` |
+//! | Request memory | `queued.max.request.bytes` | `net::budget` |
+//! | Request size | `socket.request.max.bytes` | `net::connection` |
+//! | Decoded request | 4 times its size plus 8 MiB, or 64 times its size if it is small | `protocol::guard` |
+//! | Decoded request, in a version newer than the codec | 64 MiB more | `protocol::newer_versions` |
+//! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
+//! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |
+//! | Decompressed batch | 64 times its compressed size, at least 16 MiB and at most 256 MiB | `protocol::compress` |
+//! | Decompression | 1 MiB before a connection yields; more runs on other threads, 8 at a time | `decompression` |
+//! | Requests of 128 KiB or more (except Produce), or with large responses | One at a time, on another thread | `heavy_requests` |
+//! | Duplicate entries in a request | Limited where each one costs a full response | `protocol::guard::repeats` |
+//! | Regular expressions | 32 KiB, 1 MiB compiled, 32 classes such as `\pL`; 2 s in ListTransactions | `pattern` |
+//! | Group member metadata | 1/4 of `queued.max.request.bytes` | `group::member_memory` |
+//! | Streams topology | 100,000 partitions and 10,000 subtopologies | `group::streams::topology` |
+//! | Ids and fetch sessions | Kafka's properties; the memory budget limits the partitions in sessions | `fetch_session` |
+//! | Keystore or truststore | A regular file of up to 8 MiB | `net::tls::small_file` |
+//! | Validation of a new keystore | One at a time, on another thread, with a 10 s timeout | `config::certificates` |
+//! | Authentication | 10 s in total; 40 KiB for the TLS handshake and for each SASL message | `net::login` |
+//! | Control API of `dev` | 256 connections, 192 requests per route, 4 bodies above 64 KiB at a time | `steering::http` |
 
 pub(crate) mod client_quotas;
 pub(crate) mod connections;

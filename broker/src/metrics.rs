@@ -3,6 +3,9 @@
 //! This module only counts. Readers add names, rates and text ([`crate::Probe`]). Requests are watched only
 //! if the metrics may be scraped or the request log is on. Without that, a request costs one extra branch.
 //! A watched request costs two reads of the clock, and relaxed additions in the worker's own shard.
+//!
+//! Bytes and messages are counted under the partition's lock. A scrape takes its snapshot on a separate thread, so it
+//! works even while the workers are blocked.
 
 mod cleaning;
 mod coordination;

@@ -17,6 +17,14 @@
 //! - A record is with one member at a time, until the member has finished it or its time is over.
 //! - What a member has accepted is in the log of the share coordinator before the member hears of it. So the next leader of the
 //!   partition does not deliver it again.
+//!
+//! A record becomes available again when its member releases it, when the member's session or connection ends, or when
+//! its acquisition lock expires. Each of these counts as a delivery attempt, as in Apache Kafka 4.2 and later. After
+//! `group.share.delivery.count.limit` attempts, the group skips the record.
+//!
+//! With a dead-letter queue, a record that is rejected or over that limit is first persisted as *archiving*, then
+//! produced to the queue, and only then archived. If the leader fails in between, the next leader writes the
+//! dead-letter record.
 
 mod coordinator;
 mod dead_letters;

@@ -6,6 +6,9 @@
 //! If this broker is the coordinator, it needs no request, and mostly knows the response at once. Each other broker has one
 //! connection with one request on its way. Meanwhile other questions wait, and the next request has all of them. So many
 //! producers need few requests.
+//!
+//! The partition issues a token for each verification (Kafka's *verification guard*), which the append must present. A
+//! transaction marker invalidates the token, so a batch is rejected if its transaction ended in the meantime.
 
 pub(crate) mod permits;
 

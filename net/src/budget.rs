@@ -9,6 +9,17 @@
 //! Both follow the rules of [`ledger`]; this file adds only locking and waking. A connection reports its usage when it
 //! yields. What is allocated and freed between two yields is bounded by the number of threads, so most requests touch no
 //! shared counter.
+//!
+//! For fair sharing, a *client* is a combination of listener, address and principal. A client that holds more than its
+//! share has to release memory as it approaches its ceiling:
+//!
+//! - First, its parked fetches complete early, and their connections are paused for 0.2 s.
+//! - Next, its other requests must progress steadily and finish within 20 s, or their connections are closed. The
+//!   timeout is 5 s if another client is waiting for memory.
+//! - The one connection that may exceed the limit has 20 s, but only while another connection is waiting.
+//!
+//! These timeouts do not apply to requests that the node itself delays, for example to enforce a quota. The drawback of
+//! these rules is that connections of one client can wait for each other if their requests are of the same size.
 
 mod ledger;
 

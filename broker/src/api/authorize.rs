@@ -4,6 +4,20 @@
 //! the handlers know nothing of ACLs. Produce, Fetch, Metadata and those that describe topics ask [`Access`] themselves.
 //!
 //! Source: Kafka's `KafkaApis`.
+//!
+//! Invariants:
+//! - Nothing is opened, compiled or stored for a request before it is authorized. That is why the broker, not only the
+//!   controller, authorizes changes to its own configuration, and why a Fetch with an unauthorized partition gets no
+//!   session.
+//! - A transactional Produce is authorized before the coordinator is contacted, so an unauthorized client cannot add a
+//!   partition to a transaction.
+//!
+//! A forwarded request carries the client's principal and address, and the controller authorizes that client. The
+//! broker needs ClusterAction for the Envelope, unless it runs in the same process as the controller. Until a
+//! controller has read all committed ACLs, it authorizes only super users.
+//!
+//! ACLs are indexed by principal and resource, so a decision reads only the relevant ones. Without an authorizer, the
+//! cost per request is one flag check.
 
 pub(crate) mod cluster;
 pub(crate) mod groups;

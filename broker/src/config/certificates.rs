@@ -1,8 +1,11 @@
-//! New certificates at run time. Kafka never watches the files: any change of a node's own keys makes it read them
-//! again, even if a value stays the same. Open connections keep the old certificate.
+//! Reloads keystores and truststores at run time, for both incoming and outgoing connections.
 //!
-//! A store that does not fit is never taken. The client that asks for new values gets an error. If only a file has changed, the
-//! log has the reason, as with Apache Kafka.
+//! As in Kafka, the files are not watched. Any update of this node's dynamic configuration reloads them, even if no
+//! value changes. Open connections keep the old certificate.
+//!
+//! An unusable keystore or truststore is rejected, including one that would stop the brokers from connecting to each
+//! other. A client that requested new values gets an error. If only the file has changed, the reason is logged, as in
+//! Apache Kafka.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

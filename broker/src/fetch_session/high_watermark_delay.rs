@@ -4,6 +4,8 @@
 //! is sent at once, unless records follow each other so closely that the next ones will bring the high watermark with them.
 //!
 //! The code is pure.
+//!
+//! This applies only with a `replica.selector.class`, because otherwise followers serve no consumers.
 
 use std::time::Duration;
 

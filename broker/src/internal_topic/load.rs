@@ -1,6 +1,8 @@
 //! When this broker becomes the leader of a partition of a coordinator's topic, it reads the
 //! log into memory. Each partition has its own thread. So a long log or a slow disk delays
 //! neither the metadata, which drives the fail-over of everything else, nor other partitions.
+//!
+//! Until a partition is loaded, requests for it fail with COORDINATOR_LOAD_IN_PROGRESS.
 
 use std::sync::Arc;
 use std::time::Duration;

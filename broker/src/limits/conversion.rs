@@ -3,6 +3,10 @@
 //! A conversion takes one of the decompression slots ([`crate::limits::decompression`]), which even a small request can
 //! occupy for seconds. While all of those are taken, light conversions use slots of their own, so one client cannot block
 //! all old clients. Only then are records decompressed twice: once here, to learn their size.
+//!
+//! Only Produce v0-2 and Fetch v0-3 need a conversion, because appends always use message format 2. Conversions run
+//! outside the threads that serve connections, with eight slots of each kind. The memory for a converted response is
+//! reserved from the client's share first.
 
 use protocol::batch::{OpenRecordsError, RawBatch, batches};
 use protocol::compress::DecompressError;

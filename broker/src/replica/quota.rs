@@ -5,6 +5,9 @@
 //! Instead, a replica above the rate gets no records until the rate has come down.
 //!
 //! The code is pure: the time is an argument. Source: Kafka's `ReplicationQuotaManager`, `SimpleRate`.
+//!
+//! Both sides enforce the throttle: above the rate, the leader returns no records and the follower stops requesting
+//! them.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,7 @@
 //! Serves a request while there are client quotas: counts what it costs, writes the throttle time into the response, and
 //! mutes the connection.
+//!
+//! If no quotas are configured, the cost per request is one flag check.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -5,6 +5,9 @@
 //! old log by the copy. So the directory that the controller knows always has a complete log.
 //!
 //! A move that cannot go on now lets the others go first.
+//!
+//! A crash leaves either the old log and a partial copy, from which the move resumes, or the new log. A partition is
+//! not compacted while it is being moved.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -4,6 +4,9 @@
 //! blocked threads, and no other thread uses the directory. Requests for it wait as futures, without a thread. Fetches
 //! leave its partitions out. When it responds again, everything continues. If it hangs for as long as a replica may lag
 //! (`replica.lag.time.max.ms`), it goes offline.
+//!
+//! That timeout is never shorter than 10 s. Background work that is still blocked on the directory, such as applying
+//! metadata, is restarted on another thread.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Runs the examples of the documents against the built program, and checks their links and paths. `docs/testing.md` has the rules.
+//! Runs the examples of the documents against the built program, and checks their links and paths. `tests/README.md` has the rules.
 //!
 //! Nothing has to be listed here to be run. A test has the part of a page from its heading to that of the next test, and
 //! [`other_pages`] has all pages without a test of their own.

@@ -1,6 +1,10 @@
-//! Which partitions of a fetch session are idle: the reader has all there is, and has heard all offsets.
+//! Decides which partitions of a fetch session are idle: the client has all their records and their current offsets.
 //!
-//! Invariant: whatever changes the response for an idle partition calls one of the methods of its `waiters`.
+//! Requests skip an idle partition until the client names it or the partition notifies the session of a change. All
+//! partitions are checked again when the ACLs change or a different kind of reader uses the session. A follower counts
+//! as caught up on an idle partition as of the latest fetch in its session.
+//!
+//! Invariant: any change to a partition's offsets, role or ISR must notify its `waiters`.
 
 use crate::api::fetch::read::{Limits, preferred, reader};
 use crate::context::Context;

@@ -3,6 +3,14 @@
 //!
 //! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field that is
 //! null has not changed since the last request.
+//!
+//! This handler validates the request and passes it to the group's shard. Most heartbeats change nothing and only
+//! extend the session. For the others, the state machine returns records, the shard writes them as one batch and
+//! applies them, and the response is sent once they are committed. A member learns of a new assignment in its next
+//! heartbeat.
+//!
+//! Subscriptions by regular expression are resolved on another thread. They are resolved again after a topic is
+//! created, at most once every 10 s.
 
 use protocol::ErrorCode;
 use protocol::features::GROUP_VERSION;

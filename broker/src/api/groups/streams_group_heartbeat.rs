@@ -4,6 +4,9 @@
 //! takes a few milliseconds. With Apache Kafka, the member gets its tasks with a later heartbeat.
 //!
 //! There are no warm-up tasks, so the offsets of tasks that a member reports are not used.
+//!
+//! A member sends its topology in its first heartbeat. Its topics are created only if the client is authorized to
+//! create them. If a member reports tasks that differ from its assignment, the response repeats the assignment.
 
 use std::future::Future;
 use std::time::Duration;

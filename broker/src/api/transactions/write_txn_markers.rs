@@ -4,6 +4,9 @@
 //! markers of replaced coordinators (TRANSACTION_COORDINATOR_FENCED) and of old producer epochs (INVALID_PRODUCER_EPOCH).
 //! With version 2, it also refuses a marker that comes again while the producer's next transaction is open.
 //! In `__consumer_offsets`, the group coordinator writes the marker, and makes the offsets of the transaction visible.
+//!
+//! A late duplicate is recognized by its epoch (KIP-1228). With transactions v2, a marker has a higher producer epoch
+//! than the records that it completes, and the next transaction's records have the same epoch as the marker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

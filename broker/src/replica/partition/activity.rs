@@ -1,12 +1,17 @@
-//! Active and idle replicas. Periodic tasks visit only the active ones.
+//! Active and idle replicas, so that periodic tasks do no work for partitions that are not in use.
 //!
-//! A replica is active from the moment when somebody takes its state to change it. It becomes idle when nobody has done so
-//! for some time, and no periodic task has work left. Its log then closes its files and frees its indexes.
+//! A replica becomes active when its state is locked for a change. It becomes idle after one to two periods of
+//! `replica.high.watermark.checkpoint.interval.ms` without a change, provided that no periodic task has work left for
+//! it. Its log then closes its files and frees its indexes.
+//!
+//! Checkpoints, the check for lagging followers and `flush.ms` visit only active replicas, and the cleaner visits only
+//! compacted ones. Retention and producer expiration depend on the time, so they check every replica, but only in
+//! memory.
 //!
 //! Invariants of an idle replica:
-//! - The checkpoints know its offsets.
-//! - If it leads, all records are committed, and every follower in the ISR has them. So none of these can lag.
-//! - No record waits for `flush.ms`.
+//! - The checkpoints contain its offsets.
+//! - If it is the leader, all records are committed and every follower in the ISR has them, so none of them can lag.
+//! - No record is waiting for `flush.ms`.
 
 use std::sync::{Arc, Weak};
 
