@@ -43,7 +43,8 @@ parts! {
     security: "docs/security.md" from TOP, needs [Need::Openssl], prints ["Created topic orders.", "hello"];
     standard_clients: "docs/clients.md" from TOP, needs [Need::Kcat], prints ["hello"];
     rust_client: "docs/clients.md" from "## The Rust library", needs [], prints [];
-    steering: "docs/testing-your-application.md" from TOP, needs [Need::Curl], prints [];
+    control_api: "docs/control-api.md" from TOP, needs [Need::Curl], prints ["{\"id\":2,\"state\":\"killed\""];
+    testing_your_application: "docs/testing-your-application.md" from TOP, needs [Need::Curl], prints [];
     tools: "docs/tools.md" from TOP, needs [], prints ["Topic: orders"];
     tour_log: "docs/how-it-works/01-log.md" from TOP, needs [Need::Curl], prints ["baseOffset: 2", "00000000000000000003.log"];
     tour_requests: "docs/how-it-works/02-requests.md" from TOP, needs [Need::Curl], prints ["tea", "milk"];
@@ -54,7 +55,7 @@ parts! {
     tour_transactions: "docs/how-it-works/07-transactions.md" from TOP, needs [Need::Curl], prints ["Processed a total of 0", "The producer has failed", "Offset:1\tplain"];
     tour_failures: "docs/how-it-works/08-failures.md" from TOP, needs [Need::Curl], prints ["Broker 3 was fenced"];
     tour_security: "docs/how-it-works/09-security.md" from TOP, needs [Need::Curl], prints ["It was refused"];
-    tour_zookeeper: "docs/how-it-works/10-zookeeper.md" from TOP, needs [Need::Curl], prints ["tea"];
+    tour_zookeeper: "docs/how-it-works/10-zookeeper.md" from TOP, needs [Need::Curl], prints ["[1, 2, 3]", "{\"version\":2,\"brokerid\":", "tea"];
 }
 
 #[test]

@@ -1,11 +1,11 @@
 //! The Rust examples of the documents. `rust.rs` writes this file: change the documents instead.
 
 pub(crate) const PROGRAMS: &[crate::rust::Program] = &[
-    ("README.md", 0, readme_0::run),
     ("docs/clients.md", 0, docs_clients_0::run),
+    ("docs/clients.md", 1, docs_clients_1::run),
 ];
 
-mod readme_0 {
+mod docs_clients_0 {
 use client as minikafka_client;
 pub(super) fn run() -> std::result::Result<(), String> { main().map_err(|e| e.to_string()) }
 
@@ -29,7 +29,7 @@ async fn main() -> Result<()> {
 }
 }
 
-mod docs_clients_0 {
+mod docs_clients_1 {
 use client as minikafka_client;
 pub(super) fn run() -> std::result::Result<(), String> { main().map_err(|e| e.to_string()) }
 
