@@ -6,20 +6,20 @@ import (
 	"time"
 )
 
-// Info says how a cluster is.
+// Info describes the current state of a cluster.
 type Info struct {
 	Mode       string // "kraft" or "zookeeper"
-	Controller *int   // nil if it has none
+	Controller *int   // nil if there is no active controller
 	Nodes      []NodeInfo
 }
 
-// NodeInfo says how a node is.
+// NodeInfo describes the current state of a node.
 type NodeInfo struct {
 	ID                            int
 	State, Address, Rack, Failure string
 }
 
-// Aged counts what [Cluster.Advance] has done.
+// Aged counts what [Cluster.Advance] deleted, compacted or expired.
 type Aged struct {
 	SegmentsDeleted, PartitionsCompacted, OffsetsExpired, GroupsDeleted           int
 	TransactionsAborted, ProducersExpired, TransactionalIDsExpired, TokensExpired int
@@ -32,19 +32,19 @@ func (c *Cluster) Info() (info Info) {
 	return info
 }
 
-// MoveCoordinator makes a node the coordinator of a group. Other groups may move along.
+// MoveCoordinator makes a node the group's coordinator. Groups in the same __consumer_offsets partition move too.
 func (c *Cluster) MoveCoordinator(group string, node int) {
 	c.t.Helper()
 	c.Call("PUT", "groups/"+url.PathEscape(group), object{"coordinator": node}, nil)
 }
 
-// Expire ends the sessions of all members of a group.
+// Expire expires the sessions of all members of a group, which forces a rebalance.
 func (c *Cluster) Expire(group string) {
 	c.t.Helper()
 	c.Call("POST", "groups/"+url.PathEscape(group)+"/expire", object{}, nil)
 }
 
-// ExpireMember ends the session of one member, by its member id, client id or instance id.
+// ExpireMember expires the sessions of the members with this member id, client id or instance id.
 func (c *Cluster) ExpireMember(group, member string) {
 	c.t.Helper()
 	c.Call("POST", "groups/"+url.PathEscape(group)+"/expire", object{"member": member}, nil)
@@ -56,14 +56,14 @@ func (c *Cluster) Fence(transactionalID string) {
 	c.Call("POST", "producers/fence", object{"transactionalId": transactionalID}, nil)
 }
 
-// Advance makes records, offsets and transactions older. Live clients notice nothing.
+// Advance ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected.
 func (c *Cluster) Advance(by time.Duration) (aged Aged) {
 	c.t.Helper()
 	c.Call("POST", "clock/advance", object{"by": span(by)}, &aged)
 	return aged
 }
 
-// HoldSessions keeps members of groups from timing out, as at a breakpoint, or lets them again.
+// HoldSessions suspends or resumes the timeouts of group members, for example while you are at a breakpoint.
 func (c *Cluster) HoldSessions(held bool) {
 	c.t.Helper()
 	sessions := "running"
@@ -73,13 +73,13 @@ func (c *Cluster) HoldSessions(held bool) {
 	c.Call("PUT", "clock", object{"sessions": sessions}, nil)
 }
 
-// Snapshot keeps the cluster's data under a name, for [Cluster.ResetTo] and [Cluster.SaveSnapshot].
+// Snapshot saves the cluster's data in memory, for use with [Cluster.ResetTo] and [Cluster.SaveSnapshot].
 func (c *Cluster) Snapshot(name string) {
 	c.t.Helper()
 	c.Call("POST", "snapshots", object{"name": name}, nil)
 }
 
-// SaveSnapshot writes a snapshot that was taken to a file, for [FromSnapshot].
+// SaveSnapshot writes an existing snapshot to a tar file that [FromSnapshot] can load.
 func (c *Cluster) SaveSnapshot(name, file string) {
 	c.t.Helper()
 	var tar []byte
@@ -87,13 +87,13 @@ func (c *Cluster) SaveSnapshot(name, file string) {
 	c.must(os.WriteFile(file, tar, 0o600))
 }
 
-// Reset makes the cluster as it was when it became ready: all nodes run, without rules or faults.
+// Reset restores the cluster's initial state, starts all nodes, and clears all rules and faults.
 func (c *Cluster) Reset() {
 	c.t.Helper()
 	c.Call("POST", "reset", object{}, nil)
 }
 
-// ResetTo is [Cluster.Reset] with the data of a snapshot.
+// ResetTo is like [Cluster.Reset], but restores the named snapshot.
 func (c *Cluster) ResetTo(snapshot string) {
 	c.t.Helper()
 	c.Call("POST", "reset", object{"to": snapshot}, nil)

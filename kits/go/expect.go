@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// ErrUnmet is in the error that [Handle.Try] returns for a [Cluster.Expect] that did not hold.
+// ErrUnmet is wrapped by the error that [Handle.Try] returns when [Cluster.Expect] fails.
 var ErrUnmet = errors.New("minikafka: expectation not met")
 
-// An Expectation is a subject with what should hold for it, or a time. Its methods return changed copies.
+// An Expectation is a condition or a timing option for [Cluster.Expect]. Its methods return modified copies.
 type Expectation struct {
 	subject, timing object
 	number          string // the field that OrMore and UpTo widen
 	least           int
 }
 
-// Expect fails unless all expectations hold together. It looks once, unless one of them is [Within].
+// Expect fails the test unless all conditions are true at the same time. It checks once, unless you pass [Within].
 //
 //	kafka.Expect(minikafka.Group("billing").Lag(0), minikafka.Within(5*time.Second))
 func (c *Cluster) Expect(expectations ...Expectation) {
@@ -37,73 +37,73 @@ func (c *Cluster) Expect(expectations ...Expectation) {
 	c.must(err)
 }
 
-// Within waits at most so long for the other expectations.
+// Within makes [Cluster.Expect] wait up to d for the conditions to become true.
 func Within(d time.Duration) Expectation { return Expectation{timing: object{"within": span(d)}} }
 
-// Stays wants the other expectations to go on holding for so long, which finds work that is done twice.
+// Stays requires the conditions to remain true for d, which catches late duplicates.
 func Stays(d time.Duration) Expectation { return Expectation{timing: object{"stays": span(d)}} }
 
-// Topic is a subject for Partition, Records, Start, End, Leader and ISR.
+// Topic starts a condition on a topic. Continue with Partition, Records, Start, End, Leader or ISR.
 func Topic(name string) Expectation { return Expectation{}.with("topic", name) }
 
-// Group is a subject for Topic, Partition, State, Members, Lag and Committed.
+// Group starts a condition on a group. Continue with Topic, Partition, State, Members, Lag or Committed.
 func Group(id string) Expectation { return Expectation{}.with("group", id) }
 
-// Node is a subject for State.
+// Node starts a condition on a node. Continue with State.
 func Node(id int) Expectation { return Expectation{}.with("node", id) }
 
-// Transaction is a subject for State.
+// Transaction starts a condition on a transactional id. Continue with State.
 func Transaction(transactionalID string) Expectation {
 	return Expectation{}.with("transaction", transactionalID)
 }
 
-// Requests wants n requests in the journal that match.
+// Requests expects n matching entries in the request log.
 func Requests(filter Filter, n int) Expectation {
 	return Expectation{}.with("requests", filter).amount("count", n)
 }
 
-// Fired wants a rule that still exists to have n hits.
+// Fired expects a rule to have fired n times. The rule must not have been deleted.
 func Fired(rule *Rule, n int) Expectation {
 	return Expectation{}.with("rule", rule.id).amount("hits", n)
 }
 
-// Topic narrows a group to one topic.
+// Topic restricts a group condition to one topic.
 func (e Expectation) Topic(name string) Expectation { return e.with("topic", name) }
 
-// Partition narrows a topic to one partition.
+// Partition restricts the condition to one partition.
 func (e Expectation) Partition(index int) Expectation { return e.with("partition", index) }
 
-// Records is the number of committed records.
+// Records expects n committed records.
 func (e Expectation) Records(n int) Expectation { return e.amount("records", n) }
 
-// Start is the log's first offset.
+// Start expects this log start offset.
 func (e Expectation) Start(offset int) Expectation { return e.amount("start", offset) }
 
-// End is the log's end offset.
+// End expects this high watermark.
 func (e Expectation) End(offset int) Expectation { return e.amount("end", offset) }
 
-// Leader is the node that leads the partition.
+// Leader expects this node to be the partition leader.
 func (e Expectation) Leader(node int) Expectation { return e.with("leader", node) }
 
-// ISR has the replicas that are in sync.
+// ISR expects exactly these in-sync replicas, in any order.
 func (e Expectation) ISR(nodes ...int) Expectation { return e.with("isr", append([]int{}, nodes...)) }
 
-// State is that of a group, a node or a transaction, such as "Stable" or "running".
+// State expects this group, node or transaction state, such as "Stable" or "running".
 func (e Expectation) State(state string) Expectation { return e.with("state", state) }
 
-// Members is the size of the group.
+// Members expects the group to have n members.
 func (e Expectation) Members(n int) Expectation { return e.amount("members", n) }
 
-// Lag is how far the group's commits are behind.
+// Lag expects this consumer lag, summed over the selected partitions.
 func (e Expectation) Lag(n int) Expectation { return e.amount("lag", n) }
 
-// Committed is the group's committed offset.
+// Committed expects this committed offset, summed over the selected partitions.
 func (e Expectation) Committed(offset int) Expectation { return e.amount("committed", offset) }
 
-// OrMore makes the number before it a lower limit, as one that keeps growing needs: Records(1).OrMore().
+// OrMore turns the preceding number into a lower bound: Records(1).OrMore(). Use it for values that keep growing.
 func (e Expectation) OrMore() Expectation { return e.with(e.number, object{"atLeast": e.least}) }
 
-// UpTo makes the number before it the start of a range: Records(1).UpTo(5).
+// UpTo turns the preceding number into an inclusive range: Records(1).UpTo(5).
 func (e Expectation) UpTo(most int) Expectation {
 	return e.with(e.number, object{"atLeast": e.least, "atMost": most})
 }

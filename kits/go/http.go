@@ -20,11 +20,11 @@ const callLimit = 2 * time.Minute
 // The transport has no proxy, and no idle connection that a killed node could have closed.
 var transport = &http.Transport{DisableKeepAlives: true, DialContext: (&net.Dialer{Timeout: 10 * time.Second}).DialContext}
 
-// An Error is the cluster's refusal of a call.
+// An Error is an error response from the control API.
 type Error struct {
-	Status  int    // of HTTP: 400 or 404 for a wrong name, 409 for a wish that cannot be had
-	Detail  string // what is wrong, and what would help
-	Field   string // the field that is at fault, if one is
+	Status  int    // 400 or 404 for an invalid request, 409 if the cluster's state does not allow it
+	Detail  string // a description, with a suggested fix where possible
+	Field   string // the invalid request field, if any
 	Context json.RawMessage
 }
 
@@ -37,8 +37,8 @@ func (e *Error) Error() string {
 
 type object = map[string]any
 
-// Call is for any route below /v1 that has no method here. The body, unless nil, is sent as JSON. The result is nil,
-// a pointer for [json.Unmarshal], or a *[]byte for the answer as it is. GET /v1/openapi.json describes all routes.
+// Call calls any control API route under /v1; GET /v1/openapi.json describes them all. A non-nil body is sent as JSON. The
+// result can be nil, a pointer for [json.Unmarshal], or a *[]byte to receive the raw response.
 func (c *Cluster) Call(method, path string, body, result any) {
 	c.t.Helper()
 	path = strings.TrimPrefix(strings.TrimPrefix(path, "/"), "v1/")
@@ -75,7 +75,7 @@ func (h *Handle) call(method, path string, body, result any) (err error) {
 			break
 		}
 	}
-	return fmt.Errorf("minikafka: no answer to %s %s: %w", method, path, err)
+	return fmt.Errorf("minikafka: no response to %s %s: %w", method, path, err)
 }
 
 // waitOf tells how long the body of an expect lets the cluster wait. A unit that Go lacks is a day or longer.
@@ -111,7 +111,7 @@ func decode(status int, answer []byte, result any) error {
 	if status/100 != 2 {
 		problem := &Error{Status: status}
 		if json.Unmarshal(answer, problem) != nil || problem.Detail == "" {
-			problem.Detail = fmt.Sprintf("an answer that is not minikafka's: %.200s", answer)
+			problem.Detail = fmt.Sprintf("unexpected response (is this a minikafka cluster?): %.200s", answer)
 		}
 		return problem
 	}
@@ -119,7 +119,7 @@ func decode(status int, answer []byte, result any) error {
 		*raw = answer
 	} else if result != nil {
 		if err := json.Unmarshal(answer, result); err != nil {
-			return fmt.Errorf("minikafka: the answer cannot be read: %w", err)
+			return fmt.Errorf("minikafka: cannot parse the response: %w", err)
 		}
 	}
 	return nil
@@ -130,5 +130,5 @@ func span(d time.Duration) string {
 	return fmt.Sprintf("%dms", (d + time.Millisecond - 1).Milliseconds())
 }
 
-// Ptr is for the fields in which nil means that none is given, such as Partition: minikafka.Ptr(0).
+// Ptr returns a pointer to value, for optional fields such as Partition: minikafka.Ptr(0).
 func Ptr[T any](value T) *T { return &value }

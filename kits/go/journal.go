@@ -10,7 +10,7 @@ import (
 	"unicode"
 )
 
-// A Filter chooses requests of the journal. All that is given must hold.
+// A Filter selects entries of the request log. Every field that is set must match.
 type Filter struct {
 	API       string `json:"api,omitempty"`
 	Topic     string `json:"topic,omitempty"`
@@ -20,10 +20,10 @@ type Filter struct {
 	Node      int    `json:"node,omitempty"`
 	Error     string `json:"error,omitempty"`
 	Rule      string `json:"rule,omitempty"`  // a [Rule.ID]
-	Since     int    `json:"since,omitempty"` // a Seq
+	Since     int    `json:"since,omitempty"` // the lowest Request.Seq to include
 }
 
-// A Request is an entry of the journal.
+// A Request is an entry in the request log.
 type Request struct {
 	Seq, Node, Version              int
 	API, Client, Group, Error, Rule string
@@ -34,7 +34,7 @@ type Request struct {
 	}
 }
 
-// Requests returns what clients have asked, the oldest first. The journal has the newest 10,000 requests.
+// Requests returns the matching entries of the request log, oldest first. The log keeps the latest 10,000 requests.
 func (c *Cluster) Requests(filter Filter) []Request {
 	c.t.Helper()
 	// The query has the names and the omissions of the filter's JSON.
@@ -50,7 +50,7 @@ func (c *Cluster) Requests(filter Filter) []Request {
 	return journal.Requests
 }
 
-// Report returns the rules, the last events and requests, and the end of the program's log.
+// Report returns the failure report: the rules, recent events and requests, and the end of the server log.
 func (h *Handle) Report() string {
 	report := "minikafka at " + h.URL + "\n" +
 		section(h, "rules", func(rule json.RawMessage) string { return string(rule) }) +

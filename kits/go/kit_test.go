@@ -18,10 +18,10 @@ import (
 
 func TestAWrongProgramGivesOneMessage(t *testing.T) {
 	for says, script := range map[string]string{
-		"on the PATH, or its path into MINIKAFKA_BIN":      "",
+		"on the PATH, or set MINIKAFKA_BIN to its path":    "",
 		"did not start (exit status 1):\n  no room\\x1b":   `printf 'no room\033\n' >&2; exit 1`,
-		"is too old, and this kit needs 0.1.0":             `echo "error: unexpected argument '--steer' found" >&2; exit 2`,
-		`has version "9.9.9", and this kit needs 0.1.0`:    `echo '{"version":"9.9.9"}'; cat`,
+		"is too old; this kit needs 0.1.0":                 `echo "error: unexpected argument '--steer' found" >&2; exit 2`,
+		`has version "9.9.9"; this kit needs 0.1.0`:        `echo '{"version":"9.9.9"}'; cat`,
 		"did not start (exit status 3):\n  KAFKA_X is not": `echo "KAFKA_X is ${KAFKA_X:-not} set" >&2; exit 3`,
 	} {
 		file := filepath.Join(t.TempDir(), "minikafka")
@@ -143,7 +143,7 @@ func TestAPostIsNeverRepeated(t *testing.T) {
 	}))
 	defer node.Close()
 	err := minikafka.Attach(t, node.URL).Try(func(k *minikafka.Cluster) { k.Produce("orders", "7") })
-	if wantError(t, err, "no answer to POST"); posts.Load() != 1 {
+	if wantError(t, err, "no response to POST"); posts.Load() != 1 {
 		t.Fatalf("got %d POSTs, want 1", posts.Load())
 	}
 }

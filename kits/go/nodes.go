@@ -5,68 +5,68 @@ import (
 	"time"
 )
 
-// A LinkState says what happens to traffic.
+// A LinkState determines what happens to traffic on a network link.
 type LinkState string
 
 // The states of a link.
 const (
 	Up     LinkState = "up"
-	Drop   LinkState = "drop"   // silence; what waits arrives after Up
-	Refuse LinkState = "refuse" // connections end
+	Drop   LinkState = "drop"   // traffic stalls until the link is Up again
+	Refuse LinkState = "refuse" // connections are closed
 )
 
-// A Link is the network of one node. What is zero stays as it is.
+// A Link describes a node's network faults. Fields with zero values are left unchanged.
 type Link struct {
 	Clients, Nodes LinkState
-	To             map[int]LinkState // what this node sends to that one
+	To             map[int]LinkState // one-way faults, by destination node id
 }
 
-// A Disk is the storage of one node. What is nil stays as it is: see [Ptr].
+// A Disk describes a node's disk faults. Nil fields are left unchanged; use [Ptr] to set one.
 type Disk struct {
-	Latency *time.Duration // of each write
+	Latency *time.Duration // added to every write
 	Full    *bool          // writes fail
-	Failing *bool          // reads fail too
+	Failing *bool          // reads and writes fail
 }
 
 func nodePath(node int) string { return fmt.Sprint("nodes/", node) }
 
-// Kill ends a node as kill -9 does.
+// Kill stops a node abruptly, like kill -9.
 func (c *Cluster) Kill(node int) {
 	c.t.Helper()
 	c.Call("PUT", nodePath(node), object{"state": "killed"}, nil)
 }
 
-// Stop ends a node in an orderly way.
+// Stop shuts a node down gracefully.
 func (c *Cluster) Stop(node int) {
 	c.t.Helper()
 	c.Call("PUT", nodePath(node), object{"state": "stopped"}, nil)
 }
 
-// Freeze halts a node as SIGSTOP does.
+// Freeze suspends a node, like SIGSTOP. Its connections stay open, but it does not respond.
 func (c *Cluster) Freeze(node int) {
 	c.t.Helper()
 	c.Call("PUT", nodePath(node), object{"state": "frozen"}, nil)
 }
 
-// Start makes a killed, stopped or frozen node run.
+// Start restarts a killed or stopped node, or resumes a frozen one.
 func (c *Cluster) Start(node int) {
 	c.t.Helper()
 	c.Call("PUT", nodePath(node), object{"state": "running"}, nil)
 }
 
-// CutOff drops all traffic of a node, until [Cluster.Reconnect].
+// CutOff blocks a node's traffic with clients and other nodes until [Cluster.Reconnect].
 func (c *Cluster) CutOff(node int) {
 	c.t.Helper()
 	c.SetLink(node, Link{Clients: Drop, Nodes: Drop})
 }
 
-// Reconnect lifts all faults of a node's link.
+// Reconnect clears all of a node's network faults.
 func (c *Cluster) Reconnect(node int) {
 	c.t.Helper()
 	c.SetLink(node, Link{Clients: Up, Nodes: Up, To: map[int]LinkState{}})
 }
 
-// SetLink changes a node's network.
+// SetLink injects or clears network faults on a node.
 func (c *Cluster) SetLink(node int, link Link) {
 	c.t.Helper()
 	body := object{}
@@ -82,7 +82,7 @@ func (c *Cluster) SetLink(node int, link Link) {
 	c.Call("PUT", nodePath(node)+"/link", body, nil)
 }
 
-// SetDisk changes a node's storage.
+// SetDisk injects or clears disk faults on a node.
 func (c *Cluster) SetDisk(node int, disk Disk) {
 	c.t.Helper()
 	body := object{"full": disk.Full, "failing": disk.Failing}
@@ -92,19 +92,19 @@ func (c *Cluster) SetDisk(node int, disk Disk) {
 	c.Call("PUT", nodePath(node)+"/disk", body, nil)
 }
 
-// ZooKeeperDown takes the built-in ZooKeeper server away.
+// ZooKeeperDown stops the built-in ZooKeeper server.
 func (c *Cluster) ZooKeeperDown() {
 	c.t.Helper()
 	c.Call("PUT", "zookeeper", object{"state": "down"}, nil)
 }
 
-// ZooKeeperUp brings it back.
+// ZooKeeperUp restarts the built-in ZooKeeper server.
 func (c *Cluster) ZooKeeperUp() {
 	c.t.Helper()
 	c.Call("PUT", "zookeeper", object{"state": "up"}, nil)
 }
 
-// ZooKeeperExpire ends a node's session with ZooKeeper.
+// ZooKeeperExpire expires a node's ZooKeeper session.
 func (c *Cluster) ZooKeeperExpire(node int) {
 	c.t.Helper()
 	c.Call("POST", "zookeeper/expire", object{"node": node}, nil)

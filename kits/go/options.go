@@ -9,35 +9,35 @@ import (
 	"strings"
 )
 
-// An Option changes the cluster that [Start] or [Launch] starts. Of two that set the same thing, the later one wins.
+// An Option configures the cluster that [Start] or [Launch] starts. Later options override earlier ones.
 type Option struct{ flag, value string }
 
-// Brokers sets the number of brokers. The default is 3, or that of the snapshot.
+// Brokers sets the number of brokers. The default is 3, or the snapshot's broker count.
 func Brokers(n int) Option { return Option{"--brokers", strconv.Itoa(n)} }
 
-// Controllers sets how many brokers are controllers too: 1, the default, or 3 to let any one node die.
+// Controllers sets how many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node.
 func Controllers(n int) Option { return Option{"--controllers", strconv.Itoa(n)} }
 
-// Racks gives these racks to the brokers in turn.
+// Racks assigns these racks to the brokers round-robin.
 func Racks(racks ...string) Option { return Option{"--racks", strings.Join(racks, ",")} }
 
-// ZooKeeper keeps the metadata in a built-in ZooKeeper server.
+// ZooKeeper runs the cluster in ZooKeeper mode, with a built-in ZooKeeper server.
 func ZooKeeper() Option { return Option{"--zookeeper", ""} }
 
-// Host sets the name or address on which the brokers listen, and which they advertise. The default is 127.0.0.1;
-// Testcontainers has "localhost".
+// Host sets the hostname or address that the brokers listen on and advertise. The default is 127.0.0.1, whereas
+// Testcontainers uses "localhost".
 func Host(host string) Option { return Option{"--host", host} }
 
-// Property sets a key of server.properties.
+// Property sets a broker property, as in server.properties.
 func Property(key, value string) Option { return Option{"--override", key + "=" + value} }
 
-// SecurityProtocol turns on "SSL", "SASL_PLAINTEXT" or "SASL_SSL", with new users and a new certificate. See [Settings].
+// SecurityProtocol enables "SSL", "SASL_PLAINTEXT" or "SASL_SSL" with generated credentials. See [Settings].
 func SecurityProtocol(name string) Option { return Option{"--security-protocol", name} }
 
-// APIs offers clients only the API versions of this release of Apache Kafka, such as "2.8".
+// APIs advertises only the API versions of an older Apache Kafka release, such as "2.8".
 func APIs(release string) Option { return Option{"--apis", release} }
 
-// FromSnapshot starts with the data, the brokers and the mode in a file of [Cluster.SaveSnapshot].
+// FromSnapshot loads the data, broker count and metadata mode from a file written by [Cluster.SaveSnapshot].
 func FromSnapshot(file string) Option { return Option{"--from", file} }
 
 func arguments(options []Option) []string {
@@ -59,12 +59,12 @@ func arguments(options []Option) []string {
 	return args
 }
 
-// Settings let a Kafka client in. What the security protocol does not need is empty.
+// Settings are a Kafka client's connection settings. Fields that the security protocol does not use are empty.
 type Settings struct {
 	SecurityProtocol, SASLMechanism, Username, Password string
-	// CAPEM is the certificate that a client must trust.
+	// CAPEM is the CA certificate that the client must trust, in PEM format.
 	CAPEM string
-	// Librdkafka has the same and the bootstrap servers, by the keys of confluent-kafka-go.
+	// Librdkafka contains these settings and bootstrap.servers as properties for confluent-kafka-go.
 	Librdkafka map[string]string
 }
 
@@ -78,7 +78,7 @@ func (s Settings) TLS() *tls.Config {
 	return &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}
 }
 
-// Format leaves out the password, with any verb.
+// Format implements [fmt.Formatter] and always omits the password.
 func (s Settings) Format(f fmt.State, _ rune) {
 	fmt.Fprintf(f, "{%s %s %s}", s.SecurityProtocol, s.SASLMechanism, s.Username)
 }

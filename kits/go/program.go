@@ -29,13 +29,13 @@ type program struct {
 func startProgram(args []string) (p *program, ready greeting, err error) {
 	path, err := exec.LookPath(cmp.Or(os.Getenv("MINIKAFKA_BIN"), "minikafka"))
 	if err != nil {
-		return nil, ready, fmt.Errorf("minikafka: no program: put minikafka %s on the PATH, or its path into MINIKAFKA_BIN (%w)", Version, err)
+		return nil, ready, fmt.Errorf("minikafka: binary not found: put minikafka %s on the PATH, or set MINIKAFKA_BIN to its path (%w)", Version, err)
 	}
 	p = &program{path: path, cmd: exec.Command(path, args...)}
 	stdout, err := p.spawn()
 	if err != nil {
 		p.log.Close()
-		return nil, ready, fmt.Errorf("minikafka: %s does not run: %w", path, err)
+		return nil, ready, fmt.Errorf("minikafka: cannot run %s: %w", path, err)
 	}
 	read := make(chan error, 1)
 	var line greeting
@@ -46,11 +46,11 @@ func startProgram(args []string) (p *program, ready greeting, err error) {
 			return p, line, nil
 		}
 	case <-time.After(startLimit):
-		err = fmt.Errorf("no ready line within %v", startLimit)
+		err = fmt.Errorf("not ready after %v", startLimit)
 	}
 	log, exit := p.wait()
 	if strings.Contains(log, "unexpected argument") || strings.Contains(log, "unrecognized subcommand") {
-		return nil, ready, fmt.Errorf("minikafka: %s is too old, and this kit needs %s:\n%s", path, Version, log)
+		return nil, ready, fmt.Errorf("minikafka: %s is too old; this kit needs %s:\n%s", path, Version, log)
 	}
 	if exit != nil && errors.Is(err, io.EOF) {
 		err = exit
@@ -87,7 +87,7 @@ func (p *program) wait() (log string, exit error) {
 
 func (p *program) stop() error {
 	if log, exit := p.wait(); exit != nil {
-		return fmt.Errorf("minikafka: %s ended badly (%w):\n%s", p.path, exit, log)
+		return fmt.Errorf("minikafka: %s exited abnormally (%w):\n%s", p.path, exit, log)
 	}
 	return nil
 }

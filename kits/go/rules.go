@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// When says for which requests a rule fires. All that is given must hold. A name that ends in * is a prefix.
+// When selects the requests that a rule applies to. Every field that is set must match. A trailing * matches a prefix.
 type When struct {
 	API       string `json:"api,omitempty"` // Kafka's name, such as "Produce"
 	Topic     string `json:"topic,omitempty"`
@@ -17,15 +17,15 @@ type When struct {
 	Client    string `json:"client,omitempty"`
 	Node      int    `json:"node,omitempty"`
 
-	After          int  `json:"-"` // so many matching requests pass first
-	Times          int  `json:"-"` // it fires at most so often; 0 is no limit
-	AtAnswer       bool `json:"-"` // it fires when the work is done, and not at the request's arrival
-	Between        bool `json:"-"` // it is for the requests of other brokers, and not those of clients
-	ServeAbandoned bool `json:"-"` // a request that waits is served even if its client has left
-	Optional       bool `json:"-"` // the test passes even if it never fires
+	After          int  `json:"-"` // number of matching requests to let through first
+	Times          int  `json:"-"` // maximum number of hits; 0 means unlimited
+	AtAnswer       bool `json:"-"` // fire after the request is processed, instead of on arrival
+	Between        bool `json:"-"` // match inter-broker requests instead of client requests
+	ServeAbandoned bool `json:"-"` // process a delayed or held request even if its client has disconnected
+	Optional       bool `json:"-"` // let the test pass even if the rule never fires
 }
 
-// A Rule is a fault that waits for requests. See [Cluster.Hits], [Cluster.Release] and [Fired].
+// A Rule injects a fault into matching requests. See [Cluster.Hits], [Cluster.Release] and [Fired].
 type Rule struct {
 	id, text string
 	optional bool
@@ -33,7 +33,7 @@ type Rule struct {
 	gone     bool // the cluster has deleted it
 }
 
-// ID is the rule's name in the journal.
+// ID returns the rule's id as shown in the request log, such as "r1".
 func (r *Rule) ID() string { return r.id }
 
 // A ruleBook remembers hits beyond the end of a rule. Its lock guards the rules, and is held during calls about them.
@@ -42,38 +42,38 @@ type ruleBook struct {
 	all []*Rule
 }
 
-// Fail answers with one of Kafka's errors, such as "NOT_ENOUGH_REPLICAS".
+// Fail responds to matching requests with a Kafka error, such as "NOT_ENOUGH_REPLICAS".
 func (c *Cluster) Fail(when When, errorName string) *Rule {
 	c.t.Helper()
 	return c.addRule(when, object{"error": errorName})
 }
 
-// CloseConnection closes the connection of a request.
+// CloseConnection closes the connection instead of processing a matching request.
 func (c *Cluster) CloseConnection(when When) *Rule {
 	c.t.Helper()
 	return c.addRule(when, object{"close": true})
 }
 
-// LoseResponse does the work of a request, and then closes its connection without an answer.
+// LoseResponse processes a matching request, then closes the connection without responding.
 func (c *Cluster) LoseResponse(when When) *Rule {
 	c.t.Helper()
 	when.AtAnswer = true
 	return c.CloseConnection(when)
 }
 
-// Delay makes a request wait, and those behind it on its connection.
+// Delay delays matching requests by d. Later requests on the same connection wait too.
 func (c *Cluster) Delay(when When, d time.Duration) *Rule {
 	c.t.Helper()
 	return c.addRule(when, object{"delay": span(d)})
 }
 
-// Throttle answers as if the client were over its quota.
+// Throttle throttles the client for d, as if it had exceeded a quota.
 func (c *Cluster) Throttle(when When, d time.Duration) *Rule {
 	c.t.Helper()
 	return c.addRule(when, object{"throttle": span(d)})
 }
 
-// Hold makes requests wait until [Cluster.Release].
+// Hold blocks matching requests until [Cluster.Release].
 func (c *Cluster) Hold(when When) *Rule {
 	c.t.Helper()
 	return c.addRule(when, object{"hold": true})
@@ -98,7 +98,7 @@ func (c *Cluster) addRule(when When, then object) *Rule {
 	return rule
 }
 
-// Hits tells how often a rule has fired, also after its end.
+// Hits returns how many times a rule has fired, even after the rule has been deleted.
 func (c *Cluster) Hits(rule *Rule) int {
 	c.t.Helper()
 	c.rules.Lock()
@@ -107,7 +107,7 @@ func (c *Cluster) Hits(rule *Rule) int {
 	return rule.hits
 }
 
-// Release deletes a rule, and lets the requests that it holds go on. It may be repeated.
+// Release deletes a rule and unblocks the requests it holds. Calling it again has no effect.
 func (c *Cluster) Release(rule *Rule) {
 	c.t.Helper()
 	c.rules.Lock()
@@ -172,7 +172,7 @@ func (h *Handle) checkRules() error {
 			return err
 		}
 		if rule.hits == 0 {
-			unfired = append(unfired, fmt.Errorf("minikafka: rule %s never fired, and is not Optional: %s", rule.id, rule.text))
+			unfired = append(unfired, fmt.Errorf("minikafka: rule %s never fired (set Optional to allow this): %s", rule.id, rule.text))
 		}
 	}
 	return errors.Join(unfired...)

@@ -71,7 +71,7 @@ func TestWhatGoTestPrints(t *testing.T) {
 		{"panic", "", []string{"FAIL", "events:", "a bug"}, []string{"never fired"}},
 		{"skip", "", []string{"PASS"}, []string{"events:"}},
 		{"options", shared, []string{"FAIL", "options have no effect"}, nil},
-		{"twice", shared, []string{"FAIL", "another test has the cluster"}, nil},
+		{"twice", shared, []string{"FAIL", "another test is using the cluster"}, nil},
 	} {
 		t.Run(c.scene, func(t *testing.T) {
 			output, _ := child(c.scene, strings.Fields(c.env)...).CombinedOutput()

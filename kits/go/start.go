@@ -1,4 +1,4 @@
-// Package minikafka gives each test its own Kafka cluster, and causes faults in it. It works with any Kafka client.
+// Package minikafka gives each test its own Kafka cluster with fault injection. It works with any Kafka client.
 //
 //	func TestExpiry(t *testing.T) {
 //		kafka := minikafka.Start(t)
@@ -8,9 +8,9 @@
 //		kafka.Expect(minikafka.Topic("orders").Records(0))
 //	}
 //
-// The program is the file that MINIKAFKA_BIN names, else minikafka on the PATH.
+// The kit runs the binary named by MINIKAFKA_BIN, or else minikafka from the PATH.
 //
-// A call of a [Cluster] that goes wrong ends its test. [Launch], [Dial] and [Handle.Try] return errors instead, for
+// A [Cluster] method that fails stops the test. [Launch], [Dial] and [Handle.Try] return errors instead, for
 // TestMain and for goroutines.
 package minikafka
 
@@ -25,16 +25,16 @@ import (
 	"testing"
 )
 
-// Version is the version of this kit. The program must have the same.
+// Version is the version of this kit. The minikafka binary must have the same version.
 const Version = "0.1.0"
 
-// A Handle is a running cluster without a test. It is safe for concurrent use.
+// A Handle is a running cluster that is not tied to a test. It is safe for concurrent use.
 type Handle struct {
-	// Bootstrap has the brokers as host:port.
+	// Bootstrap lists the bootstrap servers as host:port.
 	Bootstrap []string
-	// URL is the address of the HTTP API, as [Attach] and [Dial] take it.
+	// URL is the address of the control API. Pass it to [Attach] or [Dial].
 	URL string
-	// Client lets an application in. Admin does so with all rights.
+	// Client has the connection settings for your application, and Admin has those for the super user.
 	Client, Admin Settings
 
 	hosts   []string
@@ -43,9 +43,9 @@ type Handle struct {
 	closed  sync.Once
 }
 
-// A Cluster is a [Handle] with the calls that steer it. When a call returns, its change is in force.
+// A Cluster is a [Handle] with methods for the control API. When a method returns, its change has taken effect.
 //
-// A call that goes wrong stops the test as t.Fatal does, so other goroutines than the test's must use [Handle.Try].
+// A method that fails stops the test with t.Fatal, so other goroutines must use [Handle.Try].
 type Cluster struct {
 	*Handle
 	t reporter
@@ -59,10 +59,11 @@ type reporter interface {
 // sharedCluster is held by the test that has the cluster at MINIKAFKA_URL.
 var sharedCluster sync.Mutex
 
-// Start starts a cluster of three brokers, which ends with the test. A test that fails logs [Handle.Report], and a
-// rule that never fired fails its test.
+// Start starts a cluster, with three brokers by default, and stops it when the test ends. A failed test logs
+// [Handle.Report], and a rule that never fired fails the test.
 //
-// If MINIKAFKA_URL is set, Start resets that cluster instead. It then takes no options, and one test at a time.
+// If MINIKAFKA_URL is set, Start attaches to that cluster and resets it. In that case options are rejected, and tests must
+// run one at a time.
 func Start(t testing.TB, options ...Option) *Cluster {
 	t.Helper()
 	address := os.Getenv("MINIKAFKA_URL")
@@ -75,7 +76,7 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	}
 	// To wait here would never end if the holder is a parent, or is paused by t.Parallel.
 	if !sharedCluster.TryLock() {
-		t.Fatal("minikafka: another test has the cluster at MINIKAFKA_URL: unset it, or use go test -p 1 -parallel 1")
+		t.Fatal("minikafka: another test is using the cluster at MINIKAFKA_URL: unset it, or use go test -p 1 -parallel 1")
 	}
 	t.Cleanup(sharedCluster.Unlock)
 	c := Attach(t, address)
@@ -83,7 +84,8 @@ func Start(t testing.TB, options ...Option) *Cluster {
 	return c
 }
 
-// Attach is [Start] for a cluster that runs already. It resets nothing, and the test's end deletes only its own rules.
+// Attach is like [Start], but uses a running cluster without resetting it. When the test ends, the rules that it added are
+// deleted and the cluster keeps running.
 func Attach(t testing.TB, address string) *Cluster {
 	t.Helper()
 	h, err := Dial(address)
@@ -114,7 +116,7 @@ func bind(t testing.TB, h *Handle, err error) *Cluster {
 	return c
 }
 
-// Launch starts a cluster, whatever MINIKAFKA_URL says. It ends with [Handle.Close], or with this process.
+// Launch starts a cluster, ignoring MINIKAFKA_URL. The cluster runs until [Handle.Close] or until this process exits.
 func Launch(options ...Option) (*Handle, error) {
 	p, ready, err := startProgram(arguments(options))
 	if err != nil {
@@ -128,11 +130,11 @@ func Launch(options ...Option) (*Handle, error) {
 	return h, nil
 }
 
-// Dial finds a running cluster by the address of one node, such as http://127.0.0.1:9092.
+// Dial connects to a running cluster through any node's URL, such as http://127.0.0.1:9092.
 func Dial(address string) (*Handle, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" || u.Host == "" {
-		return nil, errors.New("minikafka: the URL of a cluster looks like http://127.0.0.1:9092")
+		return nil, errors.New("minikafka: the cluster URL must look like http://127.0.0.1:9092")
 	}
 	var found greeting
 	if err := (&Handle{hosts: []string{u.Host}}).call("GET", "cluster", nil, &found); err != nil {
@@ -150,15 +152,15 @@ type greeting struct {
 
 func (g greeting) handle(source string) (*Handle, error) {
 	if g.Version != Version {
-		return nil, fmt.Errorf("minikafka: %s has version %q, and this kit needs %s", source, g.Version, Version)
+		return nil, fmt.Errorf("minikafka: %s has version %q; this kit needs %s", source, g.Version, Version)
 	}
 	h := &Handle{Bootstrap: strings.Split(g.Bootstrap, ","), URL: g.URL, Client: g.Client, Admin: g.Admin}
 	h.hosts = append([]string{strings.TrimPrefix(g.URL, "http://")}, h.Bootstrap...)
 	return h, nil
 }
 
-// Close ends a cluster that was started, and deletes its own rules from one that was found. A rule that never fired
-// is an error. A second Close does nothing.
+// Close stops a cluster from [Launch]. For a cluster from [Dial], it only deletes the rules added through this handle. It
+// returns an error if a rule never fired. Calling it again has no effect.
 func (h *Handle) Close() (err error) {
 	h.closed.Do(func() { err = errors.Join(h.checkRules(), h.end()) })
 	return err
@@ -171,8 +173,8 @@ func (h *Handle) end() error {
 	return h.releaseAll()
 }
 
-// Try runs steps up to the first call that goes wrong, and returns its error. That fails no test. The steps must make
-// their calls on the Cluster that they are given, in their own goroutine, and must not keep it.
+// Try runs steps until a call fails, and returns that error instead of failing the test. The function must use the Cluster
+// passed to it, and must not retain it or share it with another goroutine.
 //
 //	err := kafka.Try(func(kafka *minikafka.Cluster) { kafka.Kill(2) })
 func (h *Handle) Try(steps func(*Cluster)) (err error) {

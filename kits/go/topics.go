@@ -6,32 +6,33 @@ import (
 	"time"
 )
 
-// A TopicSpec says how a topic should be. What is zero has the broker's default, or stays as it is.
+// A TopicSpec holds topic settings. Zero values use the broker default for a new topic, and leave an existing topic
+// unchanged.
 type TopicSpec struct {
 	Partitions int               `json:"partitions,omitempty"`
 	Replicas   int               `json:"replicas,omitempty"`
 	Configs    map[string]string `json:"configs,omitempty"`
 }
 
-// TopicInfo says how a topic is.
+// TopicInfo describes the current state of a topic.
 type TopicInfo struct {
 	Partitions []PartitionInfo
-	Configs    map[string]string // only those that are set for this topic
+	Configs    map[string]string // overrides only, excluding defaults
 }
 
-// PartitionInfo says how a partition is.
+// PartitionInfo describes the current state of a partition.
 type PartitionInfo struct {
 	Partition     int
-	Leader        *int // nil if it has none
+	Leader        *int // nil if there is no leader
 	Replicas, ISR []int
 }
 
-// A NewRecord is a record to write. Nil is Kafka's null, which is not the same as empty.
+// A NewRecord is a record to produce. A nil key or value is sent as null, which differs from an empty one.
 type NewRecord struct {
 	Key, Value []byte
 	Headers    []Header
-	Partition  *int      // if nil, a key goes where Java's producer puts it
-	Timestamp  time.Time // if zero, now
+	Partition  *int      // if nil, keys are partitioned as in the Java producer
+	Timestamp  time.Time // if zero, the current time
 }
 
 // A Header is a header of a record.
@@ -40,7 +41,7 @@ type Header struct {
 	Value []byte `json:"valueBase64"`
 }
 
-// A Place is where a record is.
+// A Place is a record's partition and offset.
 type Place struct {
 	Partition int
 	Offset    int64
@@ -60,7 +61,7 @@ func partitionPath(topic string, partition int) string {
 	return fmt.Sprintf("%s/partitions/%d", topicPath(topic), partition)
 }
 
-// Topic creates a topic, or changes it.
+// Topic creates or updates a topic.
 func (c *Cluster) Topic(name string, spec TopicSpec) (info TopicInfo) {
 	c.t.Helper()
 	c.Call("PUT", topicPath(name), spec, &info)
@@ -73,7 +74,7 @@ func (c *Cluster) DeleteTopic(name string) {
 	c.Call("DELETE", topicPath(name), nil, nil)
 }
 
-// Produce writes text values without keys.
+// Produce produces one record without a key for each value.
 func (c *Cluster) Produce(topic string, values ...string) []Place {
 	c.t.Helper()
 	records := make([]NewRecord, len(values))
@@ -83,7 +84,7 @@ func (c *Cluster) Produce(topic string, values ...string) []Place {
 	return c.ProduceRecords(topic, records...)
 }
 
-// ProduceRecords writes records, at most about 3 MiB in one call. It is not atomic.
+// ProduceRecords produces up to about 3 MiB of records per call. It is not atomic.
 func (c *Cluster) ProduceRecords(topic string, records ...NewRecord) []Place {
 	c.t.Helper()
 	body := make([]object, len(records))
@@ -114,7 +115,8 @@ func either(text *string, raw []byte) []byte {
 	return raw
 }
 
-// Records returns all records of a topic but those of aborted and open transactions. It fails rather than return a part.
+// Records returns all records of a topic, excluding aborted and open transactions. It fails rather than return an
+// incomplete result.
 func (c *Cluster) Records(topic string) (records []Record) {
 	c.t.Helper()
 	for from := "offset=0"; ; {
@@ -173,13 +175,13 @@ func (c *Cluster) MoveLeader(topic string, partition, node int) {
 	c.Call("PUT", partitionPath(topic, partition), object{"leader": node}, nil)
 }
 
-// ShrinkISR keeps all replicas but these out of the ISR, until [Cluster.RestoreISR].
+// ShrinkISR restricts the ISR to these nodes until [Cluster.RestoreISR].
 func (c *Cluster) ShrinkISR(topic string, partition int, nodes ...int) {
 	c.t.Helper()
 	c.Call("PUT", partitionPath(topic, partition), object{"isr": append([]int{}, nodes...)}, nil)
 }
 
-// RestoreISR lets the other replicas return.
+// RestoreISR lets the replicas removed by [Cluster.ShrinkISR] rejoin the ISR.
 func (c *Cluster) RestoreISR(topic string, partition int) {
 	c.t.Helper()
 	c.Call("PUT", partitionPath(topic, partition), object{"isr": nil}, nil)

@@ -4,7 +4,7 @@
   <groupId>minikafka</groupId>
   <artifactId>minikafka</artifactId>
   <version>0.1.0</version>
-  <description>A Kafka cluster for each test, with faults to order</description>
+  <description>A Kafka cluster for each test, with fault injection</description>
   <licenses><license><name>Apache-2.0</name></license></licenses>
   <dependencies>
     <dependency>

@@ -10,7 +10,7 @@ import { read, write } from './records'
 import { printable, report } from './report'
 import type * as T from './types'
 
-/** A subject, and what shall hold for it. `records` counts committed ones. */
+/** A condition for `Cluster.expect`: a subject and its expected values. `records` counts only committed records. */
 export type Expectation =
   | { topic: string; partition?: number; records?: T.Amount; start?: T.Amount; end?: T.Amount; leader?: number; isr?: number[]; lag?: never; committed?: never }
   | { group: string; topic?: string; partition?: number; state?: string; members?: T.Amount; lag?: T.Amount; committed?: T.Amount }
@@ -21,11 +21,11 @@ export type Expectation =
 
 const partitionPath = (topic: string, partition: number): string => `topics/${encodeURIComponent(topic)}/partitions/${partition}`
 
-/** A running cluster, from `start`, `withCluster` or `attach`. When a call returns, its change is in force. */
+/** A running cluster, from `start`, `withCluster` or `attach`. When a call returns, its change has taken effect. */
 export class Cluster implements AsyncDisposable {
   /** The value for `bootstrap.servers`. */
   readonly bootstrap: string
-  /** The dashboard, and the address for `attach`. */
+  /** The URL of the dashboard and control API, as accepted by `attach`. */
   readonly url: string
   /** @internal Whether a test's hook will call `finish`. */
   tied = false
@@ -46,11 +46,11 @@ export class Cluster implements AsyncDisposable {
     this.#program = program
   }
 
-  /** The settings of an ordinary user. */
+  /** The connection settings for your application's Kafka clients. */
   get client(): T.Settings { return this.#discreet(this.#ready.client) }
-  /** The settings of the superuser. */
+  /** The connection settings for the super user. */
   get admin(): T.Settings { return this.#discreet(this.#ready.admin) }
-  /** `client` in the words of kafkajs: `new Kafka({ ...kafka.kafkajs, clientId: 'billing' })`. */
+  /** The `client` settings as a kafkajs configuration: `new Kafka({ ...kafka.kafkajs, clientId: 'billing' })`. */
   get kafkajs(): T.KafkaJsConfig {
     const { securityProtocol, caPem, username, password } = this.#ready.client
     return this.#discreet({
@@ -65,43 +65,45 @@ export class Cluster implements AsyncDisposable {
     return { mode, controller, nodes }
   }
 
-  /** Makes a topic, or changes what is given. */
+  /** Creates the topic, or updates the given settings if it already exists. */
   topic(name: string, shape: { partitions?: number; replicas?: number; configs?: T.Configs } = {}): Promise<T.TopicInfo> {
     const configs = shape.configs && Object.fromEntries(Object.entries(shape.configs).map(([key, value]) => [key, String(value)]))
     return this.call('PUT', `topics/${encodeURIComponent(name)}`, { ...shape, configs })
   }
   async deleteTopic(name: string): Promise<void> { await this.call('DELETE', `topics/${encodeURIComponent(name)}`) }
-  /** Writes values or whole records, at most 4 MiB of JSON in one call. Keys go where Java's producer puts them. */
+  /** Produces records or plain values, up to 4 MiB of JSON. Keys are partitioned as in the Java producer. */
   produce(topic: string, records: readonly (T.Bytes | T.NewRecord)[]): Promise<T.RecordPlace[]> { return write(this.#http, topic, records) }
-  /** All records, oldest first, without those of aborted and open transactions. */
+  /** Returns all records, oldest first, excluding aborted and open transactions. */
   records(topic: string, partition?: number): Promise<T.KafkaRecord[]> { return read(this.#http, topic, partition) }
-  /** The values of `records`, as text. */
+  /** Like `records`, but returns only the values, as strings. */
   async values(topic: string, partition?: number): Promise<(string | null)[]> {
     return (await this.records(topic, partition)).map(({ value }) => value?.toString() ?? null)
   }
 
-  /** Answers with an error, such as `NOT_ENOUGH_REPLICAS`. `api` is Kafka's name, such as `Produce`. */
+  /** Responds to requests of an API, such as "Produce", with a Kafka error, such as "NOT_ENOUGH_REPLICAS". */
   fail(api: string, { error, ...options }: T.RuleOptions & { error: string }): Promise<Rule> { return this.#rule(api, { error }, options) }
-  /** Closes the connection instead of serving the request. */
+  /** Closes the connection instead of processing the request. */
   closeConnection(api: string, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { close: true }, options) }
-  /** Does the work, and closes the connection before the client hears of it. */
+  /** Loses the response: processes the request, then closes the connection without responding. */
   loseResponse(api: string, options: Omit<T.RuleOptions, 'at'> = {}): Promise<Rule> { return this.closeConnection(api, { ...options, at: 'answer' }) }
-  /** Makes requests wait until the rule is released. */
+  /** Blocks matching requests until the rule is released. */
   hold(api: string, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { hold: true }, options) }
-  /** Makes requests wait, and those behind them on their connection. */
+  /** Delays matching requests. Later requests on the same connection wait too. */
   async delay(api: string, by: T.Duration, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { delay: span(by) }, options) }
-  /** Answers with a throttle time, as a quota does. */
+  /** Throttles the client for this duration, as if it had exceeded a quota. */
   async throttle(api: string, by: T.Duration, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { throttle: span(by) }, options) }
 
   /**
-   * Waits for at most `within` until all subjects hold together; without that, it looks once. They must then go on holding for `stays`.
-   * @throws {AssertionError} with what was found.
+   * Asserts that all conditions are true at the same time. Checks once, or waits up to `within`. With `stays`, the conditions must then
+   * remain true for that long.
+   *
+   * @throws {AssertionError} with the actual values.
    */
   async expect(that: Expectation | readonly Expectation[], wait: T.Duration | { within?: T.Duration; stays?: T.Duration } = {}): Promise<void> {
     const { within = 0, stays = 0, ...rest } = typeof wait === 'object' ? wait : { within: wait }
     const subjects = [that].flat().map((it) => {
       if (!('rule' in it)) return it
-      if (it.rule.gone) throw new MiniKafkaError(`Rule ${it.rule.id} was deleted; its hits() has the last count`)
+      if (it.rule.gone) throw new MiniKafkaError(`Rule ${it.rule.id} was deleted; call hits() for its final count`)
       return { ...it, rule: it.rule.id }
     })
     try {
@@ -112,47 +114,47 @@ export class Cluster implements AsyncDisposable {
       throw new AssertionError({ message: printable(error.message.replace('POST /v1/expect: ', '')), stackStartFn: this.expect })
     }
   }
-  /** The journal: the newest 10,000 requests of clients. */
+  /** Returns the matching entries of the request log, which keeps the latest 10,000 client requests. */
   async requests(filter: T.RequestFilter = {}): Promise<T.RequestInfo[]> {
     return (await this.call<{ requests: T.RequestInfo[] }>('GET', `requests?${query(filter)}`)).requests
   }
-  /** What has happened in the cluster. */
+  /** Returns recent cluster events, such as leader changes, oldest first. */
   async events(): Promise<T.EventInfo[]> { return (await this.call<{ events: T.EventInfo[] }>('GET', 'events')).events }
 
   node(id: number): Broker { return new Broker(this.#http, id) }
   group(id: string): Group { return new Group(this.#http, id) }
-  /** The node that leads a partition now. */
+  /** Returns the partition's current leader. */
   async leader(topic: string, partition: number): Promise<Broker> {
     const { leader } = await this.call<T.PartitionInfo>('GET', partitionPath(topic, partition))
     if (leader == null) throw new MiniKafkaError(`${topic}-${partition} has no leader`)
     return this.node(leader)
   }
   async moveLeader(topic: string, partition: number, to: number): Promise<void> { await this.call('PUT', partitionPath(topic, partition), { leader: to }) }
-  /** Keeps all other replicas out of the ISR until `restoreIsr`. */
+  /** Restricts the ISR to these nodes until `restoreIsr`. */
   async shrinkIsr(topic: string, partition: number, to: number[]): Promise<void> { await this.call('PUT', partitionPath(topic, partition), { isr: to }) }
   async restoreIsr(topic: string, partition: number): Promise<void> { await this.call('PUT', partitionPath(topic, partition), { isr: null }) }
   /** Fences a producer, and aborts its open transaction. */
   async fence(transactionalId: string): Promise<void> { await this.call('POST', 'producers/fence', { transactionalId }) }
 
-  /** Makes everything that exists older. Heartbeats and timestamps do not change. */
+  /** Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected. */
   async advance(by: T.Duration): Promise<T.Advanced> { return this.call('POST', 'clock/advance', { by: span(by) }) }
-  /** For a breakpoint: while sessions are held, no member of a group times out. */
+  /** Suspends or resumes the timeouts of group members, for example while you are at a breakpoint. */
   async holdSessions(held = true): Promise<void> { await this.call('PUT', 'clock', { sessions: held ? 'held' : 'running' }) }
   async zookeeperDown(): Promise<void> { await this.call('PUT', 'zookeeper', { state: 'down' }) }
   async zookeeperUp(): Promise<void> { await this.call('PUT', 'zookeeper', { state: 'up' }) }
-  /** Ends a node's ZooKeeper session. */
+  /** Expires a node's ZooKeeper session. */
   async zookeeperExpire(node: number): Promise<void> { await this.call('POST', 'zookeeper/expire', { node }) }
 
-  /** Keeps the present state in memory, for `reset` and `saveSnapshot`. */
+  /** Saves the cluster's data in memory, for use with `reset` and `saveSnapshot`. */
   async snapshot(name: string): Promise<void> { await this.call('POST', 'snapshots', { name }) }
-  /** Writes a snapshot that was taken to a file, for the option `from`. */
+  /** Writes an existing snapshot to a tar file that the `from` option can load. */
   async saveSnapshot(name: string, file: string): Promise<void> {
     await writeFile(file, await this.#http.bytes('GET', `snapshots/${encodeURIComponent(name)}.tar`))
   }
-  /** Goes back to a snapshot, or to the start. All rules and faults end. */
+  /** Restores a snapshot or the initial state, starts all nodes, and clears all rules and faults. */
   async reset(to?: string): Promise<void> { await this.call('POST', 'reset', { to }) }
 
-  /** Calls any route of `/v1/openapi.json`, such as `call('GET', 'nodes/2/disk')`. It waits for two minutes and `wait`. */
+  /** Calls any route in `/v1/openapi.json`, such as `call('GET', 'nodes/2/disk')`. The timeout is two minutes plus `wait`. */
   async call<Answer = unknown>(method: Method, path: string, body?: unknown, wait: T.Duration = 0): Promise<Answer> {
     path = path.replace(/^\/(v1\/)?/, '')
     const resets = method === 'POST' && path === 'reset'
@@ -164,15 +166,16 @@ export class Cluster implements AsyncDisposable {
     return answer
   }
 
-  /** What a failed test prints: the rules, the last events and requests, and the end of the log. */
+  /** Returns the failure report: the rules, recent events and requests, and the end of the server log. */
   async report(): Promise<string> {
     for (const { rule } of this.#rules) await rule.hits().catch(() => undefined)
     return this.#redact(await report(this.#http, this.#rules.map(({ rule }) => String(rule)), this.#program?.log()))
   }
 
   /**
-   * Ends the cluster; of an attached one, only the rules that were added here. It may be repeated.
-   * @throws {AssertionError} if a rule never fired. After `start(t)` that waits for the end of the test.
+   * Stops the cluster. For an attached cluster, only deletes the rules added through this handle. Calling it again has no effect.
+   *
+   * @throws {AssertionError} if a rule never fired. With `start(t)`, this failure is reported when the test ends instead.
    */
   async stop(): Promise<void> { await (this.tied ? this.#close(true) : this.finish()) }
   [Symbol.asyncDispose](): Promise<void> { return this.stop() }
@@ -193,7 +196,7 @@ export class Cluster implements AsyncDisposable {
       const report = withReport || error ? await this.report() : ''
       if (!this.#program) for (const { rule } of this.#rules) await rule.release().catch((lost: unknown) => (error ??= lost))
       const exit = await this.#program?.stop()
-      if (exit) error = new MiniKafkaError(`minikafka did not end in order (exit: ${exit})`)
+      if (exit) error = new MiniKafkaError(`minikafka exited abnormally (exit: ${exit})`)
       return { error, report: exit && !report ? await this.report() : report }
     })())
   }
@@ -201,7 +204,7 @@ export class Cluster implements AsyncDisposable {
   async #checkRules(): Promise<void> {
     const idle: Rule[] = []
     for (const { rule, optional } of this.#rules) if (!optional && (await rule.hits()) === 0) idle.push(rule)
-    if (idle.length > 0) throw new AssertionError({ message: `A rule never fired (if it need not, give it optional: true): ${idle.join('; ')}` })
+    if (idle.length > 0) throw new AssertionError({ message: `A rule never fired (set optional: true to allow this): ${idle.join('; ')}` })
   }
 
   async #rule(api: string, then: object, options: T.RuleOptions): Promise<Rule> {

@@ -4,7 +4,7 @@ import type { Duration, GroupInfo, LinkState, NodeInfo } from './types'
 /** @internal */
 export interface RuleView { id: string; when: object; then: object; hits: number }
 
-/** A fault for requests. Unless it is optional, it fails its test if it never fires. */
+/** Injects a fault into matching requests. A rule that never fires fails the test, unless it is optional. */
 export class Rule {
   readonly #http: Http
   #view: RuleView
@@ -17,13 +17,13 @@ export class Rule {
     this.#view = view
   }
 
-  /** Such as `r1`. */
+  /** The rule's id as shown in the request log, such as "r1". */
   get id(): string { return this.#view.id }
 
-  /** How often it has fired. The count outlives a release and a reset. */
+  /** Returns how many times the rule has fired, even after a release or reset. */
   hits(): Promise<number> { return this.#ask('GET') }
 
-  /** Deletes the rule, and lets the requests that it holds go on. It may be repeated. */
+  /** Deletes the rule and unblocks the requests it holds. Calling it again has no effect. */
   async release(): Promise<void> {
     await this.hits()
     await this.#ask('DELETE')
@@ -47,7 +47,7 @@ export class Rule {
   }
 }
 
-/** A node of the cluster. When a call returns, its change is in force. */
+/** A node of the cluster. When a call returns, its change has taken effect. */
 export class Broker {
   readonly #http: Http
   readonly id: number
@@ -59,21 +59,21 @@ export class Broker {
   }
 
   info(): Promise<NodeInfo> { return this.#http.json('GET', `nodes/${this.id}`) }
-  /** As kill -9. */
+  /** Stops the node abruptly, like kill -9. */
   kill(): Promise<void> { return this.#put('', { state: 'killed' }) }
-  /** An orderly stop. */
+  /** Shuts the node down gracefully, moving its partition leaderships first. */
   stop(): Promise<void> { return this.#put('', { state: 'stopped' }) }
-  /** As SIGSTOP: connections stay, and nothing is answered. */
+  /** Suspends the node, like SIGSTOP. Its connections stay open, but it does not respond. */
   freeze(): Promise<void> { return this.#put('', { state: 'frozen' }) }
-  /** Runs it again after `kill`, `stop` or `freeze`. */
+  /** Restarts a killed or stopped node, or resumes a frozen one. */
   start(): Promise<void> { return this.#put('', { state: 'running' }) }
-  /** Drops all traffic with clients and with other nodes. */
+  /** Blocks the node's traffic with clients and other nodes. */
   cutOff(): Promise<void> { return this.link({ clients: 'drop', nodes: 'drop' }) }
-  /** Brings all of its links up. */
+  /** Clears all of the node's network faults. */
   reconnect(): Promise<void> { return this.link({ clients: 'up', nodes: 'up', to: {} }) }
-  /** Changes the given links. `to` is what this node sends to the nodes with those ids. */
+  /** Injects or clears network faults. `to` sets one-way faults on traffic to the given node ids. */
   link(links: { clients?: LinkState; nodes?: LinkState; to?: Record<number, LinkState> }): Promise<void> { return this.#put('/link', links) }
-  /** Changes the given faults. Writes fail on a `full` disk, and reads too on a `failing` one. */
+  /** Injects or clears disk faults. `full` makes writes fail, and `failing` makes reads fail too. */
   async disk(faults: { latency?: Duration; full?: boolean; failing?: boolean }): Promise<void> {
     await this.#put('/disk', { ...faults, latency: faults.latency === undefined ? undefined : span(faults.latency) })
   }
@@ -93,9 +93,9 @@ export class Group {
   }
 
   info(): Promise<GroupInfo> { return this.#http.json('GET', this.#path) }
-  /** Other groups may move along. */
+  /** Moves the group's coordinator to this node. Groups in the same offsets topic partition move too. */
   async moveCoordinator(to: number): Promise<void> { await this.#http.json('PUT', this.#path, { coordinator: to }) }
-  /** Ends the sessions of all members, or of those with this member id, client id or instance id. Gives their member ids. */
+  /** Expires all members, or those with this member, client or instance id. Returns their member ids. */
   async expire(member?: string): Promise<string[]> {
     return (await this.#http.json<{ expired: string[] }>('POST', `${this.#path}/expire`, { member })).expired
   }

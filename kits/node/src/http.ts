@@ -3,7 +3,7 @@ import type { Duration } from './types'
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
 
-/** The cluster did not start, gave no answer, or refused a call. Only a refusal has a `status`. */
+/** Thrown if the cluster fails to start, does not respond, or rejects a call. `status` is set only for a rejected call. */
 export class MiniKafkaError extends Error {
   override name = 'MiniKafkaError'
   constructor(message: string, readonly status?: number, readonly field?: string, readonly context?: Record<string, unknown>) {
@@ -16,7 +16,7 @@ const UNITS: Record<string, number> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000,
 export function millis(duration: Duration): number {
   const [, count, unit] = /^(.+?)(ms|s|m|h|d)$/.exec(typeof duration === 'number' ? `${duration}ms` : duration) ?? []
   const ms = Math.ceil(Number(count) * UNITS[unit])
-  if (!Number.isSafeInteger(ms) || ms < 0) throw new TypeError(`${duration} is no duration: give milliseconds, or text such as '5s'`)
+  if (!Number.isSafeInteger(ms) || ms < 0) throw new TypeError(`${duration} is not a duration: use milliseconds or a string such as '5s'`)
   return ms
 }
 
@@ -53,7 +53,7 @@ export class Http {
       if (answer[0] < 300) return answer[1]
       throw refusal(`${method} /v1/${path}`, ...answer)
     }
-    throw new MiniKafkaError(`${method} /v1/${path}: no answer from minikafka at ${this.urls[0]}: ${reason}`)
+    throw new MiniKafkaError(`${method} /v1/${path}: no response from minikafka at ${this.urls[0]}: ${reason}`)
   }
 }
 

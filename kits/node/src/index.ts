@@ -8,9 +8,9 @@ export { Broker, Group, Rule } from './handles'
 export { type Method, MiniKafkaError } from './http'
 export type * from './types'
 
-/** What the kit needs of the argument of a test of node:test. */
+/** The parts of a node:test context that the kit uses. */
 export interface NodeTestContext { after(hook: () => unknown, options?: object): void; diagnostic(message: string): void; readonly passed?: boolean }
-/** What the kit needs of the argument of a test of vitest. */
+/** The parts of a vitest context that the kit uses. */
 export interface VitestContext { onTestFinished(hook: () => Promise<void>, timeout?: number): void; readonly task: { result?: { state: string } } }
 export type TestContext = NodeTestContext | VitestContext
 
@@ -18,16 +18,16 @@ const urls = ({ bootstrap }: Ready): string[] => bootstrap.split(',').map((addre
 const isTest = (it: object): it is TestContext => 'after' in it || 'onTestFinished' in it
 
 /**
- * Starts a cluster for a test of node:test or vitest. It ends after the test's own hooks. A failed test prints the report, and a rule
+ * Starts a cluster for a node:test or vitest test. It stops after the test's own hooks. A failed test prints the report, and a rule
  * that never fired fails the test. With `MINIKAFKA_URL`, it attaches to that cluster and resets it.
  * @example test('orders', async (t) => { const kafka = await start(t) })
  */
 export function start(t: TestContext, options?: Options): Promise<Cluster>
-/** Starts a cluster that ends with `stop()` or `await using`, and at the latest with this process. */
+/** Starts a cluster that runs until `stop()`, the end of an `await using` scope, or process exit. */
 export function start(...options: [] | [options: Options]): Promise<Cluster>
 export async function start(...args: [(TestContext | Options)?, Options?]): Promise<Cluster> {
   // Without its test, a cluster would check no rule.
-  if (args.length > 0 && !args[0]) throw new TypeError(`start() got ${args[0]} for a test or options. vitest's test.each gives no context: use test.for, or withCluster()`)
+  if (args.length > 0 && !args[0]) throw new TypeError(`start() got ${args[0]} instead of a test context or options. vitest's test.each passes no context: use test.for, or withCluster()`)
   const [first = {}, options = {}] = args
   if (typeof first === 'function' && !isTest(first)) throw new TypeError('start() takes the context of node:test or vitest. In jest, use withCluster()')
   if (!isTest(first)) return open({ ...first, ...options })
@@ -74,7 +74,7 @@ function afterAllHooks(t: NodeTestContext, hook: (threw?: true) => Promise<void>
 }
 
 /**
- * Runs `body` with a cluster, and ends that as `start(t)` does. It is for jest, whose tests have no context, and works anywhere.
+ * Runs `body` with a cluster, then cleans up like `start(t)`. Works in any runner, including jest, which has no test context.
  * @example test('orders', () => withCluster(async (kafka) => { await kafka.topic('orders') }))
  */
 export async function withCluster<Result>(body: (kafka: Cluster) => Result | Promise<Result>, options: Options = {}): Promise<Result> {
@@ -90,9 +90,12 @@ export async function withCluster<Result>(body: (kafka: Cluster) => Result | Pro
   }
 }
 
-/** Attaches to a cluster that runs, such as `http://127.0.0.1:9092`. It resets nothing, and `stop()` deletes only its own rules. */
+/**
+ * Attaches to a running cluster, such as `http://127.0.0.1:9092`, without resetting it. `stop()` only deletes the rules added through this
+ * handle.
+ */
 export async function attach(url: string): Promise<Cluster> {
-  if (!url.startsWith('http://')) throw new TypeError("The URL of a cluster begins with http://, and has a broker's host and port")
+  if (!url.startsWith('http://')) throw new TypeError("The cluster URL must have the form http://HOST:PORT")
   const http = new Http([new URL(url).origin])
   const ready = await http.json<Ready>('GET', 'cluster')
   checkVersion(`The cluster at ${http.urls[0]}`, ready)

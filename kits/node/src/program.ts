@@ -16,7 +16,7 @@ const ADVICE = `Install the file ${PACKAGE}-${VERSION}.tgz, or set MINIKAFKA_BIN
 export interface Ready { version?: string; bootstrap: string; client: Settings; admin: Settings }
 
 export function checkVersion(what: string, { version }: Ready, advice = ''): void {
-  if (version !== VERSION) throw new MiniKafkaError(`${what} has version ${version ?? 'unknown'}, and this kit needs ${VERSION}. ${advice}`.trim())
+  if (version !== VERSION) throw new MiniKafkaError(`${what} has version ${version ?? 'unknown'}; this kit needs ${VERSION}. ${advice}`.trim())
 }
 
 function find(): string {
@@ -93,7 +93,7 @@ export class Program {
     if (ready) checkVersion(this.#path, ready, ADVICE)
     const log = this.log().map(printable).join('\n')
     const unknown = /(?:unexpected argument|unrecognized subcommand) '(.*?)'/.exec(log)
-    if (unknown) throw new MiniKafkaError(`${this.#path} is too old for this kit: it does not know ${unknown[1]}. ${ADVICE}`)
+    if (unknown) throw new MiniKafkaError(`${this.#path} is too old for this kit: it does not support ${unknown[1]}. ${ADVICE}`)
     throw new MiniKafkaError(`${this.#path} ${late ? 'was not ready after 120 s' : `did not start (exit: ${exit})`}. Its log ends with:\n${log}`)
   }
 
@@ -119,6 +119,6 @@ export class Program {
   }
 
   #cannotRun(error: NodeJS.ErrnoException): MiniKafkaError {
-    return new MiniKafkaError(`The program ${this.#path} ${error.code === 'ENOENT' ? 'was not found' : `cannot be run (${error.code})`}. ${ADVICE}`)
+    return new MiniKafkaError(`The binary ${this.#path} ${error.code === 'ENOENT' ? 'was not found' : `cannot be run (${error.code})`}. ${ADVICE}`)
   }
 }

@@ -9,7 +9,7 @@ interface Page { records: Stored[]; newer: string; hasNewer: boolean; unavailabl
 
 function encode(field: 'key' | 'value', bytes: Bytes | undefined): object {
   if (bytes == null || typeof bytes === 'string') return { [field]: bytes }
-  if (!ArrayBuffer.isView(bytes)) throw new TypeError(`A record's ${field} is a string, a Uint8Array or null`)
+  if (!ArrayBuffer.isView(bytes)) throw new TypeError(`A record's ${field} must be a string, a Uint8Array or null`)
   return { [`${field}Base64`]: Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64') }
 }
 
@@ -35,7 +35,7 @@ export async function read(http: Http, topic: string, partition?: number): Promi
     if (page.unavailable.length > 0) throw new MiniKafkaError(`These partitions of ${topic} are unavailable: ${page.unavailable.join(', ')}`)
     for (const it of page.records) {
       if (it.transaction === 'aborted' || it.transaction === 'open') continue
-      if (it.cut) throw new MiniKafkaError(`Offset ${it.offset} of ${topic}-${it.partition} has more than 1 MiB: read it with a Kafka client`)
+      if (it.cut) throw new MiniKafkaError(`The record at offset ${it.offset} of ${topic}-${it.partition} exceeds 1 MiB: read it with a Kafka client`)
       all.push({
         partition: it.partition, offset: it.offset, timestamp: it.timestamp,
         key: decode(it.key, it.keyBase64), value: decode(it.value, it.valueBase64),

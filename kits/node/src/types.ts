@@ -1,35 +1,35 @@
-/** Milliseconds, or text such as `'250ms'` or `'8d'`. */
+/** A number of milliseconds, or a string such as `'250ms'` or `'8d'`. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
-/** An exact number, or a range. A number that keeps growing needs `atLeast`. */
+/** An exact number or an inclusive range. Use `atLeast` for values that keep growing. */
 export type Amount = number | { atLeast?: number; atMost?: number }
-/** Text is sent as UTF-8, and `null` is Kafka's null. */
+/** A key or value. Strings are sent as UTF-8, and `null` is sent as null rather than as empty. */
 export type Bytes = string | Uint8Array | null
 export type Configs = Record<string, string | number | boolean>
 export type SecurityProtocol = 'PLAINTEXT' | 'SSL' | 'SASL_PLAINTEXT' | 'SASL_SSL'
 export type NodeState = 'running' | 'frozen' | 'killed' | 'stopped' | 'starting' | 'failed'
-/** `drop` is silence, and what waits arrives after `up`. `refuse` ends connections. */
+/** The state of a network link. `drop` stalls traffic until the link is `up` again, and `refuse` closes connections. */
 export type LinkState = 'up' | 'drop' | 'refuse'
 
 export interface Options {
-  /** Three, or as many as the snapshot has. */
+  /** The number of brokers. Defaults to three, or to the snapshot's broker count. */
   brokers?: number
-  /** 1, or 3 to let the controller's node die. */
+  /** How many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node. */
   controllers?: number
-  /** The brokers get them in turn. */
+  /** The racks to assign to the brokers, round-robin. */
   racks?: string[]
-  /** ZooKeeper mode, with a built-in server. */
+  /** Runs the cluster in ZooKeeper mode, with a built-in ZooKeeper server. */
   zookeeper?: boolean
-  /** Keys of `server.properties`. */
+  /** Broker properties, as in `server.properties`. */
   properties?: Configs
-  /** Makes users and a certificate, which `Cluster.client` and `Cluster.kafkajs` have. */
+  /** Enables TLS, SASL or both. The generated credentials are in `Cluster.client` and `Cluster.kafkajs`. */
   securityProtocol?: SecurityProtocol
-  /** Offers only the API versions of this release of Apache Kafka. */
+  /** Advertises only the API versions of an older Apache Kafka release, such as "2.8". */
   apis?: '2.8' | '3.5' | '3.9'
-  /** A file that `Cluster.saveSnapshot` wrote. */
+  /** Loads the initial data from a file written by `Cluster.saveSnapshot`. */
   from?: string
 }
 
-/** How a client gets in. `java` and `librdkafka` have the same with the keys of those clients. */
+/** A Kafka client's connection settings. `java` and `librdkafka` contain them as properties for those clients. */
 export interface Settings {
   securityProtocol: SecurityProtocol
   saslMechanism?: string | null
@@ -41,21 +41,21 @@ export interface Settings {
 }
 export interface KafkaJsConfig { brokers: string[]; ssl?: { ca: string[] }; sasl?: { mechanism: 'plain'; username: string; password: string } }
 
-/** Which requests are meant; all fields must hold. `*` ends a prefix. */
+/** Selects requests. Every field that is set must match, and a trailing `*` matches a prefix. */
 export interface When { topic?: string; partition?: number; group?: string; client?: string; node?: number }
 export interface RequestFilter extends When { api?: string; error?: string; rule?: string; since?: number }
 export interface RuleOptions extends When {
-  /** So many matching requests pass first. */
+  /** The number of matching requests to let through before the rule starts firing. */
   after?: number
-  /** The rule fires at most so often. */
+  /** The maximum number of times the rule fires. Unlimited by default. */
   times?: number
-  /** At `arrival`, the default, nothing was done. At `answer` all was done, and the client has not heard of it. */
+  /** When to inject the fault: before the request is processed (`arrival`, the default), or just before the response (`answer`). */
   at?: 'arrival' | 'answer'
-  /** For the requests of other brokers, not those of clients. */
+  /** Matches inter-broker requests instead of client requests. */
   between?: boolean
-  /** A delayed or held request is served even if its client has left. */
+  /** Processes a delayed or held request even if its client has disconnected. */
   serveAbandoned?: boolean
-  /** The test passes even if the rule never fires. */
+  /** Lets the test pass even if the rule never fires. */
   optional?: boolean
 }
 
@@ -86,7 +86,7 @@ export interface RequestInfo {
   group?: string | null; error?: string | null; rule?: string | null; tookMs?: number | null
 }
 export interface EventInfo { seq: number; time: number; text: string }
-/** What has gone in an advance of the clock. */
+/** Counts of what was deleted, compacted or expired by advancing the clock. */
 export interface Advanced {
   segmentsDeleted: number; partitionsCompacted: number; offsetsExpired: number; groupsDeleted: number
   transactionsAborted: number; producersExpired: number; transactionalIdsExpired: number; tokensExpired: number

@@ -33,8 +33,8 @@ function setEnv(t, key, value) {
 for (const [name, text, message] of [
   ['is missing', undefined, /was not found\. Install the file minikafka-.*tgz, or set MINIKAFKA_BIN/],
   ['fails', 'printf "no \\033space\\n" >&2; exit 1', /did not start \(exit: 1\).*\nno \\u001bspace$/],
-  ['is too old', `echo "error: unexpected argument '--steer' found" >&2; exit 2`, /too old for this kit: it does not know --steer/],
-  ['has another version', `echo '{"version":"0.0.9"}'; cat`, /has version 0\.0\.9, and this kit needs 0\.1\.0/],
+  ['is too old', `echo "error: unexpected argument '--steer' found" >&2; exit 2`, /too old for this kit: it does not support --steer/],
+  ['has another version', `echo '{"version":"0.0.9"}'; cat`, /has version 0\.0\.9; this kit needs 0\.1\.0/],
 ]) {
   test(`a program that ${name} gives one message`, async (t) => {
     setEnv(t, 'MINIKAFKA_BIN', text ? script(t, text) : join(folder(t), 'none'))
@@ -110,7 +110,7 @@ test('a POST that was sent is not repeated', async (t) => {
   t.after(() => server.close())
   await once(server, 'listening')
   const kafka = await attach(`http://127.0.0.1:${server.address().port}`)
-  await assert.rejects(kafka.advance('1d'), /no answer from minikafka/)
+  await assert.rejects(kafka.advance('1d'), /no response from minikafka/)
   assert.equal(posts, 1)
 })
 
@@ -144,14 +144,14 @@ test('a saved snapshot starts a cluster, and records are whole or an error', asy
   const second = await start(t, { from: file, apis: '3.5' })
   assert.equal((await second.info()).nodes.length, 2)
   assert.deepEqual(await second.values('orders', 0), ['7'])
-  await assert.rejects(second.records('orders'), /more than 1 MiB/)
+  await assert.rejects(second.records('orders'), /exceeds 1 MiB/)
   await second.topic('spread', { partitions: 2, replicas: 1 })
   await second.node(2).kill()
   await assert.rejects(second.records('spread'), /unavailable/)
 })
 
 test('what is misspelt is refused', async (t) => {
-  await assert.rejects(start(undefined), /test\.each gives no context/)
+  await assert.rejects(start(undefined), /test\.each passes no context/)
   await assert.rejects(start(t, { broker: 1 }), /no option broker/)
   const kafka = await start(t, { brokers: 1 })
   await assert.rejects(kafka.hold('Produce', { topik: 'orders' }), { status: 400 })

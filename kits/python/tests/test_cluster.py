@@ -109,7 +109,7 @@ def test_a_program_that_has_died_fails_the_test(tmp_path, monkeypatch):
     kafka = Cluster(brokers=1).start()
     kafka._program._process.kill()
     kafka._program._process.wait()
-    with pytest.raises(Error, match="ended during the test, with status -9"):
+    with pytest.raises(Error, match="exited during the test, with status -9"):
         kafka.close()
 
 
@@ -131,7 +131,7 @@ def test_no_proxy_is_asked_and_a_post_is_not_repeated(kafka, monkeypatch):
             monkeypatch.delenv(name, raising=False)
         kafka.topic("orders")
         threading.Thread(target=lambda: server.accept()[0].close()).start()
-        with pytest.raises(Error, match="got no answer"):
+        with pytest.raises(Error, match="got no response"):
             _http.Http([address, kafka.bootstrap]).call("POST", "topics/orders/records", [{"value": "7"}])
     assert kafka.records("orders") == []
 

@@ -33,7 +33,7 @@ def test_failures_print_the_report_and_an_unfired_rule_is_one(pytester):
     result.stdout.fnmatch_lines(
         [
             *("*setup of test_setup*", *report),
-            *("*setup of test_option*", "broker is no option of a cluster; there are: brokers, *"),
+            *("*setup of test_option*", "broker is not a cluster option; valid options: brokers, *"),
             *("*_ test_unfired _*", "*Produce*never fired*", *report),
             *("*_ test_failed _*", "*assert 1 == 2", *report),
         ]
@@ -78,7 +78,7 @@ def test_a_shared_cluster_goes_back_to_what_the_wider_fixtures_made(pytester):
     """)
     result = pytester.runpytest()
     result.assert_outcomes(failed=1, passed=1, errors=1)
-    result.stdout.fnmatch_lines(["This test shares kafka_session*", "*_ test_first _*", "*never fired*"])
+    result.stdout.fnmatch_lines(["This test uses kafka_session*", "*_ test_first _*", "*never fired*"])
 
 
 def test_a_test_of_only_the_shared_cluster_answers_for_its_own_rules(pytester):

@@ -52,7 +52,7 @@ def assert_nothing_is_left(program, tmp_path):
 @pytest.mark.parametrize(
     ("script", "says"),
     [
-        ("echo 'the disk is full' >&2; exit 1", "did not start. Its last lines:\nthe disk is full"),
+        ("echo 'the disk is full' >&2; exit 1", "did not start. Its log ends with:\nthe disk is full"),
         ("echo \"error: unexpected argument '--ready-json' found\" >&2; exit 2", "is too old"),
         ("""echo '{"version":"9.9.9"}'; cat""", "has version 9.9.9. This kit needs minikafka"),
         ("echo 7; cat", "did not start"),

@@ -8,7 +8,7 @@ use minikafka::steering::Steer;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 
-/// Describes a cluster. It takes free ports of 127.0.0.1, and reads no variable `KAFKA_*`.
+/// Configures a cluster. The cluster uses free ports on 127.0.0.1 and ignores `KAFKA_*` environment variables.
 #[must_use = "nothing starts without `start`"]
 pub struct Builder {
     plan: minikafka::Builder,
@@ -19,7 +19,7 @@ pub struct Builder {
 }
 
 impl Cluster {
-    /// Describes a cluster of three brokers.
+    /// Returns a builder for a cluster, with three brokers by default.
     pub fn builder() -> Builder {
         let plan = minikafka::Cluster::builder().steer(Steer::Loopback);
         Builder { plan, apis: None, has_options: false, has_size: false }
@@ -36,51 +36,49 @@ impl Builder {
         Self { has_size: true, ..self.with(|plan| plan.brokers(brokers)) }
     }
 
-    /// The number of brokers that are controllers too: 1, or 3 so that any one node may go.
+    /// How many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node.
     pub fn controllers(self, controllers: u32) -> Self {
         self.with(|plan| plan.controllers(controllers))
     }
 
-    /// The racks, which the brokers get in turn.
+    /// The racks to assign to the brokers, round-robin.
     pub fn racks<S: Into<String>>(self, racks: impl IntoIterator<Item = S>) -> Self {
         self.with(|plan| plan.racks(racks))
     }
 
-    /// ZooKeeper mode, with a built-in server.
+    /// Runs the cluster in ZooKeeper mode, with a built-in ZooKeeper server.
     pub fn zookeeper(self) -> Self {
         self.with(minikafka::Builder::zookeeper)
     }
 
-    /// Sets a key of `server.properties`.
+    /// Sets a broker property, as in `server.properties`.
     pub fn property(self, key: &str, value: impl ToString) -> Self {
         self.with(|plan| plan.set(key, &value.to_string()))
     }
 
-    /// Turns on TLS, SASL or both, with new users and a new certificate. [`Cluster::settings`] has them.
+    /// Enables TLS, SASL or both. [`Cluster::settings`] returns the generated credentials.
     pub fn security_protocol(self, protocol: SecurityProtocol) -> Self {
         self.with(|plan| plan.security_protocol(protocol))
     }
 
-    /// Offers clients only the API versions of an older release of Kafka, such as `2.8`.
+    /// Advertises only the API versions of an older Apache Kafka release, such as "2.8".
     pub fn apis(self, release: &str) -> Self {
         Self { apis: Some(release.to_owned()), has_options: true, ..self }
     }
 
-    /// Starts with the data, the brokers and the mode of a file of [`Cluster::save_snapshot`].
+    /// Loads the data, broker count and metadata mode from a file written by [`Cluster::save_snapshot`].
     pub fn from_snapshot(self, file: impl Into<PathBuf>) -> Self {
         Self { has_size: true, ..self.with(|plan| plan.from_snapshot(file)) }
     }
 
-    /// Starts the cluster on threads of its own, and waits until it is ready.
+    /// Starts the cluster on its own threads and waits until it is ready.
     ///
     /// If `MINIKAFKA_URL` is set, it attaches to that cluster and resets it, and options are an error. Tests then share the
     /// cluster, so run them with `--test-threads=1`.
     pub async fn start(self) -> Result<Cluster> {
         if let Some(url) = std::env::var_os("MINIKAFKA_URL").filter(|url| !url.is_empty()) {
             if self.has_options {
-                return Err(Error::start(
-                    "MINIKAFKA_URL names a cluster that runs, so options would have no effect",
-                ));
+                return Err(Error::start("MINIKAFKA_URL is set, so cluster options would have no effect"));
             }
             let cluster = Cluster::attach(&url.to_string_lossy()).await?;
             cluster.reset().await?;

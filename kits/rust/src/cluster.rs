@@ -15,14 +15,15 @@ use crate::views::{Advanced, ClusterInfo, Settings};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// A cluster. Dropping it ends its nodes and deletes its folder; an attached one only loses the rules of this handle.
+/// A running cluster. Dropping it stops the nodes and deletes their data. Dropping an attached cluster only deletes the
+/// rules added through this handle.
 ///
-/// If the test has failed, the drop prints [`Cluster::report`]. A test has failed if its thread panics, or if an [`Error`] of
-/// this cluster still exists, as one does that the test returns.
+/// If the test has failed, dropping also prints [`Cluster::report`]. The test is considered failed if its thread is
+/// panicking, or if an [`Error`] from this cluster is still alive, for example because the test is returning it.
 ///
 /// # Panics
 ///
-/// The drop panics if a rule never fired, unless the rule is optional or the test has failed already.
+/// Dropping panics if a rule never fired, unless the rule is optional or the test has already failed.
 pub struct Cluster {
     pub(crate) api: Arc<Api>,
     pub(crate) ledger: Arc<Ledger>,
@@ -33,11 +34,11 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Attaches to a `minikafka dev` that runs, such as `http://localhost:9092`. Nothing is reset.
+    /// Attaches to a running `minikafka dev`, such as `http://localhost:9092`, without resetting it.
     pub async fn attach(url: &str) -> Result<Self> {
         let address = url.strip_prefix("http://").map(|rest| rest.trim_end_matches('/'));
         let address = address.filter(|address| address.contains(':') && !address.contains(['/', '@']));
-        let wrong = || Error::start("the URL of a cluster has the form http://HOST:PORT");
+        let wrong = || Error::start("the cluster URL must have the form http://HOST:PORT");
         Self::connect(address.ok_or_else(wrong)?, None).await
     }
 
@@ -46,8 +47,7 @@ impl Cluster {
         let view: Value = api.get("cluster").await?;
         let version = view["version"].as_str().unwrap_or("unknown");
         if version != VERSION {
-            let message =
-                format!("the cluster at {address} has version {version}, and this kit needs {VERSION}");
+            let message = format!("the cluster at {address} has version {version}; this kit needs {VERSION}");
             return Err(Error::start(message));
         }
         let bootstrap: String = api.field(view.clone(), "bootstrap")?;
@@ -62,42 +62,42 @@ impl Cluster {
         &self.bootstrap
     }
 
-    /// The URL for [`Cluster::attach`], and for a browser.
+    /// The URL of the dashboard and control API, as accepted by [`Cluster::attach`].
     pub fn url(&self) -> String {
         format!("http://{}", self.api.addresses[0])
     }
 
-    /// What a client needs to get in.
+    /// The connection settings for your application's Kafka clients.
     pub fn settings(&self) -> &Settings {
         &self.client
     }
 
-    /// The same for the super user.
+    /// The connection settings for the super user.
     pub fn admin_settings(&self) -> &Settings {
         &self.admin
     }
 
-    /// The mode, the controller and the nodes, as they are now.
+    /// Returns the metadata mode, the active controller and the state of each node.
     pub async fn info(&self) -> Result<ClusterInfo> {
         self.api.get("cluster").await
     }
 
-    /// Makes everything that exists older by so much. Heartbeats and timestamps are untouched.
+    /// Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected.
     pub async fn advance(&self, by: Duration) -> Result<Advanced> {
         self.api.call("POST", "clock/advance", json!({"by": span(by)})).await
     }
 
-    /// While sessions are held, no member of a group times out. That is for a developer at a breakpoint.
+    /// Suspends or resumes the timeouts of group members, for example while you are at a breakpoint.
     pub async fn hold_sessions(&self, held: bool) -> Result<()> {
         self.api.order("PUT", "clock", json!({"sessions": if held { "held" } else { "running" }})).await
     }
 
-    /// Keeps the present state under a name.
+    /// Saves the cluster's data in memory, for use with [`Cluster::reset_to`] and [`Cluster::save_snapshot`].
     pub async fn snapshot(&self, name: &str) -> Result<()> {
         self.api.order("POST", "snapshots", json!({"name": name})).await
     }
 
-    /// Writes a snapshot that was taken into a file, for [`Builder::from_snapshot`](crate::Builder::from_snapshot).
+    /// Writes an existing snapshot to a tar file, for [`Builder::from_snapshot`](crate::Builder::from_snapshot).
     pub async fn save_snapshot(&self, name: &str, file: impl AsRef<Path>) -> Result<()> {
         let (route, file) = (format!("snapshots/{}.tar", escaped(name)), file.as_ref());
         let archive = self.api.bytes("GET", &route, Value::Null, Duration::ZERO).await?;
@@ -105,17 +105,17 @@ impl Cluster {
             .map_err(|why| self.api.error(ErrorKind::Io, format!("{}: {why}", file.display())))
     }
 
-    /// Goes back to the state in which the cluster became ready, without rules and faults.
+    /// Restores the cluster's initial state, starts all nodes, and clears all rules and faults.
     pub async fn reset(&self) -> Result<()> {
         self.call("POST", "reset", json!({})).await.map(drop)
     }
 
-    /// Goes back to a snapshot, without rules and faults.
+    /// Restores a snapshot, starts all nodes, and clears all rules and faults.
     pub async fn reset_to(&self, snapshot: &str) -> Result<()> {
         self.call("POST", "reset", json!({"to": snapshot})).await.map(drop)
     }
 
-    /// Calls any route below `/v1/`, such as `groups/billing`. [`Value::Null`] stands for no body.
+    /// Calls any control API route under `/v1/`, such as `groups/billing`. Pass [`Value::Null`] to send no body.
     pub async fn call(&self, method: &str, path: &str, body: Value) -> Result<Value> {
         // The call may delete rules, and their hits with them.
         self.ledger.refresh().await?;
@@ -124,7 +124,7 @@ impl Cluster {
         Ok(answer)
     }
 
-    /// The rules, and the last 50 events and requests.
+    /// Returns the failure report: the rules and the last 50 events and requests.
     pub async fn report(&self) -> String {
         report(&self.api).await
     }

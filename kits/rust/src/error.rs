@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// The result of a call, and of a test.
+/// The result type of the kit's methods. Tests can return it too.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// What a builder becomes when it is awaited.
@@ -13,17 +13,18 @@ pub(crate) type Pending<'a, T> = std::pin::Pin<Box<dyn Future<Output = Result<T>
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ErrorKind {
-    /// The cluster did not start, or is of another version.
+    /// The cluster failed to start, or its version does not match the kit's.
     Start,
-    /// The cluster has refused the call with this status of HTTP.
+    /// The cluster rejected the call with this HTTP status code.
     Refused(u16),
-    /// An expectation does not hold.
+    /// An expectation was not met.
     Unmet,
-    /// No node has answered, the answer is incomplete, or a file cannot be written.
+    /// No node responded, the response was incomplete, or a file could not be written.
     Io,
 }
 
-/// Why a call has failed. If it outlives its cluster, as the error that a test returns does, the cluster prints its report.
+/// An error from the kit. If it outlives its cluster, for example because the test returns it, the cluster prints its
+/// failure report.
 pub struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
@@ -48,7 +49,7 @@ impl fmt::Display for Error {
     }
 }
 
-/// The test harness and `unwrap` show this form, so it is the one for people.
+/// Uses the readable `Display` form, because the test harness and `unwrap` print errors with `Debug`.
 impl fmt::Debug for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)

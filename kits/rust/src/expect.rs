@@ -12,12 +12,12 @@ use crate::rules::Rule;
 use crate::views::Request;
 
 impl Cluster {
-    /// Asserts that something holds: now, or [`Expect::within`] a time.
+    /// Asserts that a condition is true. Checks once, unless you add [`Expect::within`].
     pub fn expect(&self, that: Expectation) -> Expect<'_> {
         Expect { cluster: self, that: vec![that.fields], within: None, stays: None }
     }
 
-    /// The requests in the journal that match, the oldest first.
+    /// Returns the matching entries of the request log, oldest first.
     pub async fn requests(&self, filter: Filter) -> Result<Vec<Request>> {
         let pairs = filter.fields.as_object().into_iter().flatten().map(|(key, value)| {
             format!("{key}={}", value.as_str().map_or_else(|| value.to_string(), escaped))
@@ -27,7 +27,7 @@ impl Cluster {
     }
 }
 
-/// An assertion. If it fails, its error is [`ErrorKind::Unmet`](crate::ErrorKind::Unmet), and says what was found.
+/// An assertion. If it fails, its error is [`ErrorKind::Unmet`](crate::ErrorKind::Unmet) and includes the actual values.
 #[derive(Debug)]
 #[must_use = "nothing is checked without `.await`"]
 pub struct Expect<'a> {
@@ -38,18 +38,18 @@ pub struct Expect<'a> {
 }
 
 impl Expect<'_> {
-    /// This must hold at the same moment.
+    /// Adds a condition that must be true at the same time.
     pub fn and(mut self, that: Expectation) -> Self {
         self.that.push(that.fields);
         self
     }
 
-    /// Waits for at most so long.
+    /// Waits up to this duration for the conditions to become true.
     pub fn within(self, time: Duration) -> Self {
         Self { within: Some(time), ..self }
     }
 
-    /// Once it holds, it must go on holding for so long. That finds work that is done twice.
+    /// Requires the conditions to remain true for this duration, which catches late duplicates.
     pub fn stays(self, time: Duration) -> Self {
         Self { stays: Some(time), ..self }
     }
@@ -94,34 +94,34 @@ impl From<RangeInclusive<u64>> for Amount {
     }
 }
 
-/// A subject, and how it should be. The cluster refuses a condition that the subject cannot have.
+/// A subject and its expected values. The cluster rejects conditions that do not apply to the subject.
 #[derive(Clone, Debug)]
 #[must_use = "pass it to `Cluster::expect`"]
 pub struct Expectation {
     fields: Value,
 }
 
-/// A topic. It has `records`, `start`, `end`, `leader` and `isr`.
+/// Starts a condition on a topic's `records`, `start`, `end`, `leader` or `isr`.
 pub fn topic(name: &str) -> Expectation {
     Expectation { fields: json!({"topic": name}) }
 }
 
-/// A group. It has `state`, `members`, `lag` and `committed`.
+/// Starts a condition on a group's `state`, `members`, `lag` or `committed`.
 pub fn group(id: &str) -> Expectation {
     Expectation { fields: json!({"group": id}) }
 }
 
-/// A node. It has a `state`.
+/// Starts a condition on a node's `state`.
 pub fn node(id: i32) -> Expectation {
     Expectation { fields: json!({"node": id}) }
 }
 
-/// The transaction of a transactional id. It has a `state`.
+/// Starts a condition on the transaction `state` of a transactional id.
 pub fn transaction(id: &str) -> Expectation {
     Expectation { fields: json!({"transaction": id}) }
 }
 
-/// A rule that is in force. It has `hits`.
+/// Starts a condition on a rule's `hits`. The rule must not have been deleted.
 pub fn rule(rule: &Rule) -> Expectation {
     Expectation { fields: json!({"rule": rule.id()}) }
 }
@@ -138,71 +138,71 @@ macro_rules! amounts {
 
 impl Expectation {
     setters! {
-        /// Looks only at this topic of a group.
+        /// Restricts a group condition to one topic.
         topic: &str => "topic";
-        /// Looks only at this partition.
+        /// Restricts the condition to one partition.
         partition: i32 => "partition";
-        /// The node that leads.
+        /// Expects this node to be the partition leader.
         leader: i32 => "leader";
-        /// The replicas in sync, in any order.
+        /// Expects exactly these in-sync replicas, in any order.
         isr: &[i32] => "isr";
-        /// Such as `killed` for a node, `Stable` for a group, or `Ongoing` for a transaction.
+        /// Expects this state, such as "Stable" for a group, "killed" for a node or "Ongoing" for a transaction.
         state: &str => "state";
     }
 
     amounts! {
-        /// The committed records, without markers.
+        /// Expects this number of committed records, excluding transaction markers.
         records;
-        /// The first offset of the log.
+        /// Expects this log start offset.
         start;
-        /// The offset behind the log.
+        /// Expects this high watermark.
         end;
-        /// The members of the group.
+        /// Expects this number of group members.
         members;
-        /// How far the group's commits are behind.
+        /// Expects this consumer lag, summed over the selected partitions.
         lag;
-        /// The sum of the group's committed offsets.
+        /// Expects this committed offset, summed over the selected partitions.
         committed;
-        /// How often the rule has fired.
+        /// Expects the rule to have fired this many times.
         hits;
     }
 }
 
-/// Conditions on the requests in the journal. A name that ends with `*` stands for all that begin so.
+/// A request log filter. Every field that is set must match, and a trailing `*` matches a prefix.
 #[derive(Clone, Debug)]
 #[must_use = "pass it to `Cluster::requests`, or count it"]
 pub struct Filter {
     fields: Value,
 }
 
-/// All requests in the journal.
+/// Returns a filter that matches every entry in the request log.
 pub fn requests() -> Filter {
     Filter { fields: json!({}) }
 }
 
 impl Filter {
     setters! {
-        /// Only those of this API.
+        /// Matches requests of this Kafka API, such as `Produce`.
         api: &str => "api";
-        /// Only those with this topic.
+        /// Matches requests that include this topic.
         topic: &str => "topic";
-        /// Only those with this partition.
+        /// Matches requests that include this partition.
         partition: i32 => "partition";
-        /// Only those with this group.
+        /// Matches requests that include this group.
         group: &str => "group";
-        /// Only those with this `client.id`.
+        /// Matches requests with this `client.id`.
         client: &str => "client";
-        /// Only those to this node.
+        /// Matches requests sent to this node.
         node: i32 => "node";
-        /// Only those that got this error.
+        /// Matches requests by the first error in their response, such as `NOT_ENOUGH_REPLICAS`.
         error: &str => "error";
-        /// Only those that the rule with this id has matched.
+        /// Matches requests affected by the rule with this id.
         rule: &str => "rule";
-        /// Only those from this [`Request::seq`] on.
+        /// Matches requests whose [`Request::seq`] is at least this value.
         since: u64 => "since";
     }
 
-    /// Expects so many of them.
+    /// Expects this number of matching requests.
     pub fn count(self, amount: impl Into<Amount>) -> Expectation {
         Expectation { fields: json!({"requests": self.fields, "count": amount.into().0}) }
     }

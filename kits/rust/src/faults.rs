@@ -11,12 +11,12 @@ use crate::http::{escaped, span};
 use crate::views::NodeInfo;
 
 impl Cluster {
-    /// A node. The first one is 1.
+    /// Returns a handle for the node with this id. Node ids start at 1.
     pub fn node(&self, id: i32) -> Node<'_> {
         Node { cluster: self, id }
     }
 
-    /// A group.
+    /// Returns a handle for the group with this id.
     pub fn group(&self, id: &str) -> Group<'_> {
         Group { cluster: self, path: format!("groups/{}", escaped(id)) }
     }
@@ -32,7 +32,7 @@ impl Cluster {
     }
 }
 
-/// Steers a node, its links and its disk.
+/// A handle for inspecting a node and injecting process, network and disk faults.
 #[derive(Debug)]
 pub struct Node<'a> {
     cluster: &'a Cluster,
@@ -44,74 +44,74 @@ impl Node<'_> {
         self.cluster.api.order("PUT", &format!("nodes/{}{part}", self.id), body).await
     }
 
-    /// Its state and address, as they are now.
+    /// Returns the node's current state and address.
     pub async fn info(&self) -> Result<NodeInfo> {
         self.cluster.api.get(&format!("nodes/{}", self.id)).await
     }
 
-    /// As kill -9.
+    /// Stops the node abruptly, like kill -9.
     pub async fn kill(&self) -> Result<()> {
         self.put("", json!({"state": NodeState::Killed})).await
     }
 
-    /// As SIGTERM: it hands over its leaderships first.
+    /// Shuts the node down gracefully, moving its partition leaderships first.
     pub async fn stop(&self) -> Result<()> {
         self.put("", json!({"state": NodeState::Stopped})).await
     }
 
-    /// As SIGSTOP: its connections stay open, and it says nothing.
+    /// Suspends the node, like SIGSTOP. Its connections stay open, but it does not respond.
     pub async fn freeze(&self) -> Result<()> {
         self.put("", json!({"state": NodeState::Frozen})).await
     }
 
-    /// Lets it run again, after any of the three.
+    /// Restarts a killed or stopped node, or resumes a frozen one.
     pub async fn start(&self) -> Result<()> {
         self.put("", json!({"state": NodeState::Running})).await
     }
 
-    /// Drops all that passes between it and clients or other nodes.
+    /// Blocks the node's traffic with clients and other nodes.
     pub async fn cut_off(&self) -> Result<()> {
         self.put("/link", json!({"clients": LinkState::Drop, "nodes": LinkState::Drop})).await
     }
 
-    /// Mends all its links.
+    /// Clears all of the node's network faults.
     pub async fn reconnect(&self) -> Result<()> {
         self.put("/link", json!({"clients": LinkState::Up, "nodes": LinkState::Up, "to": {}})).await
     }
 
-    /// Sets its link with clients.
+    /// Sets the state of the node's network link to clients.
     pub async fn link_clients(&self, state: LinkState) -> Result<()> {
         self.put("/link", json!({"clients": state})).await
     }
 
-    /// Sets its link with all other nodes.
+    /// Sets the state of the node's network links to all other nodes.
     pub async fn link_nodes(&self, state: LinkState) -> Result<()> {
         self.put("/link", json!({"nodes": state})).await
     }
 
-    /// Sets what becomes of all that it sends to these nodes. This replaces its earlier cuts of one way.
+    /// Sets one-way faults on traffic from this node to the given node ids, replacing any earlier ones.
     pub async fn link_to(&self, nodes: impl IntoIterator<Item = (i32, LinkState)>) -> Result<()> {
         let to: Value = nodes.into_iter().map(|(id, state)| (id.to_string(), json!(state))).collect();
         self.put("/link", json!({"to": to})).await
     }
 
-    /// Each write takes so long.
+    /// Adds this latency to every disk write.
     pub async fn disk_latency(&self, latency: Duration) -> Result<()> {
         self.put("/disk", json!({"latency": span(latency)})).await
     }
 
-    /// Whether writes fail.
+    /// Simulates a full disk, on which writes fail. Clearing the fault restarts the node if it has failed.
     pub async fn disk_full(&self, full: bool) -> Result<()> {
         self.put("/disk", json!({"full": full})).await
     }
 
-    /// Whether reads and writes fail.
+    /// Makes disk reads and writes fail. Clearing the fault restarts the node if it has failed.
     pub async fn disk_failing(&self, failing: bool) -> Result<()> {
         self.put("/disk", json!({"failing": failing})).await
     }
 }
 
-/// Steers a group.
+/// A handle for injecting faults into a group.
 #[derive(Debug)]
 pub struct Group<'a> {
     cluster: &'a Cluster,
@@ -119,38 +119,38 @@ pub struct Group<'a> {
 }
 
 impl Group<'_> {
-    /// Makes this node its coordinator. Other groups may move along.
+    /// Moves the group's coordinator to this node. Groups in the same offsets topic partition move too.
     pub async fn move_coordinator(&self, to: i32) -> Result<()> {
         self.cluster.api.order("PUT", &self.path, json!({"coordinator": to})).await
     }
 
-    /// Ends the sessions of all its members.
+    /// Expires the sessions of all members, which forces a rebalance.
     pub async fn expire(&self) -> Result<()> {
         self.cluster.api.order("POST", &format!("{}/expire", self.path), json!({})).await
     }
 
-    /// Ends the sessions with this member id, client id or instance id.
+    /// Expires the sessions of the members with this member id, client id or instance id.
     pub async fn expire_member(&self, member: &str) -> Result<()> {
         self.cluster.api.order("POST", &format!("{}/expire", self.path), json!({"member": member})).await
     }
 }
 
-/// Steers the built-in ZooKeeper server.
+/// A handle for injecting faults into the built-in ZooKeeper server.
 #[derive(Debug)]
 pub struct ZooKeeper<'a>(&'a Cluster);
 
 impl ZooKeeper<'_> {
-    /// Takes it away: records flow, and nothing can be created.
+    /// Stops the built-in ZooKeeper server. Producing and consuming continue, but metadata changes fail.
     pub async fn down(&self) -> Result<()> {
         self.0.api.order("PUT", "zookeeper", json!({"state": "down"})).await
     }
 
-    /// Brings it back.
+    /// Restarts the built-in ZooKeeper server.
     pub async fn up(&self) -> Result<()> {
         self.0.api.order("PUT", "zookeeper", json!({"state": "up"})).await
     }
 
-    /// Ends the session of a node.
+    /// Expires a node's ZooKeeper session.
     pub async fn expire(&self, node: i32) -> Result<()> {
         self.0.api.order("POST", "zookeeper/expire", json!({"node": node})).await
     }

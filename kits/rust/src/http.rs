@@ -61,7 +61,7 @@ impl Api {
     }
 
     pub(crate) fn unreadable(&self, why: impl Display) -> Error {
-        self.error(ErrorKind::Io, format!("the answer is not that of minikafka: {why}"))
+        self.error(ErrorKind::Io, format!("unexpected response (is this a minikafka cluster?): {why}"))
     }
 
     pub(crate) async fn bytes(&self, method: &str, path: &str, body: Value, wait: Duration) -> Result<Bytes> {
@@ -75,7 +75,7 @@ impl Api {
             return Ok(answer.into_body());
         }
         let problem: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
-        let (status, detail) = (answer.status(), problem["detail"].as_str().unwrap_or("no reason is given"));
+        let (status, detail) = (answer.status(), problem["detail"].as_str().unwrap_or("no reason given"));
         if path == "expect" && problem["context"]["failed"].is_array() {
             return Err(self.error(ErrorKind::Unmet, format!("the expectation is not met: {detail}")));
         }
@@ -99,7 +99,7 @@ impl Api {
                 Err(why) => format!("{address}: {why}"),
             };
         }
-        Err(format!("no node answers; the last one was {last}").into())
+        Err(format!("no node responded; last attempt: {last}").into())
     }
 }
 

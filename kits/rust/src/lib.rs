@@ -14,7 +14,7 @@
 //! }
 //! ```
 //!
-//! When a call returns, its change is in force on every running broker. [`Cluster`] says what happens at the end of a test.
+//! When a call returns, its change has taken effect on every running broker. [`Cluster`] describes the end-of-test checks.
 
 /// Methods of a builder that each set one field of its JSON, in `self.fields`.
 macro_rules! setters {

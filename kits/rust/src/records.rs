@@ -10,10 +10,10 @@ use crate::error::{ErrorKind, Result};
 use crate::http::escaped;
 use crate::views::Position;
 
-/// The name of a header, and its value. `None` is null.
+/// A record header's key and value. `None` is a null value.
 pub type Header = (String, Option<Vec<u8>>);
 
-/// A record to write. Text and bytes convert into one that has only a value.
+/// A record to produce. Strings and bytes convert into a record with only a value.
 #[derive(Clone, Debug)]
 #[must_use = "pass it to `Cluster::produce`"]
 pub struct Record {
@@ -26,7 +26,7 @@ impl Record {
         Self { fields: json!({"headers": []}) }
     }
 
-    /// The key. It goes to the partition that Java's producer would choose.
+    /// Sets the key. Keys are partitioned as in the Java producer.
     pub fn key(mut self, key: impl AsRef<[u8]>) -> Self {
         self.fields["keyBase64"] = json!(STANDARD.encode(key));
         self
@@ -47,9 +47,9 @@ impl Record {
     }
 
     setters! {
-        /// The partition, whatever the key.
+        /// Sets the partition explicitly instead of deriving it from the key.
         partition: i32 => "partition";
-        /// Milliseconds since 1970. Without it, now.
+        /// The timestamp in milliseconds since the Unix epoch. Defaults to the current time.
         timestamp: i64 => "timestamp";
     }
 }
@@ -66,31 +66,31 @@ impl<T: AsRef<[u8]>> From<T> for Record {
     }
 }
 
-/// A record in a log.
+/// A record read from a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StoredRecord {
-    /// Its partition.
+    /// The partition number.
     pub partition: i32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Milliseconds since 1970.
+    /// The timestamp in milliseconds since the Unix epoch.
     pub timestamp: i64,
-    /// `None` is null.
+    /// The key, or `None` if it is null.
     pub key: Option<Vec<u8>>,
-    /// `None` is null.
+    /// The value, or `None` if it is null.
     pub value: Option<Vec<u8>>,
-    /// In their order.
+    /// The record's headers, in order.
     pub headers: Vec<Header>,
 }
 
 impl StoredRecord {
-    /// The key, unless it is null or no UTF-8.
+    /// Returns the key as a string, or `None` if it is null or not valid UTF-8.
     pub fn key_text(&self) -> Option<&str> {
         str::from_utf8(self.key.as_ref()?).ok()
     }
 
-    /// The value, unless it is null or no UTF-8.
+    /// Returns the value as a string, or `None` if it is null or not valid UTF-8.
     pub fn value_text(&self) -> Option<&str> {
         str::from_utf8(self.value.as_ref()?).ok()
     }
@@ -122,7 +122,7 @@ struct Page {
 }
 
 impl Cluster {
-    /// Writes records with `acks=all`, and returns where they are. One call takes about 3 MB.
+    /// Produces up to about 3 MB of records with `acks=all`, and returns their partitions and offsets.
     pub async fn produce<R: Into<Record>>(
         &self,
         topic: &str,
@@ -133,9 +133,9 @@ impl Cluster {
         self.api.field(answer, "records")
     }
 
-    /// All records of a topic, without those of aborted and open transactions. The partitions are merged by timestamp.
+    /// Returns all records of a topic, excluding aborted and open transactions. Partitions are merged by timestamp.
     ///
-    /// It fails rather than return a part: if a partition has no leader, or a key or value has more than 1 MiB.
+    /// Fails rather than return an incomplete result if a partition has no leader, or if a key or value exceeds 1 MiB.
     pub async fn records(&self, topic: &str) -> Result<Vec<StoredRecord>> {
         let incomplete = |why: String| self.api.error(ErrorKind::Io, format!("records of {topic}: {why}"));
         let (mut all, mut from) = (Vec::new(), "offset=0".to_owned());
@@ -149,11 +149,12 @@ impl Cluster {
                 if view["transaction"] == "aborted" || view["transaction"] == "open" {
                     continue;
                 }
-                let record = StoredRecord::read(view).ok_or_else(|| self.api.unreadable("a record"))?;
+                let record =
+                    StoredRecord::read(view).ok_or_else(|| self.api.unreadable("malformed record"))?;
                 if view["cut"] == true {
                     let StoredRecord { partition, offset, .. } = record;
                     return Err(incomplete(format!(
-                        "offset {offset} of partition {partition} is too large to be shown"
+                        "offset {offset} of partition {partition} is too large; read it with a Kafka client"
                     )));
                 }
                 all.push(record);

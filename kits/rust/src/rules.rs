@@ -11,13 +11,13 @@ use crate::http::span;
 use crate::ledger::Ledger;
 
 impl Cluster {
-    /// Begins a rule for an API of Kafka, such as `Produce`. A name that ends with `*` stands for all that begin so.
+    /// Starts building a rule for a Kafka API, such as `Produce`. A trailing `*` matches a prefix.
     pub fn when(&self, api: &str) -> When<'_> {
         When { cluster: self, fields: json!({"when": {"api": api}}), is_optional: false }
     }
 }
 
-/// The conditions of a rule. The call that names the fault adds the rule.
+/// A rule builder. Select the requests, then call a fault method such as [`When::fail`] to activate the rule.
 #[derive(Debug)]
 #[must_use = "a rule needs a fault, such as `fail` or `hold`"]
 pub struct When<'a> {
@@ -28,63 +28,63 @@ pub struct When<'a> {
 
 impl When<'_> {
     setters! {
-        /// Only requests with this topic.
+        /// Matches requests that include this topic.
         topic: &str => "when"."topic";
-        /// Only requests with this partition.
+        /// Matches requests that include this partition.
         partition: i32 => "when"."partition";
-        /// Only requests with this group.
+        /// Matches requests that include this group.
         group: &str => "when"."group";
-        /// Only requests with this `client.id`.
+        /// Matches requests with this `client.id`.
         client: &str => "when"."client";
-        /// Only requests to this node.
+        /// Matches requests sent to this node.
         node: i32 => "when"."node";
-        /// So many matching requests pass first.
+        /// The number of matching requests to let through before the rule starts firing.
         after: u64 => "after";
-        /// The rule fires at most so often.
+        /// The maximum number of times the rule fires. Unlimited by default.
         times: u64 => "times";
-        /// For the requests of other brokers, not those of clients.
+        /// Matches inter-broker requests instead of client requests.
         between: bool => "between";
-        /// A request that is delayed or held is served even if its client has left.
+        /// Processes a delayed or held request even if its client has disconnected.
         serve_abandoned: bool => "serveAbandoned";
     }
 
-    /// The fault comes when all work is done, and the client has not heard of it.
+    /// Injects the fault after the request is processed, just before the response, instead of on arrival.
     pub fn at_answer(mut self) -> Self {
         self.fields["at"] = json!("answer");
         self
     }
 
-    /// The test passes also if the rule never fires.
+    /// Lets the test pass even if the rule never fires.
     pub fn optional(self) -> Self {
         Self { is_optional: true, ..self }
     }
 
-    /// Answers with an error of Kafka, such as `NOT_ENOUGH_REPLICAS`.
+    /// Responds with a Kafka error, such as `NOT_ENOUGH_REPLICAS`.
     pub async fn fail(self, error: &str) -> Result<Rule> {
         self.then(json!({"error": error})).await
     }
 
-    /// Closes the connection.
+    /// Closes the connection instead of processing the request.
     pub async fn close(self) -> Result<Rule> {
         self.then(json!({"close": true})).await
     }
 
-    /// Does the work, and then closes the connection without a response.
+    /// Loses the response: processes the request, then closes the connection without responding.
     pub async fn lose_response(self) -> Result<Rule> {
         self.at_answer().close().await
     }
 
-    /// Lets the request wait for so long.
+    /// Delays matching requests. Later requests on the same connection wait too.
     pub async fn delay(self, time: Duration) -> Result<Rule> {
         self.then(json!({"delay": span(time)})).await
     }
 
-    /// Throttles the client for so long, as a quota does.
+    /// Throttles the client for this duration, as if it had exceeded a quota.
     pub async fn throttle(self, time: Duration) -> Result<Rule> {
         self.then(json!({"throttle": span(time)})).await
     }
 
-    /// Lets the request wait until [`Rule::release`].
+    /// Blocks matching requests until [`Rule::release`].
     pub async fn hold(self) -> Result<Rule> {
         self.then(json!({"hold": true})).await
     }
@@ -97,7 +97,7 @@ impl When<'_> {
     }
 }
 
-/// A rule that was added. It stays in force when this is dropped.
+/// A handle for a fault injection rule. Dropping the handle does not delete the rule.
 #[derive(Clone)]
 pub struct Rule {
     id: String,
@@ -106,18 +106,18 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Its id in the journal, such as `r1`.
+    /// The rule's id as shown in the request log, such as "r1".
     pub fn id(&self) -> &str {
         &self.id
     }
 
-    /// How often it has fired. That is known also after a release or a reset.
+    /// Returns how many times the rule has fired, even after a release or reset.
     pub async fn hits(&self) -> Result<u64> {
         self.ledger.refresh().await?;
         Ok(self.ledger.entry(self.place).hits())
     }
 
-    /// Deletes it, so the requests that it holds go on. A second release does nothing.
+    /// Deletes the rule and unblocks the requests it holds. Calling it again has no effect.
     pub async fn release(&self) -> Result<()> {
         self.ledger.release(self.place).await
     }

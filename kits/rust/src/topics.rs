@@ -8,7 +8,7 @@ use crate::http::escaped;
 use crate::views::{PartitionInfo, TopicInfo};
 
 impl Cluster {
-    /// Creates a topic or changes it, when the result is awaited.
+    /// Returns a builder that creates or updates the topic when awaited.
     pub fn topic(&self, name: &str) -> TopicChange<'_> {
         TopicChange { cluster: self, path: format!("topics/{}", escaped(name)), fields: json!({}) }
     }
@@ -24,9 +24,9 @@ impl Cluster {
     }
 }
 
-/// How a topic should be. What is left out stays as it is, or has the cluster's default.
+/// Topic settings. Omitted settings use the broker defaults for a new topic, and are left unchanged for an existing one.
 #[derive(Debug)]
-#[must_use = "no topic is made without `.await`"]
+#[must_use = "the topic is not created or updated without `.await`"]
 pub struct TopicChange<'a> {
     cluster: &'a Cluster,
     path: String,
@@ -37,11 +37,11 @@ impl TopicChange<'_> {
     setters! {
         /// The number of partitions.
         partitions: i32 => "partitions";
-        /// The replicas of each partition.
+        /// The replication factor.
         replicas: i32 => "replicas";
     }
 
-    /// Sets a key of the topic, such as `retention.ms`.
+    /// Sets a topic property, such as `retention.ms`.
     pub fn config(mut self, key: &str, value: impl ToString) -> Self {
         self.fields["configs"][key] = json!(value.to_string());
         self
@@ -57,7 +57,7 @@ impl<'a> IntoFuture for TopicChange<'a> {
     }
 }
 
-/// Steers a partition.
+/// A handle for inspecting a partition and changing its leader or ISR.
 #[derive(Debug)]
 pub struct Partition<'a> {
     cluster: &'a Cluster,
@@ -65,22 +65,22 @@ pub struct Partition<'a> {
 }
 
 impl Partition<'_> {
-    /// Its leader, replicas and offsets, as they are now.
+    /// Returns the partition's current leader, replicas and offsets.
     pub async fn info(&self) -> Result<PartitionInfo> {
         self.cluster.api.get(&self.path).await
     }
 
-    /// Makes this node its leader.
+    /// Moves the partition's leadership to this node.
     pub async fn move_leader(&self, to: i32) -> Result<()> {
         self.cluster.api.order("PUT", &self.path, json!({"leader": to})).await
     }
 
-    /// Keeps all other replicas out of the ISR.
+    /// Restricts the ISR to these nodes until `restore_isr`.
     pub async fn shrink_isr(&self, to: &[i32]) -> Result<()> {
         self.cluster.api.order("PUT", &self.path, json!({"isr": to})).await
     }
 
-    /// Lets the replicas that were kept out return.
+    /// Lets the replicas removed by `shrink_isr` rejoin the ISR.
     pub async fn restore_isr(&self) -> Result<()> {
         self.cluster.api.order("PUT", &self.path, json!({"isr": null})).await
     }

@@ -18,21 +18,21 @@ macro_rules! views {
 }
 
 views! {
-    /// What a client needs to get in. `Debug` leaves out the secrets.
+    /// A Kafka client's connection settings. The `Debug` output omits secrets.
     Settings {
         /// `security.protocol`.
         security_protocol: String,
-        /// `PLAIN`, with SASL.
+        /// The SASL mechanism (`PLAIN`), if SASL is enabled.
         sasl_mechanism: Option<String>,
-        /// The user, with SASL.
+        /// The username, if SASL is enabled.
         username: Option<String>,
-        /// Its password.
+        /// The password, if SASL is enabled.
         password: Option<String>,
-        /// The certificate to trust, with TLS.
+        /// The CA certificate to trust, in PEM format, if TLS is enabled.
         ca_pem: Option<String>,
-        /// All of it and `bootstrap.servers`, as the properties of Java's clients and of `minikafka-client`.
+        /// These settings and `bootstrap.servers` as properties for the Java clients and `minikafka-client`.
         java: BTreeMap<String, String>,
-        /// The same for librdkafka, and so for the crate `rdkafka`.
+        /// These settings and `bootstrap.servers` as properties for librdkafka and the `rdkafka` crate.
         librdkafka: BTreeMap<String, String>,
     }
 
@@ -41,33 +41,33 @@ views! {
     ClusterInfo {
         /// `kraft` or `zookeeper`.
         mode: String,
-        /// The node with the active controller.
+        /// The node id of the active controller, if one is known and running.
         controller: Option<i32>,
-        /// All nodes, also those that are down.
+        /// All nodes, including those that are down.
         nodes: Vec<NodeInfo>,
     }
 
     /// The state of a node.
     #[derive(Debug)]
     NodeInfo {
-        /// Its id.
+        /// The node id.
         id: i32,
-        /// Whether it runs.
+        /// The node's current state.
         state: NodeState,
         /// `host:port` for clients.
         address: Option<String>,
-        /// Its rack.
+        /// The node's `broker.rack`.
         rack: Option<String>,
-        /// Why it has failed.
+        /// The reason for the failure, if the node has failed.
         failure: Option<String>,
     }
 
     /// The state of a topic.
     #[derive(Debug)]
     TopicInfo {
-        /// In the order of their numbers.
+        /// The partitions, sorted by number.
         partitions: Vec<PartitionInfo>,
-        /// The keys that are set for it.
+        /// The topic's configuration overrides, excluding defaults.
         #[serde(default)]
         configs: BTreeMap<String, String>,
     }
@@ -75,70 +75,70 @@ views! {
     /// The state of a partition.
     #[derive(Debug)]
     PartitionInfo {
-        /// Its number.
+        /// The partition number.
         partition: i32,
-        /// The node that leads it.
+        /// The leader's node id, if the partition has a leader.
         leader: Option<i32>,
-        /// The nodes that have it.
+        /// The node ids of the replicas.
         replicas: Vec<i32>,
-        /// Those that are in sync.
+        /// The node ids of the in-sync replicas.
         isr: Vec<i32>,
-        /// Its first offset, if its leader runs.
+        /// The log start offset, if the leader is running.
         start: Option<i64>,
-        /// The offset behind its log, if its leader runs.
+        /// The high watermark, if the leader is running.
         end: Option<i64>,
     }
 
-    /// Where a record was written.
+    /// The partition and offset of a record.
     #[derive(Copy, Debug)]
     Position {
-        /// Its partition.
+        /// The partition number.
         partition: i32,
-        /// Its offset.
+        /// The record's offset.
         offset: i64,
     }
 
-    /// A request in the journal.
+    /// An entry in the request log.
     #[derive(Debug)]
     Request {
-        /// Grows by one with each request.
+        /// The sequence number, which increases by one per request.
         seq: u64,
-        /// The node that has received it.
+        /// The node that received the request.
         node: i32,
-        /// Its `client.id`.
+        /// The sender's `client.id`.
         client: String,
-        /// Kafka's name of its API.
+        /// The Kafka API name, such as `Produce`.
         api: String,
         /// The version of the API.
         version: i16,
-        /// Its first group.
+        /// The first group named in the request.
         group: Option<String>,
         /// `waiting`, `answered`, `unanswered` or `closed`.
         state: String,
-        /// The first error in its response.
+        /// The first error in the response.
         error: Option<String>,
-        /// The id of the rule that has matched it.
+        /// The id of the rule that matched the request.
         rule: Option<String>,
     }
 
-    /// What has gone because time has passed.
+    /// Counts of what was deleted, compacted or expired by advancing the clock.
     #[derive(Debug)]
     Advanced {
-        /// Segments beyond their retention.
+        /// The number of segments deleted by retention.
         segments_deleted: u64,
-        /// Logs that were cleaned.
+        /// The number of partitions compacted.
         partitions_compacted: u64,
-        /// Committed offsets.
+        /// The number of committed offsets that expired.
         offsets_expired: u64,
-        /// Groups that had nothing left.
+        /// The number of empty groups deleted because they had no offsets left.
         groups_deleted: u64,
-        /// Transactions beyond their timeout.
+        /// The number of open transactions that timed out.
         transactions_aborted: u64,
-        /// Producer ids.
+        /// The number of producer ids that expired, counted once per partition.
         producers_expired: u64,
-        /// Transactional ids.
+        /// The number of transactional ids that expired.
         transactional_ids_expired: u64,
-        /// Delegation tokens.
+        /// The number of delegation tokens that expired.
         tokens_expired: u64,
     }
 }

@@ -18,5 +18,5 @@ test('passes: await using', async () => {
     await using kafka = await start()
     ended = kafka
   }
-  await expect(ended.info()).rejects.toThrow('no answer')
+  await expect(ended.info()).rejects.toThrow('no response')
 })

@@ -1,6 +1,6 @@
-"""A Kafka cluster for each test, with faults on order.
+"""A Kafka cluster for each test, with fault injection.
 
-With pytest, ask for the fixture `kafka`. Without it::
+With pytest, use the `kafka` fixture. Without pytest::
 
     with minikafka.Cluster(brokers=3) as kafka:
         kafka.topic("orders", partitions=3)
@@ -8,7 +8,7 @@ With pytest, ask for the fixture `kafka`. Without it::
         start_app(kafka.bootstrap).order(7)
         kafka.expect(topic="orders", records=1, within="5s")
 
-In a coroutine, write `async with`, and add `.aio` to a call: `await kafka.expect.aio(...)`.
+With asyncio, use `async with` and append `.aio` to methods: `await kafka.expect.aio(...)`.
 """
 
 from ._cluster import Cluster

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
         def __call__(self, *args: P.args, **kwargs: P.kwargs) -> R: ...
 
         async def aio(self, *args: P.args, **kwargs: P.kwargs) -> R:
-            """The same call in a thread, so that the event loop goes on."""
+            """Runs the call in a thread, so that it does not block the event loop."""
 
     def with_aio(method: Callable[Concatenate[Any, P], R]) -> Call[P, R]: ...
 

@@ -25,15 +25,15 @@ __tracebackhide__ = True
 
 
 class Cluster(Lifetime):
-    """A Kafka cluster with the given `Options`, by default of three brokers. It runs within `with` or `async with`.
+    """A Kafka cluster configured by `Options`, with three brokers by default. Use it in `with` or `async with`.
 
-    When a call returns, its change is in force. A call that is refused raises `ApiError`.
-    Each call has a twin that does not block an event loop: `await kafka.topic.aio("orders")`.
+    When a call returns, its change has taken effect. A rejected call raises `ApiError`. For asyncio, each method
+    has a non-blocking variant: `await kafka.topic.aio("orders")`.
     """
 
     @with_aio
     def call(self, method: str, path: str, body: object = None) -> Any:
-        """Any route, with its path below /v1/. Gives the decoded JSON; "openapi.json" lists the routes."""
+        """Calls any control API route under /v1/ and returns the decoded JSON. "openapi.json" lists the routes."""
         method, path = method.upper(), path.lstrip("/").removeprefix("v1/")
         resets, rules = (method, path) == ("POST", "reset"), list(self._rules)
         if resets or method == "DELETE":
@@ -46,7 +46,7 @@ class Cluster(Lifetime):
 
     @with_aio
     def info(self) -> Info:
-        """The mode, the controller and the nodes."""
+        """Returns the metadata mode, the active controller and the state of each node."""
         answer = self.call("GET", "cluster")
         return view(Info, answer, nodes=[view(NodeInfo, node) for node in answer["nodes"]])
 
@@ -54,7 +54,7 @@ class Cluster(Lifetime):
     def topic(
         self, name: str, *, partitions: int | None = None, replicas: int | None = None, configs: Configs | None = None
     ) -> Topic:
-        """Creates a topic, or changes what is given."""
+        """Creates the topic, or updates the given settings if it already exists."""
         body = given(partitions=partitions, replicas=replicas, configs=None if configs is None else strings(configs))
         answer = self.call("PUT", route("topics", name), body)
         return view(Topic, answer, name=name, partitions=[view(Partition, each) for each in answer["partitions"]])
@@ -66,13 +66,13 @@ class Cluster(Lifetime):
 
     @with_aio
     def produce(self, topic: str, *records: NewRecord | str | bytes) -> list[Place]:
-        """Writes records or plain values, up to 4 MiB of JSON. Keys go where Java's producer puts them."""
+        """Produces records or plain values, up to 4 MiB of JSON. Keys are partitioned as in the Java producer."""
         answer = self.call("POST", route("topics", topic, "records"), [encode(record) for record in records])
         return [view(Place, place) for place in answer["records"]]
 
     @with_aio
     def records(self, topic: str) -> list[Record]:
-        """All records by partition and offset, without those of aborted and open transactions."""
+        """Returns all records sorted by partition and offset, excluding aborted and open transactions."""
         records: list[Record] = []
         query = {"offset": 0}
         while True:
@@ -91,10 +91,10 @@ class Cluster(Lifetime):
 
     @with_aio
     def expect(self, *that: Subject, within: Duration = 0, stays: Duration = 0, **subject: Unpack[Subject]) -> None:
-        """Waits at most `within` until all subjects hold together. They must then go on holding for `stays`.
+        """Waits up to `within` until all conditions are true at once. They must then remain true for `stays`.
 
-        Give one subject as keywords, `expect(group="billing", lag=0, within="5s")`, or several as dictionaries.
-        Raises `ExpectationError`, with what was found.
+        Pass one condition as keywords, `expect(group="billing", lag=0, within="5s")`, or several as dictionaries.
+        On failure, raises `ExpectationError` with the actual values.
         """
         subjects = [with_ids(each) for each in ([*that, subject] if subject else that)]
         try:
@@ -106,38 +106,38 @@ class Cluster(Lifetime):
 
     @with_aio
     def requests(self, **which: Unpack[RequestFilter]) -> list[Request]:
-        """The requests of clients that the journal has, oldest first."""
+        """Returns the matching entries of the request log, oldest first."""
         found = self.call("GET", f"requests?{urlencode(with_ids(which))}")["requests"]
         return [view(Request, each, topics={t["topic"]: t["partitions"] for t in each["topics"]}) for each in found]
 
     @with_aio
     def fail(self, api: str | None = None, *, error: str, **options: Unpack[RuleOptions]) -> Rule:
-        """Answers requests with an error. Both have Kafka's names, such as "Produce" and "NOT_ENOUGH_REPLICAS"."""
+        """Responds to requests of an API, such as "Produce", with a Kafka error, such as "NOT_ENOUGH_REPLICAS"."""
         return self._rule(api, options, error=error)
 
     @with_aio
     def disconnect(self, api: str | None = None, **options: Unpack[RuleOptions]) -> Rule:
-        """Closes the connection of a request before it is served."""
+        """Closes the connection instead of processing the request."""
         return self._rule(api, options, close=True)
 
     @with_aio
     def lose_response(self, api: str | None = None, **options: Unpack[RuleOptions]) -> Rule:
-        """Serves a request, and closes its connection in place of the response."""
+        """Loses the response: processes the request, then closes the connection without responding."""
         return self._rule(api, {**options, "at": "answer"}, close=True)
 
     @with_aio
     def delay(self, api: str | None = None, *, by: Duration, **options: Unpack[RuleOptions]) -> Rule:
-        """Lets requests wait, and with them those behind them on the connection."""
+        """Delays matching requests. Later requests on the same connection wait too."""
         return self._rule(api, options, delay=span(by))
 
     @with_aio
     def throttle(self, api: str | None = None, *, by: Duration, **options: Unpack[RuleOptions]) -> Rule:
-        """Throttles the client, as a quota does."""
+        """Throttles the client for this duration, as if it had exceeded a quota."""
         return self._rule(api, options, throttle=span(by))
 
     @with_aio
     def hold(self, api: str | None = None, **options: Unpack[RuleOptions]) -> Rule:
-        """Lets requests wait until the rule is released."""
+        """Blocks matching requests until the rule is released."""
         return self._rule(api, options, hold=True)
 
     def _rule(self, api: str | None, options: RuleOptions, **then: object) -> Rule:
@@ -145,12 +145,12 @@ class Cluster(Lifetime):
         return rule
 
     def node(self, id: int) -> Node:
-        """The node with this id. They count from 1."""
+        """Returns a handle for the node with this id. Node ids start at 1."""
         return Node(id, self._http)
 
     @with_aio
     def leader(self, topic: str, partition: int) -> Node:
-        """The node that leads the partition now."""
+        """Returns the partition's current leader."""
         leader = self.call("GET", route("topics", topic, "partitions", partition)).get("leader")
         if leader is None:
             raise Error(f"{topic}-{partition} has no leader")
@@ -158,27 +158,27 @@ class Cluster(Lifetime):
 
     @with_aio
     def move_leader(self, topic: str, partition: int, *, to: int) -> None:
-        """Makes that node the leader."""
+        """Moves the partition's leadership to this node."""
         self.call("PUT", route("topics", topic, "partitions", partition), {"leader": to})
 
     @with_aio
     def shrink_isr(self, topic: str, partition: int, *, to: Sequence[int]) -> None:
-        """Keeps all other replicas out of the ISR."""
+        """Restricts the ISR to these nodes until `restore_isr`."""
         self.call("PUT", route("topics", topic, "partitions", partition), {"isr": list(to)})
 
     @with_aio
     def restore_isr(self, topic: str, partition: int) -> None:
-        """Lets the replicas return that `shrink_isr` keeps out."""
+        """Lets the replicas removed by `shrink_isr` rejoin the ISR."""
         self.call("PUT", route("topics", topic, "partitions", partition), {"isr": None})
 
     @with_aio
     def move_coordinator(self, group: str, *, to: int) -> None:
-        """Makes that node the group's coordinator. Other groups may move along."""
+        """Moves the group's coordinator to this node. Groups in the same offsets topic partition move too."""
         self.call("PUT", route("groups", group), {"coordinator": to})
 
     @with_aio
     def expire(self, group: str, member: str | None = None) -> list[str]:
-        """Ends the sessions of all members, or of those with this member, client or instance id. Gives their ids."""
+        """Expires all members, or those with this member, client or instance id. Returns their member ids."""
         return list(self.call("POST", route("groups", group, "expire"), given(member=member))["expired"])
 
     @with_aio
@@ -188,40 +188,40 @@ class Cluster(Lifetime):
 
     @with_aio
     def advance(self, by: Duration) -> Advanced:
-        """Makes all that exists older. Heartbeats and timestamps do not change."""
+        """Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected."""
         return view(Advanced, self.call("POST", "clock/advance", {"by": span(by)}))
 
     @with_aio
     def hold_sessions(self, held: bool = True) -> None:
-        """While they are held, no member of a group times out, as is needed at a breakpoint."""
+        """Suspends or resumes the timeouts of group members, for example while you are at a breakpoint."""
         self.call("PUT", "clock", {"sessions": "held" if held else "running"})
 
     @with_aio
     def snapshot(self, name: str) -> None:
-        """Keeps the present state for `reset` and `save_snapshot`."""
+        """Saves the cluster's data in memory, for use with `reset` and `save_snapshot`."""
         self.call("POST", "snapshots", {"name": name})
 
     @with_aio
     def save_snapshot(self, name: str, file: str | os.PathLike[str]) -> None:
-        """Writes a snapshot to a tar file, for `Cluster(snapshot=file)`."""
+        """Writes an existing snapshot to a tar file that `Cluster(snapshot=file)` can load."""
         Path(file).write_bytes(self.call("GET", route("snapshots", f"{name}.tar")))
 
     @with_aio
     def reset(self, to: str | None = None) -> None:
-        """Goes back to a snapshot, or to the start. All nodes then run, without rules or faults."""
+        """Restores a snapshot or the initial state, starts all nodes, and clears all rules and faults."""
         self.call("POST", "reset", given(to=to))
 
     @with_aio
     def zookeeper_down(self) -> None:
-        """Takes the built-in ZooKeeper server away."""
+        """Stops the built-in ZooKeeper server. Producing and consuming continue, but metadata changes fail."""
         self.call("PUT", "zookeeper", {"state": "down"})
 
     @with_aio
     def zookeeper_up(self) -> None:
-        """Brings the built-in ZooKeeper server back."""
+        """Restarts the built-in ZooKeeper server."""
         self.call("PUT", "zookeeper", {"state": "up"})
 
     @with_aio
     def zookeeper_expire(self, node: int) -> None:
-        """Ends a node's session in ZooKeeper."""
+        """Expires a node's ZooKeeper session."""
         self.call("POST", "zookeeper/expire", {"node": node})

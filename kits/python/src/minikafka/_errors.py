@@ -6,11 +6,11 @@ from typing import Any
 
 
 class Error(Exception):
-    """The cluster did not start, cannot be reached, or refused a call."""
+    """The cluster failed to start, is unreachable, or rejected a call."""
 
 
 class ApiError(Error):
-    """The cluster refused a call. `status` is HTTP's, `field` the wrong one, and `context` has more details."""
+    """The cluster rejected a call. Has the HTTP `status`, the invalid `field`, and details in `context`."""
 
     def __init__(self, message: str, status: int = 0, field: str | None = None, context: Any = None) -> None:
         super().__init__(message)

@@ -43,9 +43,9 @@ class Http:
                     return _exchange(connection, method, path, data)
                 except (OSError, HTTPException) as error:
                     if method not in ("GET", "PUT") or not isinstance(error, ConnectionError):
-                        raise Error(f"{method} {path} got no answer from {address}: {error!r}") from None
+                        raise Error(f"{method} {path} got no response from {address}: {error!r}") from None
                     failure = error
-        raise Error(f"No node of minikafka answers at {', '.join(self.addresses)}: {failure}")
+        raise Error(f"Cannot connect to minikafka at {', '.join(self.addresses)}: {failure}")
 
 
 def _exchange(connection: HTTPConnection, method: str, path: str, data: bytes | None) -> Any:

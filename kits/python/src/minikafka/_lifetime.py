@@ -29,11 +29,11 @@ class Lifetime:
     bootstrap: str
     """The addresses of all brokers, for `bootstrap.servers`."""
     url: str
-    """For a browser, and for `attach` in another process."""
+    """The URL of the dashboard and control API, as accepted by `attach`."""
     client: Settings
-    """The settings for the application's clients."""
+    """The connection settings for your application's Kafka clients."""
     admin: Settings
-    """The settings of a user who may do everything."""
+    """The connection settings for the super user."""
 
     def __init__(self, **options: Unpack[Options]) -> None:
         self._options = options
@@ -45,13 +45,13 @@ class Lifetime:
 
     @classmethod
     def attach(cls, url: str) -> Self:
-        """A cluster that runs already. Nothing is reset, and the end deletes only the rules of this handle."""
+        """Uses a running cluster without resetting it. Closing the handle only deletes the rules it added."""
         cluster = cls()
         cluster._attach_to = url
         return cluster
 
     def start(self) -> Self:
-        """Starts the cluster, or reaches the attached one. `with` calls this and `close`."""
+        """Starts the cluster, or connects to an attached one. A `with` block calls this and `close` for you."""
         with self._changing:
             if self._connected:
                 return self
@@ -71,7 +71,7 @@ class Lifetime:
 
     @with_aio
     def close(self, *, check: bool = True) -> None:
-        """Ends the cluster. With `check`, a rule that never fired raises `ExpectationError`."""
+        """Stops the cluster. If `check` is true, raises `ExpectationError` for a rule that never fired."""
         with self._changing, ExitStack() as afterwards:
             # The child of a fork may steer its parent's cluster, but not end it.
             if self._connected and self._owner == os.getpid():
@@ -81,13 +81,13 @@ class Lifetime:
 
     @with_aio
     def report(self) -> str:
-        """The rules, the last events and requests, and the end of the log."""
+        """Returns the failure report: the rules, recent events and requests, and the end of the server log."""
         return report(self._http, self._rules, self._program.log() if self._program else [])
 
     @property
     def _http(self) -> Http:
         if not self._connected:
-            raise Error("The cluster does not run. Use it in a `with` block, or call start().")
+            raise Error("The cluster is not running. Use it in a `with` block, or call start().")
         return self._connected
 
     def _check(self, with_report: bool = False) -> None:
@@ -97,7 +97,7 @@ class Lifetime:
         refresh(self._http, needed)
         lines = [printable(f"{rule!r} never fired.") for rule in needed if not rule._view["hits"]]
         if lines:
-            lines.append("So the test did not see this fault. If it need not, give the rule optional=True.")
+            lines.append("The fault was not tested. To allow this, set optional=True on the rule.")
             raise ExpectationError("\n".join([*lines, self.report()] if with_report else lines))
 
     def _end(self) -> None:
@@ -147,4 +147,4 @@ def _address(url: str) -> str:
         parts = urlsplit(url)
         if parts.scheme == "http" and parts.hostname and parts.port and parts.username is None:
             return parts.netloc
-    raise Error("The URL of a cluster must have the form http://HOST:PORT")
+    raise Error("The cluster URL must have the form http://HOST:PORT")

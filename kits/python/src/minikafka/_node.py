@@ -14,39 +14,39 @@ __tracebackhide__ = True
 
 @dataclass(frozen=True)
 class Node:
-    """A broker. When a call returns, its change is in force."""
+    """A broker. When a call returns, its change has taken effect."""
 
     id: int
     _http: Http = field(repr=False)
 
     @with_aio
     def kill(self) -> None:
-        """Ends it as kill -9 does."""
+        """Stops the node abruptly, like kill -9."""
         self._put("", state="killed")
 
     @with_aio
     def stop(self) -> None:
-        """Stops it in order."""
+        """Shuts the node down gracefully, moving its partition leaderships first."""
         self._put("", state="stopped")
 
     @with_aio
     def freeze(self) -> None:
-        """Halts it as SIGSTOP does."""
+        """Suspends the node, like SIGSTOP. Its connections stay open, but it does not respond."""
         self._put("", state="frozen")
 
     @with_aio
     def start(self) -> None:
-        """Lets it run after `kill`, `stop` or `freeze`."""
+        """Restarts a killed or stopped node, or resumes a frozen one."""
         self._put("", state="running")
 
     @with_aio
     def cut_off(self) -> None:
-        """Drops all that it exchanges with clients and other nodes."""
+        """Blocks the node's traffic with clients and other nodes."""
         self.link(clients="drop", nodes="drop")
 
     @with_aio
     def reconnect(self) -> None:
-        """Lifts all faults of its links."""
+        """Clears all of the node's network faults."""
         self.link(clients="up", nodes="up", to={})
 
     @with_aio
@@ -57,12 +57,12 @@ class Node:
         nodes: LinkState | None = None,
         to: Mapping[int, LinkState] | None = None,
     ) -> None:
-        """Changes the given links: "drop" is silence, and "refuse" ends connections. `to` is for single nodes."""
+        """Sets network faults: "drop" stalls traffic, "refuse" closes connections. `to` is one-way, by node id."""
         self._put("/link", clients=clients, nodes=nodes, to=None if to is None else dict(to))
 
     @with_aio
     def disk(self, *, latency: Duration | None = None, full: bool | None = None, failing: bool | None = None) -> None:
-        """Changes the given faults of its disk. On a full one writes fail, and on a failing one reads too."""
+        """Injects or clears disk faults. `full` makes writes fail, and `failing` makes reads fail too."""
         self._put("/disk", latency=None if latency is None else span(latency), full=full, failing=failing)
 
     def _put(self, part: str, **fields: object) -> None:

@@ -22,7 +22,7 @@ from ._types import Options, strings
 VERSION = "0.1.0"
 _START_SECONDS = 120
 _END_SECONDS = 30
-_ADVICE = f"This kit needs minikafka {VERSION}: install its wheel, or set MINIKAFKA_BIN to that program."
+_ADVICE = f"This kit needs minikafka {VERSION}: install its wheel, or set MINIKAFKA_BIN to its binary."
 
 # A cluster ends with its standard input, so a child of `fork` must not keep a copy of that pipe.
 # The lock keeps a fork from falling between the making of a pipe and its entry here.
@@ -63,7 +63,7 @@ def _installed() -> str | None:
 
 def _arguments(options: Options) -> list[str]:
     if unknown := sorted(options.keys() - Options.__annotations__):
-        raise TypeError(f"{unknown[0]} is no option of a cluster; there are: {', '.join(Options.__annotations__)}")
+        raise TypeError(f"{unknown[0]} is not a cluster option; valid options: {', '.join(Options.__annotations__)}")
     racks = options.get("racks", ())
     values = {
         "brokers": options.get("brokers", None if options.get("snapshot") else 3),
@@ -88,7 +88,7 @@ class Program:
     def __init__(self, options: Options) -> None:
         path = os.environ.get("MINIKAFKA_BIN") or _installed() or shutil.which("minikafka")
         if not path:
-            raise Error(f"The program minikafka is neither in this package nor on the PATH. {_ADVICE}")
+            raise Error(f"The minikafka binary is neither in this package nor on the PATH. {_ADVICE}")
         command = [path, *_arguments(options)]
         self._log = tempfile.TemporaryFile()  # noqa: SIM115
         with _lock:
@@ -120,9 +120,9 @@ class Program:
             return {**json.loads(line or b"")}
         log = "\n".join(map(printable, self.log()))
         if "unexpected argument" in log or "unrecognized subcommand" in log:
-            raise Error(f"{path} is too old to know the kit's flags. {_ADVICE}")
+            raise Error(f"{path} is too old to support the kit's flags. {_ADVICE}")
         what = f"was not ready after {_START_SECONDS} s" if line is None else "did not start"
-        raise Error(f"{path} {what}. Its last lines:\n{log}")
+        raise Error(f"{path} {what}. Its log ends with:\n{log}")
 
     def _read(self, seconds: float, until: bytes | None = None) -> bytes | None:
         """Reads the output up to `until` or to its end. None means that the time is over."""
@@ -145,7 +145,7 @@ class Program:
     def check_alive(self) -> None:
         if (status := self._process.poll()) is not None:
             log = "\n".join(map(printable, self.log()))
-            raise Error(f"minikafka has ended during the test, with status {status}. Its last lines:\n{log}")
+            raise Error(f"minikafka exited during the test, with status {status}. Its log ends with:\n{log}")
 
     def close_input(self) -> None:
         assert self._process.stdin

@@ -21,7 +21,7 @@ class NewRecord:
 
 @dataclass(frozen=True)
 class Place:
-    """Where a record is."""
+    """The partition and offset of a record."""
 
     partition: int
     offset: int
@@ -51,7 +51,7 @@ def encode(record: NewRecord | str | bytes) -> dict[str, Any]:
     if isinstance(record, (str, bytes)):
         record = NewRecord(record)
     if not isinstance(record, NewRecord):
-        raise TypeError(f"Each record is one argument, of type str, bytes or NewRecord, not {type(record).__name__}")
+        raise TypeError(f"Pass each record as a separate str, bytes or NewRecord argument, not {type(record).__name__}")
     headers = record.headers.items() if isinstance(record.headers, Mapping) else record.headers
     return {
         **_field("key", record.key),

@@ -20,7 +20,7 @@ def report(http: Http, rules: list[Rule], log: list[str]) -> str:
         sections["Last requests"] = [_request(request) for request in http.call("GET", "requests")["requests"][-50:]]
     except Error as error:
         # The test's own failure matters more, and the log may tell why the cluster is silent.
-        sections["The cluster does not answer"] = [str(error)]
+        sections["The cluster is not responding"] = [str(error)]
     sections["Last lines of the log"] = log
     blocks = ([f"{title}:", *map(printable, lines)] for title, lines in sections.items() if lines)
     return "\n".join("\n  ".join(block) for block in blocks)

@@ -14,7 +14,7 @@ __tracebackhide__ = True
 
 
 class Rule:
-    """A fault for requests. Unless it is optional, it fails its test if it never fires."""
+    """Injects a fault into matching requests. A rule that never fires fails the test, unless it is optional."""
 
     def __init__(self, http: Http, api: str | None, then: dict[str, object], options: RuleOptions) -> None:
         rest: dict[str, Any] = dict(options)
@@ -28,13 +28,13 @@ class Rule:
 
     @property
     def hits(self) -> int:
-        """How often it has fired so far. To wait for a hit, use `expect(rule=..., hits=...)`."""
+        """How many times the rule has fired. To wait for a hit, use `expect(rule=..., hits=...)`."""
         refresh(self._http, [self])
         return int(self._view["hits"])
 
     @with_aio
     def release(self) -> None:
-        """Deletes the rule, and lets the requests go that it holds. It may be called again."""
+        """Deletes the rule and unblocks the requests it holds. Calling it again has no effect."""
         refresh(self._http, [self])
         if not self._gone:
             self._view, self._gone = self._http.call("DELETE", route("rules", self.id)), True

@@ -13,14 +13,14 @@ if TYPE_CHECKING:
     from ._rules import Rule
 
 Duration = Union[timedelta, float, str]
-"""A `timedelta`, seconds, or text such as "250ms" or "7d"."""
+"""A `timedelta`, a number of seconds, or a string such as "250ms" or "7d"."""
 
 Configs = Mapping[str, Union[str, int, float, bool]]
 LinkState = Literal["up", "drop", "refuse"]
 
 
 class Options(TypedDict, total=False):
-    """How a cluster starts. `properties` are keys of server.properties, and `snapshot` is a saved snapshot's file."""
+    """Cluster options. `properties` are broker properties, and `snapshot` is a file written by `save_snapshot`."""
 
     brokers: int
     controllers: int
@@ -33,7 +33,7 @@ class Options(TypedDict, total=False):
 
 
 class Match(TypedDict, total=False):
-    """What a request must have. `*` ends a prefix."""
+    """Selects requests. Every field that is set must match, and a trailing `*` matches a prefix."""
 
     topic: str
     partition: int
@@ -43,7 +43,11 @@ class Match(TypedDict, total=False):
 
 
 class RuleOptions(Match, total=False):
-    """`after` requests pass first, and the rule fires at most `times`. Only an `optional` rule need not fire."""
+    """Options for a rule.
+
+    The rule skips the first `after` matching requests, then fires up to `times` times. It fails the test if it
+    never fires, unless it is `optional`.
+    """
 
     after: int
     times: int
@@ -54,7 +58,7 @@ class RuleOptions(Match, total=False):
 
 
 class RequestFilter(Match, total=False):
-    """Which requests of the journal are meant."""
+    """A request log filter. Every field that is set must match, and a trailing `*` matches a prefix."""
 
     api: str
     error: str
@@ -68,7 +72,7 @@ class Bounds(TypedDict, total=False):
 
 
 class Subject(TypedDict, total=False):
-    """One of `topic`, `group`, `node`, `transaction`, `requests` and `rule`, with what is expected of it."""
+    """A condition: one of `topic`, `group`, `node`, `transaction`, `requests` or `rule`, and its expected values."""
 
     topic: str
     partition: int
@@ -91,17 +95,17 @@ class Subject(TypedDict, total=False):
 
 
 def at_least(least: int) -> Bounds:
-    """For `expect`. A number that keeps growing needs it, because a wait does not see every step."""
+    """An inclusive lower bound. Use it for growing values, since an assertion can miss intermediate ones."""
     return {"atLeast": least}
 
 
 def at_most(most: int) -> Bounds:
-    """For `expect`: this number or a smaller one."""
+    """An inclusive upper bound."""
     return {"atMost": most}
 
 
 def between(least: int, most: int) -> Bounds:
-    """For `expect`. Both ends are included."""
+    """A range that includes both bounds."""
     return {"atLeast": least, "atMost": most}
 
 

@@ -20,7 +20,7 @@ def view(kind: type[T], answer: dict[str, Any], **given: Any) -> T:
 
 @dataclass(frozen=True)
 class Settings:
-    """What a client needs to get in. `librdkafka` is a whole configuration for confluent-kafka."""
+    """A Kafka client's connection settings. `librdkafka` is a complete configuration for confluent-kafka."""
 
     security_protocol: str
     sasl_mechanism: str | None
@@ -67,7 +67,7 @@ class Partition:
 
 @dataclass(frozen=True)
 class Topic:
-    """A topic. `configs` has only those that differ from the defaults."""
+    """A topic. `configs` contains its configuration overrides, excluding defaults."""
 
     name: str
     id: str
@@ -77,7 +77,7 @@ class Topic:
 
 @dataclass(frozen=True)
 class Request:
-    """A request in the journal. `topics` gives the partitions of each topic."""
+    """An entry in the request log. `topics` maps each topic to its partitions."""
 
     seq: int
     time: int
@@ -95,7 +95,7 @@ class Request:
 
 @dataclass(frozen=True)
 class Advanced:
-    """What has gone because time has passed."""
+    """Counts of what was deleted, compacted or expired by advancing the clock."""
 
     segments_deleted: int
     partitions_compacted: int

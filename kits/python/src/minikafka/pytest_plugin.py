@@ -17,44 +17,44 @@ _SNAPSHOT = "pytest-before-test"
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "kafka(**options): options for the fixture kafka, such as brokers=1")
+    config.addinivalue_line("markers", "kafka(**options): options for the kafka fixture, such as brokers=1")
 
 
 @pytest.fixture
 def kafka_options() -> Options:
-    """Override it to give options to `kafka`. Those of `@pytest.mark.kafka(...)` win."""
+    """Override this fixture to configure `kafka`. Options in `@pytest.mark.kafka(...)` take precedence."""
     return {}
 
 
 @pytest.fixture(scope="session")
 def kafka_session_options() -> Options:
-    """Override it to give options to `kafka_session`."""
+    """Override this fixture to configure `kafka_session`."""
     return {}
 
 
 @pytest.fixture(scope="session")
 def kafka_session(kafka_session_options: Options) -> Iterator[Cluster]:
-    """One cluster for the session, or for each worker of xdist: for an application that outlives its tests."""
+    """One cluster per session or xdist worker, for an application that keeps running across tests."""
     with _start(kafka_session_options) as cluster:
         yield cluster
 
 
 @pytest.fixture
 def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cluster]:
-    """A cluster of three brokers for this test alone.
+    """A separate cluster for this test, with three brokers by default.
 
-    If the test also uses `kafka_session`, perhaps through another fixture, this is that cluster.
-    After the test it is then reset to what it was before.
+    If the test also uses `kafka_session`, directly or through another fixture, this is that shared cluster, and
+    the test's changes are undone afterwards.
     """
     options = kafka_options.copy()
     for marker in reversed(list(request.node.iter_markers("kafka"))):
         if marker.args:
-            pytest.fail("The marker kafka takes only keywords, such as brokers=1.", pytrace=False)
+            pytest.fail("The kafka marker takes only keyword arguments, such as brokers=1.", pytrace=False)
         options.update(cast(Options, marker.kwargs))
     with ExitStack() as afterwards:
         if "kafka_session" in request.fixturenames:
             if options:
-                pytest.fail("This test shares kafka_session, whose options are kafka_session_options.", pytrace=False)
+                pytest.fail("This test uses kafka_session, so set options in kafka_session_options.", pytrace=False)
             cluster: Cluster = request.getfixturevalue("kafka_session")
             cluster.snapshot(_SNAPSHOT)
             afterwards.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
@@ -76,7 +76,7 @@ def _start(options: Options) -> Cluster:
         if options:
             raise Error(f"With MINIKAFKA_URL, options would have no effect: {', '.join(options)}.")
         if int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)) > 1:
-            raise Error("With MINIKAFKA_URL, the workers of xdist would reset each other's cluster. Run without -n.")
+            raise Error("With MINIKAFKA_URL, xdist workers would reset each other's cluster. Run without -n.")
         cluster = Cluster.attach(url).start()
         cluster.reset()
         return cluster

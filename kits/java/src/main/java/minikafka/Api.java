@@ -4,7 +4,7 @@ import java.util.Arrays;
 import java.util.Locale;
 import java.util.stream.Collectors;
 
-/** The APIs that applications use most. {@link Cluster#when(String)} takes the name of any other. */
+/** The most commonly used Kafka APIs. For any other, pass its name to {@link Cluster#when(String)}. */
 public enum Api {
   PRODUCE, FETCH, LIST_OFFSETS, METADATA, OFFSET_COMMIT, OFFSET_FETCH, FIND_COORDINATOR, JOIN_GROUP, HEARTBEAT, LEAVE_GROUP, SYNC_GROUP,
   CONSUMER_GROUP_HEARTBEAT, API_VERSIONS, CREATE_TOPICS, DELETE_TOPICS, CREATE_PARTITIONS, DESCRIBE_CONFIGS, INIT_PRODUCER_ID,

@@ -14,8 +14,8 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * A running cluster. When a call returns, its change is in force on every running broker. Any thread may call.
- * A test gets one from {@link MiniKafka}, or makes its own:
+ * A running cluster. When a call returns, its change has taken effect on every running broker. This class is thread-safe.
+ * Get one from {@link MiniKafka}, or start your own:
  *
  * <pre>{@code
  * try (Cluster kafka = Cluster.builder().racks("a", "b", "c").start()) {
@@ -41,9 +41,12 @@ public final class Cluster implements AutoCloseable {
 
   public static ClusterBuilder builder() { return new ClusterBuilder(); }
 
-  /** Attaches to a cluster that runs, such as {@code http://127.0.0.1:9092}. It resets nothing, and its end deletes only its own rules. */
+  /**
+   * Attaches to a running cluster, such as {@code http://127.0.0.1:9092}, without resetting it. Closing the handle only deletes the rules it
+   * added.
+   */
   public static Cluster attach(String url) {
-    if (!url.startsWith("http://")) throw new IllegalArgumentException("The URL of a cluster is like http://127.0.0.1:9092, not " + url);
+    if (!url.startsWith("http://")) throw new IllegalArgumentException("The cluster URL must look like http://127.0.0.1:9092, not " + url);
     String base = url.replaceAll("/+$", "");
     Json cluster = new Http(List.of(base)).call("GET", "cluster", null);
     Program.checkVersion(base, cluster);
@@ -52,73 +55,73 @@ public final class Cluster implements AutoCloseable {
 
   /** The value for {@code bootstrap.servers}. */
   public String bootstrap() { return ready.get("bootstrap").text(); }
-  /** For {@link #attach}, and for a browser. */
+  /** The URL of the dashboard and control API, as accepted by {@link #attach}. */
   public String url() { return url; }
-  /** The settings for the application's clients. */
+  /** The connection settings for your application's Kafka clients. */
   public ClientSettings client() { return new ClientSettings(ready.get("client")); }
-  /** The settings of a user who has all rights. */
+  /** The connection settings for the super user. */
   public ClientSettings admin() { return new ClientSettings(ready.get("admin")); }
-  /** "kraft" or "zookeeper". */
+  /** The metadata mode: "kraft" or "zookeeper". */
   public String mode() { return get("cluster").get("mode").text(); }
   /** The node that is the active controller, if there is one. */
   public Optional<Node> controller() { return get("cluster").get("controller").optionalInt().stream().mapToObj(this::node).findAny(); }
   public List<Node> nodes() { return get("cluster").get("nodes").items(node -> node(node.get("id").asInt())); }
   public Node node(int id) { return new Node(this, id); }
-  /** Names a topic, which need not exist yet: see {@link Topic#create()}. */
+  /** Returns a handle for a topic, which need not exist yet. See {@link Topic#create()}. */
   public Topic topic(String name) { return new Topic(this, name, Map.of()); }
   public Group group(String id) { return new Group(this, id); }
-  /** The node that leads a partition now. */
+  /** Returns the partition's current leader. */
   public Node leader(String topic, int partition) { return topic(topic).partition(partition).leader(); }
 
-  /** Writes a record without a key for each text. */
+  /** Produces one record without a key for each value. */
   public List<KafkaRecord> produce(String topic, String... values) {
     return produce(topic, Arrays.stream(values).map(KafkaRecord::of).collect(Collectors.toList()));
   }
 
-  /** Writes records, together at most 4 MiB as JSON. Returns them with their partitions and offsets. */
+  /** Produces records, up to 4 MiB of JSON per call, and returns them with their partitions and offsets. */
   public List<KafkaRecord> produce(String topic, List<KafkaRecord> records) { return topic(topic).produce(records); }
-  /** All committed records of a topic. Those of one partition are in their order. */
+  /** Returns all committed records of a topic, in offset order within each partition. */
   public List<KafkaRecord> records(String topic) { return topic(topic).records(); }
 
-  /** Begins a rule for the requests of an API: {@code when(PRODUCE).topic("orders").fail("NOT_ENOUGH_REPLICAS").times(2)}. */
+  /** Starts building a fault injection rule: {@code when(PRODUCE).topic("orders").fail("NOT_ENOUGH_REPLICAS").times(2)}. */
   public When when(Api api) { return when(api.toString()); }
-  /** Begins a rule for an API by Kafka's name, such as "DescribeAcls". */
+  /** Starts building a rule for the Kafka API with this name, such as "DescribeAcls". */
   public When when(String api) { return new When(this, ledger, Map.of("api", api)); }
-  /** Begins a rule for the requests of all APIs. */
+  /** Starts building a rule that matches every API. */
   public When whenAny() { return new When(this, ledger, Map.of()); }
-  /** Begins an assertion that all subjects hold together: {@code expect(topic("orders").records(1)).within(ofSeconds(5))}. */
+  /** Starts an assertion that all conditions are true at once: {@code expect(topic("orders").records(1)).within(ofSeconds(5))}. */
   public Expectation expect(Subject... subjects) { return new Expectation(this, ledger, subjects); }
-  /** The requests in the journal that match, the oldest first. */
+  /** Returns the matching entries of the request log, oldest first. */
   public List<Request> requests(RequestFilter filter) { return get("requests" + filter.query()).get("requests").items(Request::new); }
-  /** What has happened in the cluster, the oldest first. */
+  /** Returns recent cluster events, such as leader changes, oldest first. */
   public List<String> events() { return get("events").get("events").items(event -> event.get("text").text()); }
 
   /** Fences a transactional producer, and aborts its open transaction. */
   public void fence(String transactionalId) { call("POST", "producers/fence", Map.of("transactionalId", transactionalId)); }
-  /** Makes all that exists older. Returns the counts of what has gone, such as "segmentsDeleted" and "offsetsExpired". */
+  /** Ages existing records, offsets and transactions. Returns counts such as "segmentsDeleted" and "offsetsExpired". */
   public Map<String, Long> advance(Duration by) { return call("POST", "clock/advance", Map.of("by", by)).fields(Json::asLong); }
-  /** While sessions are held, no member of a group times out, as at a breakpoint. */
+  /** Suspends or resumes the timeouts of group members, for example while you are at a breakpoint. */
   public void holdSessions(boolean held) { call("PUT", "clock", Map.of("sessions", held ? "held" : "running")); }
   public void zookeeperDown() { call("PUT", "zookeeper", Map.of("state", "down")); }
   public void zookeeperUp() { call("PUT", "zookeeper", Map.of("state", "up")); }
 
-  /** Remembers the data as it is now, for {@link #reset(String)} and {@link #saveSnapshot}. */
+  /** Saves the cluster's data in memory, for use with {@link #reset(String)} and {@link #saveSnapshot}. */
   public void snapshot(String name) { call("POST", "snapshots", Map.of("name", name)); }
 
-  /** Writes a snapshot that has been taken to a tar file, for {@link ClusterBuilder#from}. */
+  /** Writes an existing snapshot to a tar file that {@link ClusterBuilder#from} can load. */
   public void saveSnapshot(String name, Path file) throws IOException {
     Files.write(file, http.send("GET", "snapshots/" + Http.encode(name) + ".tar", null, Duration.ZERO));
   }
 
-  /** Goes back to how the cluster was when it became ready. All nodes run then, without a rule or a fault. */
+  /** Restores the cluster's initial state, starts all nodes, and clears all rules and faults. */
   public void reset() { call("POST", "reset", null); }
-  /** Goes back to a snapshot. All nodes run then, without a rule or a fault. */
+  /** Restores a snapshot, starts all nodes, and clears all rules and faults. */
   public void reset(String snapshot) { call("POST", "reset", Map.of("to", snapshot)); }
 
   /**
-   * Calls any route; {@code call("GET", "openapi.json", null)} lists them.
+   * Calls any control API route; {@code call("GET", "openapi.json", null)} lists them.
    *
-   * @param path what follows {@code /v1/}, percent-encoded
+   * @param path the path after {@code /v1/}, percent-encoded
    * @param body maps, collections, strings, numbers, booleans and durations; or null for none
    */
   public Json call(String method, String path, Object body) {
@@ -127,7 +130,7 @@ public final class Cluster implements AutoCloseable {
     return http.call(method, path, body);
   }
 
-  /** What a failed test prints: the rules, the last events and requests, and the end of the program's log. */
+  /** Returns the failure report: the rules, recent events and requests, and the end of the server log. */
   public String report() {
     List<String> lines = new ArrayList<>(List.of("minikafka at " + url));
     try {
@@ -144,9 +147,9 @@ public final class Cluster implements AutoCloseable {
   }
 
   /**
-   * Ends the cluster and deletes its data. One that was attached goes on, without the rules of this handle.
+   * Stops the cluster and deletes its data. For an attached cluster, only deletes the rules added through this handle.
    *
-   * @throws AssertionError if a rule has never fired, or if a rule or an expectation was begun and not ended
+   * @throws AssertionError if a rule has never fired, or if a rule or an expectation was left unfinished
    */
   @Override public synchronized void close() {
     if (isClosed) return;

@@ -6,28 +6,28 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** The options of a new cluster. */
+/** Configures and starts a new cluster. */
 public final class ClusterBuilder {
   private final Map<String, String> flags = new LinkedHashMap<>();
   private final Map<String, String> properties = new LinkedHashMap<>();
 
   ClusterBuilder() {}
 
-  /** The number of brokers. The default is three, or as many as the snapshot has. */
+  /** The number of brokers. Defaults to three, or to the snapshot's broker count. */
   public ClusterBuilder brokers(int count) { return flag("--brokers", count); }
-  /** How many brokers are controllers too: one, or three to let any node die. */
+  /** How many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node. */
   public ClusterBuilder controllers(int count) { return flag("--controllers", count); }
-  /** Racks, which the brokers get in turn. */
+  /** The racks to assign to the brokers, round-robin. */
   public ClusterBuilder racks(String... racks) { return flag("--racks", String.join(",", racks)); }
-  /** Keeps the metadata in a built-in ZooKeeper. */
+  /** Runs the cluster in ZooKeeper mode, with a built-in ZooKeeper server. */
   public ClusterBuilder zookeeper() { return flag("--zookeeper", null); }
   public ClusterBuilder securityProtocol(SecurityProtocol protocol) { return flag("--security-protocol", protocol); }
-  /** Offers only the API versions of this release of Apache Kafka, such as "2.8". */
+  /** Advertises only the API versions of an older Apache Kafka release, such as "2.8". */
   public ClusterBuilder apis(String release) { return flag("--apis", release); }
-  /** Starts with the data of a file that {@link Cluster#saveSnapshot} has written. */
+  /** Loads the initial data from a file written by {@link Cluster#saveSnapshot}. */
   public ClusterBuilder from(Path snapshot) { return flag("--from", snapshot); }
 
-  /** Sets a key of {@code server.properties}. */
+  /** Sets a broker property, as in {@code server.properties}. */
   public ClusterBuilder property(String key, Object value) {
     if (key.equals("listeners")) {
       throw new MiniKafkaException("The kit chooses free ports. Remove the property listeners=" + value + ", and use the bootstrap address: Cluster.bootstrap()");

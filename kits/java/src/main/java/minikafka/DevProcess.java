@@ -97,7 +97,7 @@ final class DevProcess {
       try (BufferedReader lines = new BufferedReader(new InputStreamReader(stream, UTF_8))) {
         for (String line = lines.readLine(); line != null; line = lines.readLine()) each.accept(line);
       } catch (IOException e) {
-        note("The output of the program cannot be read: " + e);
+        note("Cannot read minikafka's output: " + e);
       }
       atEnd.run();
     }, "minikafka-output");

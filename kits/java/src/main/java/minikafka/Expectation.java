@@ -6,7 +6,7 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** An assertion in the making. {@link #within} or {@link #now} checks it. */
+/** An assertion builder. Call {@link #within} or {@link #now} to check it. */
 public final class Expectation {
   private final Cluster cluster;
   private final Ledger ledger;
@@ -19,16 +19,16 @@ public final class Expectation {
     ledger.begin(this, "This expectation was never checked: end it with within(time) or now()");
   }
 
-  /** Once the subjects hold, they must go on holding for so long. This finds work that is done twice. */
+  /** Requires the conditions to remain true for this duration, which catches late duplicates. */
   public Expectation stays(Duration time) {
     body.put("stays", time);
     return this;
   }
 
-  /** Throws an {@link AssertionError} unless the subjects hold now. */
+  /** Checks once, and throws an {@link AssertionError} unless all conditions are true. */
   public void now() { within(Duration.ZERO); }
 
-  /** Returns as soon as the subjects hold, and throws an {@link AssertionError} with what was found if that takes longer. */
+  /** Waits until all conditions are true. On timeout, throws an {@link AssertionError} with the actual values. */
   public void within(Duration time) {
     ledger.finish(this);
     body.put("within", time);

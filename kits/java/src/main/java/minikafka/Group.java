@@ -3,7 +3,7 @@ package minikafka;
 import java.util.List;
 import java.util.Map;
 
-/** A group of consumers. {@link Subject#group} asserts its state, members and lag. */
+/** A consumer group. Use {@link Subject#group} to assert on its state, members and lag. */
 public final class Group {
   private final Cluster cluster;
   private final String path;
@@ -13,11 +13,11 @@ public final class Group {
     path = "groups/" + Http.encode(id);
   }
 
-  /** Ends the sessions of all members, and returns their ids. */
+  /** Expires the sessions of all members, which forces a rebalance. Returns their member ids. */
   public List<String> expire() { return expire(Map.of()); }
-  /** Ends the sessions of the members with this member id, client id or instance id, and returns their ids. */
+  /** Expires the sessions of the members with this member id, client id or instance id. Returns their member ids. */
   public List<String> expire(String member) { return expire(Map.of("member", member)); }
-  /** Other groups may move along. */
+  /** Moves the group's coordinator to this node. Groups in the same offsets topic partition move too. */
   public void moveCoordinator(int node) { cluster.call("PUT", path, Map.of("coordinator", node)); }
 
   Json view() { return cluster.get(path); }

@@ -52,12 +52,12 @@ final class Http {
       try {
         return exchange(connection, bytes);
       } catch (IOException | IllegalArgumentException e) {
-        throw new MiniKafkaException(method + " " + connection.getURL() + " got no answer from minikafka: " + e.getMessage(), e);
+        throw new MiniKafkaException(method + " " + connection.getURL() + " got no response from minikafka: " + e.getMessage(), e);
       } finally {
         connection.disconnect();
       }
     }
-    throw new MiniKafkaException("minikafka takes no connection at " + String.join(", ", urls), refused);
+    throw new MiniKafkaException("Cannot connect to minikafka at " + String.join(", ", urls), refused);
   }
 
   private static HttpURLConnection connect(String method, String url, byte[] body, Duration wait) throws IOException {

@@ -13,7 +13,7 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
-/** A JSON value, as {@link Cluster#call} returns it. A field that is missing is like one that is null. */
+/** A JSON value returned by {@link Cluster#call}. Missing fields are treated as null. */
 public final class Json {
   private static final Pattern LITERAL = Pattern.compile("true|false|null|-?\\d+([.eE][-+.eE\\d]+)?");
   private final Object value;
@@ -43,7 +43,7 @@ public final class Json {
   public long asLong() { return ((Number) value).longValue(); }
   public boolean isTrue() { return Boolean.TRUE.equals(value); }
   public boolean isNull() { return value == null; }
-  /** This as a Map, List, String, Long, Double, Boolean or null. */
+  /** Returns the value as a Map, List, String, Long, Double, Boolean or null. */
   public Object value() { return value; }
   @Override public String toString() { return write(value); }
 
@@ -65,7 +65,7 @@ public final class Json {
       return ((Map<?, ?>) value).entrySet().stream()
           .map(field -> write(field.getKey().toString()) + ":" + write(field.getValue())).collect(Collectors.joining(",", "{", "}"));
     }
-    if (!(value instanceof String)) throw new IllegalArgumentException("JSON has no form for a " + value.getClass().getName());
+    if (!(value instanceof String)) throw new IllegalArgumentException("Cannot convert this type to JSON: " + value.getClass().getName());
     return '"' + escape(((String) value).replace("\\", "\\\\").replace("\"", "\\\"")) + '"';
   }
 

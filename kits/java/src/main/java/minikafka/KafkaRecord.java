@@ -23,7 +23,7 @@ public final class KafkaRecord {
 
   public KafkaRecord withKey(String key) { return withKey(encode(key)); }
   public KafkaRecord withKey(byte[] key) { return with("key", null).with("keyBase64", base64(key)); }
-  /** Without this, a key goes where Java's producer puts it. */
+  /** Sets the partition. By default, keys are partitioned as in the Java producer. */
   public KafkaRecord withPartition(int partition) { return with("partition", partition); }
   public KafkaRecord withTimestamp(Instant time) { return with("timestamp", time.toEpochMilli()); }
   public KafkaRecord withHeader(String key, String value) { return withHeader(key, encode(value)); }
@@ -43,7 +43,7 @@ public final class KafkaRecord {
   public int partition() { return get("partition").optionalInt().orElse(-1); }
   /** The offset, or -1 if the record has not been written. */
   public long offset() { return get("offset").isNull() ? -1 : get("offset").asLong(); }
-  /** Null unless it was given, or the record has been read. */
+  /** The timestamp, or null if none was set and the record was not read from a topic. */
   public Instant timestamp() { return get("timestamp").isNull() ? null : Instant.ofEpochMilli(get("timestamp").asLong()); }
   @Override public String toString() { return Json.escape(keyText() + "=" + valueText()) + " at " + partition() + ":" + offset(); }
 
@@ -66,7 +66,7 @@ public final class KafkaRecord {
     return base64 == null ? encode(owner.get(field).text()) : Base64.getDecoder().decode(base64);
   }
 
-  /** Several headers may have the same key. */
+  /** A record header. Several headers may have the same key. */
   public static final class Header {
     private final Json json;
 

@@ -34,7 +34,7 @@ final class Lease {
       turn.acquire();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new MiniKafkaException("Interrupted while another test had the cluster", e);
+      throw new MiniKafkaException("Interrupted while waiting for another test to release the cluster", e);
     }
     try {
       Lease lease = begin.get();
@@ -78,7 +78,7 @@ final class Lease {
     defaults.forEach(builder::property);
     for (String line : options.properties()) {
       String[] parts = line.split("=", 2);
-      if (parts.length < 2) throw new MiniKafkaException("A property of @MiniKafka is like key=value, not " + line);
+      if (parts.length < 2) throw new MiniKafkaException("A @MiniKafka property must have the form key=value, not " + line);
       builder.property(parts[0].strip(), parts[1].strip());
     }
     return builder;

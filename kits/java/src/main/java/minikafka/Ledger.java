@@ -21,7 +21,7 @@ final class Ledger {
   void check() {
     for (AssertionError error : unfinished.values()) throw error;
     String idle = rules.stream().filter(rule -> !rule.isOptional() && rule.hits() == 0).map(Rule::toString).collect(Collectors.joining("\n  "));
-    if (!idle.isEmpty()) throw new AssertionError("A rule never fired, so its fault was not tested. If that is fine, make it optional():\n  " + idle);
+    if (!idle.isEmpty()) throw new AssertionError("A rule never fired, so its fault was not tested. To allow this, mark it optional():\n  " + idle);
   }
 
   void clear() {

@@ -9,14 +9,15 @@ import java.lang.annotation.Target;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Gives each test a {@link Cluster} of its own, as a parameter of the test and of its {@code @BeforeEach} and {@code @AfterEach} methods.
- * A failed test prints {@link Cluster#report()}, and a rule that never fired fails its test.
+ * Gives each test its own {@link Cluster}, injected as a parameter of the test and of its {@code @BeforeEach} and {@code @AfterEach}
+ * methods. A failed test prints {@link Cluster#report()}, and a rule that never fired fails the test.
  *
- * <p>On a Spring test class, the cluster belongs to the application context, which gets {@code spring.kafka.bootstrap-servers}, the
- * security properties, and the cluster as a bean. Each test begins with the data that the cluster had when the application had started,
- * and with listeners that read. Tests that share a context take turns.
+ * <p>On a Spring test class, the cluster belongs to the application context. The kit sets {@code spring.kafka.bootstrap-servers} and the
+ * security properties, and registers the cluster as a bean. Before each test, it restores the data as of application startup and waits
+ * until the listeners are consuming. Tests that share a context run one at a time.
  *
- * <p>With the variable {@code MINIKAFKA_URL}, tests take turns on that cluster, which is reset for each. Options are then refused.
+ * <p>If the {@code MINIKAFKA_URL} environment variable is set, tests run one at a time on that cluster, which is reset before each test.
+ * Cluster options are then rejected.
  */
 @Documented
 @Inherited
@@ -24,19 +25,19 @@ import org.junit.jupiter.api.extension.ExtendWith;
 @Target({ElementType.TYPE, ElementType.METHOD})
 @ExtendWith(MiniKafkaExtension.class)
 public @interface MiniKafka {
-  /** The number of brokers. 0 stands for three, or for as many as the snapshot has. */
+  /** The number of brokers. The default, 0, means three or the snapshot's broker count. */
   int brokers() default 0;
-  /** How many brokers are controllers too: one, or three to let any node die. */
+  /** How many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node. */
   int controllers() default 1;
-  /** Racks, which the brokers get in turn. */
+  /** The racks to assign to the brokers, round-robin. */
   String[] racks() default {};
-  /** Keeps the metadata in a built-in ZooKeeper. */
+  /** Runs the cluster in ZooKeeper mode, with a built-in ZooKeeper server. */
   boolean zookeeper() default false;
-  /** Lines of {@code server.properties}, such as "num.partitions=3". */
+  /** Broker properties as in {@code server.properties}, such as "num.partitions=3". */
   String[] properties() default {};
   SecurityProtocol securityProtocol() default SecurityProtocol.PLAINTEXT;
-  /** Offers only the API versions of this release of Apache Kafka, such as "2.8". */
+  /** Advertises only the API versions of an older Apache Kafka release, such as "2.8". */
   String apis() default "";
-  /** The path of a file that {@link Cluster#saveSnapshot} has written. */
+  /** Loads the initial data from a file written by {@link Cluster#saveSnapshot}. */
   String from() default "";
 }

@@ -1,6 +1,6 @@
 package minikafka;
 
-/** The cluster has refused a call, has not answered, or has not started. An unmet expectation is an {@link AssertionError} instead. */
+/** Thrown if the cluster fails to start, does not respond, or rejects a call. A failed expectation throws {@link AssertionError} instead. */
 public final class MiniKafkaException extends RuntimeException {
   private static final long serialVersionUID = 1;
   private final int status;
@@ -20,8 +20,8 @@ public final class MiniKafkaException extends RuntimeException {
     context = problem.get("context").toString();
   }
 
-  /** The HTTP status of the refusal, or 0 if there was no answer. */
+  /** The HTTP status code, or 0 if there was no response. */
   public int status() { return status; }
-  /** What else the cluster has told, such as the records that were written before a failure. */
+  /** Additional error details, such as which records were written before the failure. */
   public Json context() { return Json.parse(context); }
 }

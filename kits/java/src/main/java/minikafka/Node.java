@@ -4,9 +4,9 @@ import java.time.Duration;
 import java.util.Map;
 import java.util.Optional;
 
-/** A broker, with its link and its disk. Each call asks the cluster. */
+/** A handle for inspecting a broker and injecting process, network and disk faults. Values are not cached. */
 public final class Node {
-  /** {@code DROP} is silence, and what waits arrives after {@code UP}. {@code REFUSE} ends connections. */
+  /** The state of a network link. {@code DROP} stalls traffic until the link is {@code UP} again, and {@code REFUSE} closes connections. */
   public enum Link { UP, DROP, REFUSE }
 
   private final Cluster cluster;
@@ -21,32 +21,32 @@ public final class Node {
   /** "running", "frozen", "killed", "stopped", "starting" or "failed". */
   public String state() { return get("state"); }
   public Optional<String> rack() { return Optional.ofNullable(get("rack")); }
-  /** Its host and port. */
+  /** The node's client address, as host:port. */
   public String address() { return get("address"); }
 
-  /** As kill -9. */
+  /** Stops the node abruptly, like kill -9. */
   public void kill() { put("", Map.of("state", "killed")); }
-  /** Stops it in order. */
+  /** Shuts the node down gracefully, moving its partition leaderships first. */
   public void stop() { put("", Map.of("state", "stopped")); }
-  /** As SIGSTOP. */
+  /** Suspends the node, like SIGSTOP. Its connections stay open, but it does not respond. */
   public void freeze() { put("", Map.of("state", "frozen")); }
-  /** Lets a killed, stopped or frozen node run again. */
+  /** Restarts a killed or stopped node, or resumes a frozen one. */
   public void start() { put("", Map.of("state", "running")); }
 
-  /** Drops its traffic with clients and with other nodes. */
+  /** Blocks the node's traffic with clients and other nodes. */
   public void cutOff() { put("/link", Map.of("clients", Link.DROP, "nodes", Link.DROP)); }
-  /** Lifts all faults of its link. */
+  /** Clears all of the node's network faults. */
   public void reconnect() { put("/link", Map.of("clients", Link.UP, "nodes", Link.UP, "to", Map.of())); }
   public void linkToClients(Link link) { put("/link", Map.of("clients", link)); }
   public void linkToNodes(Link link) { put("/link", Map.of("nodes", link)); }
-  /** Says what becomes of what it sends to single nodes, by their ids. This replaces the last such call. */
+  /** Sets one-way faults on traffic from this node to the given node ids, replacing any earlier ones. */
   public void linkTo(Map<Integer, Link> links) { put("/link", Map.of("to", links)); }
 
-  /** Each write takes so long. */
+  /** Adds this latency to every disk write. */
   public void diskLatency(Duration latency) { put("/disk", Map.of("latency", latency)); }
-  /** Writes fail. Lifting the fault starts the node again. */
+  /** Simulates a full disk, on which writes fail. Clearing the fault restarts the node if it has failed. */
   public void diskFull(boolean full) { put("/disk", Map.of("full", full)); }
-  /** Reads and writes fail. Lifting the fault starts the node again. */
+  /** Makes disk reads and writes fail. Clearing the fault restarts the node if it has failed. */
   public void diskFailing(boolean failing) { put("/disk", Map.of("failing", failing)); }
   public void expireZookeeperSession() { cluster.call("POST", "zookeeper/expire", Map.of("node", id)); }
 

@@ -39,9 +39,9 @@ final class Program {
 
   static Path find() {
     Optional<Path> given = setting("bin").map(name -> Path.of(name).toAbsolutePath());
-    if (given.isPresent() && !canRun(given.get())) throw new MiniKafkaException("MINIKAFKA_BIN is " + given.get() + ", which is no program");
+    if (given.isPresent() && !canRun(given.get())) throw new MiniKafkaException("MINIKAFKA_BIN is " + given.get() + ", which is not an executable file");
     return given.or(Program::packaged).or(() -> onPath("minikafka")).orElseThrow(() -> new MiniKafkaException(
-        "The program minikafka was not found. Add the dependency minikafka:minikafka-program:" + VERSION + ":" + PLATFORM
+        "The minikafka binary was not found. Add the dependency minikafka:minikafka-program:" + VERSION + ":" + PLATFORM
             + ", set MINIKAFKA_BIN, or put it on the PATH"));
   }
 
@@ -53,7 +53,7 @@ final class Program {
   static void checkVersion(Object where, Json cluster) {
     String version = cluster.get("version").text();
     if (VERSION.equals(version)) return;
-    throw new MiniKafkaException(where + " is " + (version == null ? "an older minikafka" : "minikafka " + version) + ", and this kit needs " + VERSION);
+    throw new MiniKafkaException(where + " is " + (version == null ? "an older minikafka" : "minikafka " + version) + "; this kit needs " + VERSION);
   }
 
   private static boolean canRun(Path file) { return Files.isRegularFile(file) && Files.isExecutable(file); }
@@ -65,7 +65,7 @@ final class Program {
       try (InputStream digest = Program.class.getResourceAsStream(name + ".sha256")) {
         extracted = extract(program, new String(digest.readAllBytes(), UTF_8).strip(), cache());
       } catch (IOException | NoSuchAlgorithmException e) {
-        throw new MiniKafkaException("minikafka cannot be copied into " + cache() + ": " + e + ". Set XDG_CACHE_HOME to a folder of your own", e);
+        throw new MiniKafkaException("minikafka cannot be copied into " + cache() + ": " + e + ". Set XDG_CACHE_HOME to a directory that you own", e);
       }
     }
     return Optional.ofNullable(extracted);

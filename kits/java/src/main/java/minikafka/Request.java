@@ -7,7 +7,7 @@ import java.util.Optional;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
-/** An entry of the journal. It has no records and no secrets. */
+/** An entry in the request log. It contains no records or secrets. */
 public final class Request {
   private final Json json;
 

@@ -3,7 +3,7 @@ package minikafka;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** Chooses requests of the journal: {@code RequestFilter.all().api(PRODUCE).topic("orders")}. It is immutable. */
+/** An immutable filter for the request log: {@code RequestFilter.all().api(PRODUCE).topic("orders")}. */
 public final class RequestFilter {
   private final Map<String, Object> fields;
 
@@ -19,7 +19,7 @@ public final class RequestFilter {
   public RequestFilter node(int node) { return with("node", node); }
   public RequestFilter error(String error) { return with("error", error); }
   public RequestFilter rule(Rule rule) { return with("rule", rule.id()); }
-  /** From this {@link Request#seq()} on. */
+  /** Matches requests whose {@link Request#seq()} is at least this value. */
   public RequestFilter since(long seq) { return with("since", seq); }
 
   Map<String, Object> fields() { return fields; }

@@ -1,6 +1,6 @@
 package minikafka;
 
-/** A fault that is in force, or was. If it never fires, its test fails. */
+/** Injects a fault into matching requests. A rule that never fires fails the test, unless it is optional. */
 public final class Rule {
   private final Cluster cluster;
   private final String id;
@@ -16,16 +16,16 @@ public final class Rule {
     this.isOptional = isOptional;
   }
 
-  /** The name of the rule in the journal. */
+  /** The rule's id as shown in the request log, such as "r1". */
   public String id() { return id; }
 
-  /** How often it has fired. */
+  /** Returns how many times the rule has fired, even after a release or reset. */
   public synchronized long hits() {
     ask("GET");
     return hits;
   }
 
-  /** Deletes the rule, and lets the requests go that it holds. It may be repeated. */
+  /** Deletes the rule and unblocks the requests it holds. Calling it again has no effect. */
   public synchronized void release() {
     ask("DELETE");
     isGone = true;

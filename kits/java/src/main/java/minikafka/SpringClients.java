@@ -45,7 +45,7 @@ final class SpringClients {
     try {
       if (lags.length > 0) cluster.expect(lags).within(LAG_PATIENCE);
     } catch (AssertionError e) {
-      System.err.println("minikafka: listeners may get records again after each reset, since " + e.getMessage());
+      System.err.println("minikafka: listeners may receive records again after each reset, because they have not caught up: " + e.getMessage());
     }
   }
 
@@ -85,7 +85,7 @@ final class SpringClients {
         return members;
       }
     }
-    throw new AssertionError("The listeners of the group " + group + " have not got all partitions of their topics within " + PATIENCE.toSeconds() + " s");
+    throw new AssertionError("The listeners of the group " + group + " were not assigned all partitions of their topics within " + PATIENCE.toSeconds() + " s");
   }
 
   private void awaitFetch(MessageListenerContainer container, String client, String topic, int partition) {

@@ -3,39 +3,45 @@ package minikafka;
 import java.util.List;
 import java.util.Map;
 
-/** What {@link Cluster#expect} waits for. Import the static methods. It is immutable. */
+/** An immutable condition for {@link Cluster#expect}. Use static imports for the factory methods. */
 public final class Subject {
   private final Map<String, Object> fields;
 
   private Subject(Map<String, Object> fields) { this.fields = fields; }
 
-  /** Has {@code records}, {@code start} and {@code end}; with {@code partition}, also {@code leader} and {@code isr}. */
+  /**
+   * Starts a condition on a topic's {@code records}, {@code start}, {@code end}, {@code leader} or {@code isr}. Restrict it with
+   * {@code partition}.
+   */
   public static Subject topic(String name) { return new Subject(Map.of("topic", name)); }
-  /** Has {@code state}, {@code members}, {@code lag} and {@code committed}; perhaps {@code onTopic} and {@code partition}. */
+  /**
+   * Starts a condition on a group's {@code state}, {@code members}, {@code lag} or {@code committed}. Restrict it with {@code onTopic} and
+   * {@code partition}.
+   */
   public static Subject group(String id) { return new Subject(Map.of("group", id)); }
-  /** Has {@code state}. */
+  /** Starts a condition on a node's {@code state}. */
   public static Subject node(int id) { return new Subject(Map.of("node", id)); }
-  /** Has {@code state}. */
+  /** Starts a condition on a transaction's {@code state}. */
   public static Subject transaction(String transactionalId) { return new Subject(Map.of("transaction", transactionalId)); }
-  /** Has {@code count}. */
+  /** Starts a condition on the {@code count} of matching requests. */
   public static Subject requests(RequestFilter filter) { return new Subject(Map.of("requests", filter.fields())); }
-  /** Has {@code hits}. */
+  /** Starts a condition on a rule's {@code hits}. */
   public static Subject rule(Rule rule) { return new Subject(Map.of("rule", rule.id())); }
 
-  /** A wait sees states and not every step, so a number that keeps growing needs this. */
+  /** An inclusive lower bound. Use it for growing values, since an assertion can miss intermediate ones. */
   public static Range atLeast(long least) { return new Range(Map.of("atLeast", least)); }
   public static Range atMost(long most) { return new Range(Map.of("atMost", most)); }
-  /** Includes both ends. */
+  /** A range that includes both bounds. */
   public static Range between(long least, long most) { return new Range(Map.of("atLeast", least, "atMost", most)); }
 
-  /** Narrows a group to one topic. */
+  /** Restricts a group condition to one topic. */
   public Subject onTopic(String name) { return with("topic", name); }
   public Subject partition(int partition) { return with("partition", partition); }
-  /** As Kafka names it, such as "Stable" for a group; or such as "killed" for a node. */
+  /** Expects this state, such as "Stable" for a group, "killed" for a node or "Ongoing" for a transaction. */
   public Subject state(String state) { return with("state", state); }
   public Subject leader(int node) { return with("leader", node); }
   public Subject isr(Integer... nodes) { return with("isr", List.of(nodes)); }
-  /** Counts committed records, without markers. */
+  /** Expects this number of committed records, excluding transaction markers. */
   public Subject records(long count) { return with("records", count); }
   public Subject records(Range count) { return with("records", count.limits); }
   public Subject start(long offset) { return with("start", offset); }
@@ -57,7 +63,7 @@ public final class Subject {
   Map<String, Object> fields() { return fields; }
   private Subject with(String field, Object value) { return new Subject(Json.with(fields, field, value)); }
 
-  /** The limits of a number. */
+  /** A range of accepted values. */
   public static final class Range {
     private final Map<String, Long> limits;
 

@@ -6,7 +6,7 @@ import java.util.Map;
 import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
-/** The name of a topic, perhaps with wishes for {@link #create()}: {@code kafka.topic("orders").partitions(3).create()}. */
+/** A handle for a topic, with optional settings for {@link #create()}: {@code kafka.topic("orders").partitions(3).create()}. */
 public final class Topic {
   private final Cluster cluster;
   private final String name;
@@ -25,7 +25,7 @@ public final class Topic {
     return wish("configs", Json.with(new Json(wishes).get("configs").fields(Json::value), key, value.toString()));
   }
 
-  /** Creates the topic. If it exists, this changes what was wished for, and leaves the rest. */
+  /** Creates the topic, or updates the given settings if it already exists. */
   public Topic create() {
     cluster.ledger().finish(this);
     cluster.call("PUT", path(), wishes);
@@ -33,9 +33,9 @@ public final class Topic {
   }
 
   public void delete() { cluster.call("DELETE", path(), null); }
-  /** The configs that the topic has now, without defaults. */
+  /** The topic's configuration overrides, excluding defaults. */
   public Map<String, String> configs() { return cluster.get(path()).get("configs").fields(Json::text); }
-  /** The partitions that the topic has now. */
+  /** The topic's current partitions. */
   public List<Partition> partitions() { return cluster.get(path()).get("partitions").items(one -> partition(one.get("partition").asInt())); }
   public Partition partition(int id) { return new Partition(cluster, path(), id); }
 
@@ -69,7 +69,7 @@ public final class Topic {
   private Topic wish(String field, Object value) {
     Topic next = new Topic(cluster, name, Json.with(wishes, field, value));
     cluster.ledger().finish(this);
-    cluster.ledger().begin(next, "The topic " + name + " was never created: end the calls with create()");
+    cluster.ledger().begin(next, "The topic " + name + " was never created: end the chain with create()");
     return next;
   }
 }

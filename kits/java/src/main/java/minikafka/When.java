@@ -4,7 +4,7 @@ import java.time.Duration;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** A rule in the making: which requests, then what happens to them, then how often. The last call puts it in force. */
+/** A rule builder. Select the requests, choose a fault, then call {@code times} or {@code always} to activate the rule. */
 public final class When {
   private final Cluster cluster;
   private final Ledger ledger;
@@ -17,22 +17,22 @@ public final class When {
     this.ledger = ledger;
     this.when = new LinkedHashMap<>(when);
     rule.put("when", this.when);
-    ledger.begin(this, "This rule was never in force: end it with times(n) or always()");
+    ledger.begin(this, "This rule was never activated: end it with times(n) or always()");
   }
 
   public When topic(String topic) { return set(when, "topic", topic); }
   public When partition(int partition) { return set(when, "partition", partition); }
   public When group(String group) { return set(when, "group", group); }
-  /** A client id. As in other names, {@code *} ends a prefix. */
+  /** Matches this client id. As with other names, a trailing {@code *} matches a prefix. */
   public When client(String client) { return set(when, "client", client); }
   public When node(int node) { return set(when, "node", node); }
-  /** Lets so many matching requests pass first. */
+  /** The number of matching requests to let through before the rule starts firing. */
   public When after(int count) { return set(rule, "after", count); }
-  /** Matches the requests of other brokers, and not those of clients. */
+  /** Matches inter-broker requests instead of client requests. */
   public When betweenBrokers() { return set(rule, "between", true); }
-  /** Acts when the work is done and the client has not heard of it, and not when the request arrives. */
+  /** Injects the fault after the request is processed, just before the response, instead of on arrival. */
   public When atAnswer() { return set(rule, "at", "answer"); }
-  /** Serves a delayed or held request even if its client has left. */
+  /** Processes a delayed or held request even if its client has disconnected. */
   public When serveAbandoned() { return set(rule, "serveAbandoned", true); }
 
   /** Lets the test pass even if the rule never fires. */
@@ -41,16 +41,16 @@ public final class When {
     return this;
   }
 
-  /** Answers with an error, by Kafka's name, such as "NOT_ENOUGH_REPLICAS". */
+  /** Responds with a Kafka error, such as "NOT_ENOUGH_REPLICAS". */
   public Then fail(String error) { return new Then("error", error); }
   public Then delay(Duration time) { return new Then("delay", time); }
-  /** Tells the client that it has exceeded a quota. */
+  /** Throttles the client for this duration, as if it had exceeded a quota. */
   public Then throttle(Duration time) { return new Then("throttle", time); }
-  /** Keeps the request waiting until {@link Rule#release()}. */
+  /** Blocks matching requests until {@link Rule#release()}. */
   public Then hold() { return new Then("hold", true); }
-  /** Closes the connection before the work is done. */
+  /** Closes the connection instead of processing the request. */
   public Then close() { return new Then("close", true); }
-  /** Loses the response: does the work, and then closes the connection. */
+  /** Loses the response: processes the request, then closes the connection without responding. */
   public Then closeAfterwards() { return atAnswer().close(); }
 
   private When set(Map<String, Object> fields, String field, Object value) {
@@ -58,13 +58,13 @@ public final class When {
     return this;
   }
 
-  /** A rule that only lacks how often it fires. */
+  /** The last step of building a rule, which sets how many times it fires. */
   public final class Then {
     private Then(String action, Object value) { rule.put("then", Map.of(action, value)); }
 
-    /** Puts the rule in force, to fire at most so often. */
+    /** Activates the rule for at most this many requests. */
     public Rule times(int count) { return add(count); }
-    /** Puts the rule in force until it is released. */
+    /** Activates the rule until it is released. */
     public Rule always() { return add(null); }
 
     private Rule add(Integer times) {

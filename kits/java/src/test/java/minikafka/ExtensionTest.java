@@ -53,7 +53,7 @@ class ExtensionTest {
 
   @Test void whatHadNoEffectFailsItsTest() {
     Support.Run run = new Support.Run(false, Idle.class);
-    run.assertFailed("never fired", "never in force", "never checked", "never created");
+    run.assertFailed("never fired", "never activated", "never checked", "never created");
     Support.assertHas("Idle.rule(", run.printed);
     assertFalse(run.printed.contains("aborted"));
   }

@@ -27,7 +27,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 class ProgramTest {
   @TempDir Path folder;
 
-  @Test void aMissingProgram() { Support.assertHas("which is no program", startError(folder.resolve("none"))); }
+  @Test void aMissingProgram() { Support.assertHas("which is not an executable file", startError(folder.resolve("none"))); }
 
   @Test void oneThatFails() throws IOException {
     Support.assertHas("did not start (exit code 3):\nno room", startError(script("echo no room >&2; exit 3")));
@@ -38,7 +38,7 @@ class ProgramTest {
   }
 
   @Test void oneOfAnotherVersion() throws IOException {
-    Support.assertHas("is minikafka 9.9.9, and this kit needs 0.1.0", startError(script("echo '{\"version\":\"9.9.9\"}'; cat")));
+    Support.assertHas("is minikafka 9.9.9; this kit needs 0.1.0", startError(script("echo '{\"version\":\"9.9.9\"}'; cat")));
   }
 
   @Test void thePackagedProgramIsCopiedOnceIntoAPrivateFolder() throws Exception {
