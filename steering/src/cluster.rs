@@ -1,4 +1,4 @@
-//! The cluster: its nodes, and what each area of steering keeps.
+//! The cluster: its nodes, and the state of each area of the control API.
 
 mod access;
 mod clock;
@@ -53,7 +53,7 @@ pub use self::topics::*;
 pub use self::zookeeper_server::*;
 use crate::problem::Problem;
 
-/// Who may steer: the option `--steer`.
+/// Who may modify the cluster through the control API, as set by `--steer`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Steer {
     /// Programs on this machine.

@@ -22,11 +22,12 @@ impl Serialize for Span {
 
 impl<'de> Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let no_text = |_| D::Error::custom("a duration is text with its unit, such as \"250ms\" or \"7d\"");
+        let no_text =
+            |_| D::Error::custom("a duration must be a string with a unit, such as \"250ms\" or \"7d\"");
         match humantime::parse_duration(&String::deserialize(deserializer).map_err(no_text)?) {
             Ok(duration) if duration <= LONGEST => Ok(Self(duration)),
-            Ok(_) => Err(D::Error::custom("a duration is at most 100 years")),
-            Err(error) => Err(D::Error::custom(format!("no duration such as 250ms or 7d: {error}"))),
+            Ok(_) => Err(D::Error::custom("a duration must not exceed 100 years")),
+            Err(error) => Err(D::Error::custom(format!("expected a duration such as 250ms or 7d: {error}"))),
         }
     }
 }

@@ -1,4 +1,8 @@
-//! The HTTP side: `/v1` steers, and every other path is the page's.
+//! The HTTP server. `/v1` is the control API, and all other paths belong to the dashboard.
+//!
+//! It keeps up to 256 connections, and closes an idle one to make room for a new one. Each route allows 192 concurrent
+//! requests and returns 429 beyond that. Unless `--steer all` is set, other machines have a separate pool of 32
+//! connections and 24 requests per route, so they cannot crowd out local tests.
 
 mod guard;
 mod openapi;
@@ -175,9 +179,9 @@ fn find(method: &Method, path: &str) -> Result<(&'static Route, String), Problem
     let mut routes = ROUTES.iter().filter(|route| route.method == method);
     routes.find_map(|route| Some((route, route.matches(path)?))).ok_or_else(|| match methods_of(path) {
         methods if methods.is_empty() => {
-            Problem::new(404, unknown(path, "no path here", ROUTES.iter().map(|route| route.path)))
+            Problem::new(404, unknown(path, "not a known path", ROUTES.iter().map(|route| route.path)))
         }
-        methods => Problem::new(405, format!("this path takes {methods}")),
+        methods => Problem::new(405, format!("this path only supports {methods}")),
     })
 }
 
@@ -188,7 +192,7 @@ fn methods_of(path: &str) -> String {
 }
 
 async fn read(body: &mut Incoming) -> Result<Bytes, Problem> {
-    let too_large = || Problem::new(413, format!("a body has at most {BODY_BYTES} bytes"));
+    let too_large = || Problem::new(413, format!("the request body must not exceed {BODY_BYTES} bytes"));
     if body.size_hint().lower() > BODY_BYTES as u64 {
         return Err(too_large());
     }
@@ -196,6 +200,6 @@ async fn read(body: &mut Incoming) -> Result<Bytes, Problem> {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
         Ok(Err(error)) => Err(Problem::new(400, format!("the body cannot be read: {error}"))),
-        Err(_) => Err(Problem::new(408, format!("the body did not come within {REQUEST_TIME:?}"))),
+        Err(_) => Err(Problem::new(408, format!("the body was not received within {REQUEST_TIME:?}"))),
     }
 }

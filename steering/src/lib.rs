@@ -1,15 +1,15 @@
-//! Lets a test steer a cluster of `minikafka dev`: its faults, nodes, clock and data.
+//! The control API of `minikafka dev`: fault injection, assertions, the clock and snapshots.
 //!
 //! ```text
 //!   HTTP at any broker's port ─▶ http (guard, routes) ─▶ methods of Cluster ─▶ Slot ─▶ the node
-//!   Kafka's clients ─▶ port ─▶ service (rules, journal) ─▶ the broker's own handlers
+//!   Kafka's clients ─▶ port ─▶ service (rules, request log) ─▶ the broker's own handlers
 //! ```
 //!
 //! Each area is a module with its types, its methods of [`Cluster`], and its rows of the table of routes. The types parse
-//! the requests and make the OpenAPI file.
+//! the requests and generate the OpenAPI file.
 //!
-//! Invariants: an answer means that the change is in force on every running broker. Nothing in a request is ignored. The
-//! cluster is steered on a runtime of its own, so a node that hangs or is frozen does not stop it.
+//! Invariants: when a call returns, its change has taken effect on every running broker. Nothing in a request is ignored. The
+//! control API has its own runtime, so a node that hangs or is frozen does not stop it.
 
 mod cluster;
 mod duration;

@@ -1,4 +1,4 @@
-//! Why a wish is refused, in the form of RFC 9457.
+//! The control API's error responses, in the format of RFC 9457.
 
 use std::fmt;
 
@@ -8,17 +8,17 @@ use utoipa::ToSchema;
 /// A name that is longer than this is cut in a message, and has no nearest name.
 const NAME_CHARS: usize = 256;
 
-/// Why a request was refused.
+/// An error response, in the format of RFC 9457.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Problem {
-    /// The status of HTTP.
+    /// The HTTP status code.
     pub status: u16,
-    /// The part of the request that is wrong, such as `then.error`.
+    /// The invalid request field, such as `then.error`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
-    /// What is wrong, and what would help.
+    /// A description of the error, with a suggested fix where possible.
     pub detail: String,
-    /// What was found in place of what was expected.
+    /// Additional details, such as the actual values of a failed assertion.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Object>)]
     pub context: Option<Box<serde_json::Value>>,
@@ -29,7 +29,7 @@ impl Problem {
         Self { status, field: None, detail: detail.into(), context: None }
     }
 
-    /// 400: no cluster could do that.
+    /// 400: the request is invalid regardless of the cluster's state.
     pub(crate) fn invalid(field: &str, detail: impl Into<String>) -> Self {
         Self { field: Some(field.to_owned()), ..Self::new(400, detail) }
     }
@@ -39,7 +39,7 @@ impl Problem {
         Self { status: 404, ..Self::invalid(field, detail) }
     }
 
-    /// 409: the wish is well-formed, but cannot be had now.
+    /// 409: the request is valid, but the cluster's current state does not allow it.
     pub(crate) fn conflict(detail: impl Into<String>) -> Self {
         Self::new(409, detail)
     }
@@ -56,7 +56,7 @@ impl fmt::Display for Problem {
 
 impl std::error::Error for Problem {}
 
-/// Says that `name` is not what it should be, such as "no error of Kafka", and names the nearest of the known ones.
+/// Says that `name` is not what it should be, such as "not a Kafka error", and names the nearest of the known ones.
 pub(crate) fn unknown<S: AsRef<str>>(name: &str, is: &str, known: impl IntoIterator<Item = S>) -> String {
     if name.chars().nth(NAME_CHARS).is_some() {
         return format!("{}... is {is}", name.chars().take(NAME_CHARS).collect::<String>());

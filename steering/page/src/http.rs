@@ -59,7 +59,7 @@ pub async fn answer(
 ) -> Response<Full<Bytes>> {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !page.is_own_host(host) {
-        let reason = "open this page by an address or by a name without dots, such as localhost\n";
+        let reason = "open the dashboard using an IP address or a hostname without dots, such as localhost\n";
         return response(StatusCode::FORBIDDEN, TEXT, reason);
     }
     if request.method != Method::GET && request.method != Method::HEAD {
@@ -89,7 +89,7 @@ pub async fn answer(
             None => response(
                 StatusCode::NOT_FOUND,
                 TEXT,
-                "the paths are /, /cluster.json, /records.json and /v1/...\n",
+                "not found; valid paths are /, /cluster.json, /records.json and /v1/...\n",
             ),
         },
     }

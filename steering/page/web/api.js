@@ -52,12 +52,12 @@ async function call(path, options) {
     answer = await fetch(path, options);
     text = await answer.text();
   } catch {
-    throw new Failure(0, `Nothing answers at ${location.host}.`);
+    throw new Failure(0, `No response from ${location.host}.`);
   }
   if (answer.ok) return JSON.parse(text);
   const isProblem = answer.headers.get("content-type") === "application/problem+json";
   const why = (isProblem ? JSON.parse(text).detail : text).trim().replace(/\.?$/, ".");
-  throw new Failure(answer.status, answer.status === 403 ? `This is not allowed: ${why}` : why);
+  throw new Failure(answer.status, answer.status === 403 ? `Access denied: ${why}` : why);
 }
 
 /**

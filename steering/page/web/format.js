@@ -26,7 +26,7 @@ export const counted = (number, noun) => `${count(number)} ${noun}${number === 1
  */
 export function date(ms) {
   const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
-  if (ms === -1) return "no time";
+  if (ms === -1) return "no timestamp";
   return Number.isNaN(local.getTime()) ? `${ms} ms` : local.toISOString().replace("T", " ").slice(0, -1);
 }
 
@@ -123,7 +123,7 @@ export function hexToBase64(text) {
 export function pairs(text) {
   return text.split("\n").filter(line => line.trim()).map(line => {
     const at = line.indexOf("=");
-    if (at < 0) throw new Error(`Write name=value, not: ${line}`);
+    if (at < 0) throw new Error(`Expected name=value, but got: ${line}`);
     return [line.slice(0, at).trim(), line.slice(at + 1).trim()];
   });
 }

@@ -22,7 +22,7 @@ function memberTable(members) {
 /** @param {Group} group */
 function lagTable({ offsets, members }) {
   const most = offsets.reduce((most, offset) => Math.max(most, offset.lag ?? 0), 1);
-  const heads = ["Topic", "Partition", "Read by", "#Committed", "#End offset", "#Lag", ""];
+  const heads = ["Topic", "Partition", "Consumer", "#Committed", "#End offset", "#Lag", ""];
   return table(heads, offsets, offset => `${offset.topic}-${offset.partition}`, ({ topic, partition, committed, end, lag }) => {
     // A topic may be called `constructor`, which every object has.
     const readers = members?.filter(({ assignment = {} }) =>
@@ -42,9 +42,9 @@ function detail(group) {
       tag(group.state, group.state === "Stable" ? "good" : group.state === "Empty" ? "" : "warn"),
       soft(`${group.kind} group`, coordinator !== undefined && ` · coordinated by node ${coordinator}`)),
     make("h3", {}, "Members"),
-    members?.length ? memberTable(members) : make("p", { class: "soft" }, members ? "None." : "Not known."),
+    members?.length ? memberTable(members) : make("p", { class: "soft" }, members ? "None." : "Unknown."),
     make("h3", {}, "Lag"),
-    offsets.length ? lagTable(group) : make("p", { class: "soft" }, "The group has no offsets."),
+    offsets.length ? lagTable(group) : make("p", { class: "soft" }, "The group has no committed offsets."),
   ];
 }
 
@@ -56,5 +56,5 @@ export function drawGroups() {
   update(byId("group-list"), groups.slice(0, ROWS).map(({ group, lag }) =>
     link(href("groups", group), group === chosen, make("span", {}, group), soft(`lag ${count(lag)}`))),
   groups.length > ROWS && empty(`${groups.length - ROWS} more are not shown.`));
-  update(byId("group"), group ? detail(group) : empty(chosen ? `There is no group ${chosen} now.` : "No groups yet."));
+  update(byId("group"), group ? detail(group) : empty(chosen ? `Group ${chosen} does not exist.` : "No groups yet."));
 }

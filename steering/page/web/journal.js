@@ -51,11 +51,11 @@ function subject({ topics, group }) {
 function outcome({ error, state }) {
   if (error) return tag(error, "bad");
   if (state === "closed") return tag("connection closed", "warn");
-  return state === "waiting" ? tag("waiting") : soft(state === "unanswered" ? "needs no response" : "ok");
+  return state === "waiting" ? tag("waiting") : soft(state === "unanswered" ? "no response expected" : "ok");
 }
 
 export function drawRequests() {
-  if (state.refusal) return update(byId("request-list"), empty("Only a visitor who may steer sees the journal."));
+  if (state.refusal) return update(byId("request-list"), empty("Viewing the request log requires access to the control API (see --steer)."));
   const words = field("request-filter").value.toLowerCase().split(" ").filter(Boolean);
   const onlyFaults = field("only-faults").checked, hasRoutine = field("routine").checked;
   const matching = requests.filter(request => {
@@ -70,13 +70,13 @@ export function drawRequests() {
     [outcome(request), " ", request.rule && tag(`rule ${request.rule}`, "warn")],
     count(request.requestBytes), request.responseBytes?.toLocaleString("en"), request.tookMs?.toFixed(1)]);
   update(byId("request-list"), matching.length ? list : empty(requests.length ? "No request matches." : "No requests yet."),
-    matching.length > SHOWN && empty(`The newest ${SHOWN} of ${count(matching.length)}. Use the filter for others.`));
+    matching.length > SHOWN && empty(`Showing the latest ${SHOWN} of ${count(matching.length)}. Use the filter to find others.`));
 }
 
 export function drawEvents() {
   const { events } = state;
   const list = table(["Time", "Event"], [...events].reverse(), event => event.seq, event => [time(event.time), event.text]);
-  update(byId("events"), events.length ? list : empty("Nothing has happened yet."));
+  update(byId("events"), events.length ? list : empty("No events yet."));
 }
 
 export function drawNewestEvent() {

@@ -16,7 +16,7 @@ const CLUSTER = "the cluster";
 const VIEWS = [
   { id: "topics", text: "Topics", draw: drawTopics },
   { id: "groups", text: "Groups", draw: drawGroups },
-  { id: "requests", text: "Journal", draw: drawRequests },
+  { id: "requests", text: "Request log", draw: drawRequests },
   { id: "events", text: "Events", draw: drawEvents },
 ];
 
@@ -38,10 +38,10 @@ async function loadAll() {
   if (!state.cluster || state.failures.has(CLUSTER)) return;
   if (!state.refusal) {
     const { view } = place();
-    load("the links", loadLinks);
+    load("the network links", loadLinks);
     load("the events", loadEvents);
     if (view === "groups") load("the groups", async () => (state.groups = (await look("v1/groups")).groups));
-    if (view === "requests") load("the journal", loadRequests);
+    if (view === "requests") load("the request log", loadRequests);
     await load("the topics", async () => (state.topics = (await look("v1/topics")).topics));
   }
   await loadTopic();
@@ -62,9 +62,9 @@ function portNotice() {
     return make("a", { href: `//${host}/${location.hash}` }, `node ${node.id} (${host})`);
   });
   return make("p", { class: "notice bad", "data-key": "port" },
-    own && isDown(own) && `This page came from the port of node ${own.id}, which is down. `,
-    isSilent && `${failure.message} What you see is old. `,
-    links.length > 0 && "Go on at ", links.flatMap((link, at) => [link, at + 1 < links.length ? " or " : "."]));
+    own && isDown(own) && `This dashboard was loaded from node ${own.id}, which is down. `,
+    isSilent && `${failure.message} The data shown is out of date. `,
+    links.length > 0 && "Switch to ", links.flatMap((link, at) => [link, at + 1 < links.length ? " or " : "."]));
 }
 
 function notices() {
@@ -77,7 +77,7 @@ function notices() {
   return [
     portNotice(),
     refusal ? make("p", { class: "notice", "data-key": "refusal" },
-      `You see only what a client without credentials sees, and cannot steer. ${refusal}`) : null,
+      `This is a read-only view with an anonymous client's permissions. ${refusal}`) : null,
     failedOrder ? make("p", { class: "notice bad", "data-key": "order" },
       failedOrder, " ", make("button", { onclick: dismiss }, "Dismiss")) : null,
     failed.length ? make("p", { class: "notice", "data-key": "looks" },

@@ -117,7 +117,7 @@ async function loadInFull(record) {
   try {
     const [found] = (await look(`${topicPath(mine.topic?.topic ?? "")}/records`, query)).records;
     if (found?.offset === record.offset) mine.inFull.set(keyOf(record), found);
-    else mine.failure = "The log no longer has this record.";
+    else mine.failure = "This record has been deleted from the log.";
   } catch (error) {
     mine.failure = /** @type {Error} */ (error).message;
   }
@@ -137,7 +137,7 @@ function opened(listed) {
     part("Value", whole(datum(record.value, record.valueBase64))),
     record.headers.flatMap(header =>
       part("Header", make("pre", { class: "json-name" }, header.key), whole(datum(header.value, header.valueBase64)))),
-    record.cut ? part("", tag("only the beginning", "warn"),
+    record.cut ? part("", tag("truncated", "warn"),
       record === listed && make("button", { onclick: () => loadInFull(record) }, "Load up to 1 MiB")) : null,
     part("", make("span", { class: "soft" }, facts.filter(Boolean).join(" · "))));
 }
@@ -167,9 +167,9 @@ function status({ records, older, hasNewer, stoppedEarly, unavailable }) {
   return [
     counted(records.length, shown.filter.search ? "matching record" : "record"), isPart ? " on this page" : "",
     aborted ? `, ${aborted} aborted` : "", records.length > 1 ? `, ${shown.isOldestFirst ? "oldest" : "newest"} first. ` : ". ",
-    stoppedEarly && shown.filter.search ? "Turn the page to search on. " : "",
-    shown.isHeld ? "New ones wait while you read. " : "",
-    unavailable.length > 0 && make("span", { class: "warn" }, `Partitions that cannot be read now: ${unavailable.join(", ")}. `),
+    stoppedEarly && shown.filter.search ? "Go to the next page to continue searching. " : "",
+    shown.isHeld ? "Live updates are paused while you read. " : "",
+    unavailable.length > 0 && make("span", { class: "warn" }, `Unavailable partitions: ${unavailable.join(", ")}. `),
   ];
 }
 

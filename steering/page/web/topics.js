@@ -37,7 +37,7 @@ export async function loadTopic() {
 /** @param {Topic} topic */
 function entry({ topic, partitions, records }) {
   const trouble = partitions.some(partition => partition.leader === null) ? tag("no leader", "bad")
-    : partitions.some(partition => partition.isr.length < partition.replicas.length) && tag("out of sync", "warn");
+    : partitions.some(partition => partition.isr.length < partition.replicas.length) && tag("under-replicated", "warn");
   // Offsets are no count of records: markers of transactions take some, and compaction leaves gaps.
   const size = records == null ? counted(partitions.length, "partition") : counted(records, "record");
   return link(href("topics", topic), topic === chosen, make("span", {}, topic), trouble || soft(size));
@@ -45,7 +45,7 @@ function entry({ topic, partitions, records }) {
 
 /** @param {Partition[]} partitions */
 function partitionTable(partitions) {
-  const heads = ["Partition", "Leader", "Replicas", "In sync", "#Leader epoch", "#Start offset", "#End offset"];
+  const heads = ["Partition", "Leader", "Replicas", "ISR", "#Leader epoch", "#Start offset", "#End offset"];
   return table(heads, partitions, row => row.partition, ({ partition, leader, replicas, isr, leaderEpoch, start, end }) => [
     partition, leader ?? tag("none", "bad"), replicas.join(", "),
     [isr.join(", "), " ", isr.length < replicas.length && tag(`${replicas.length - isr.length} missing`, "warn")],
@@ -54,15 +54,15 @@ function partitionTable(partitions) {
 
 /** @param {Topic} topic */
 function configuration({ id }) {
-  if (state.refusal) return [empty("Only a visitor who may steer sees the configuration.")];
+  if (state.refusal) return [empty("Viewing the configuration requires access to the control API (see --steer).")];
   if (described?.id !== id) return [];
   /** @param {Configs} configs */
   const list = configs => make("div", { class: "configs" }, table(["Name", "Value"], Object.entries(configs),
     ([name]) => name, ([name, value]) => [name, value ?? soft("hidden")]));
   const own = described.configs ?? {};
   return [
-    make("h3", {}, "Set for this topic"), Object.keys(own).length ? list(own) : make("p", { class: "soft" }, "Nothing."),
-    make("h3", {}, "From the brokers"), list(described.defaults ?? {}),
+    make("h3", {}, "Topic overrides"), Object.keys(own).length ? list(own) : make("p", { class: "soft" }, "None."),
+    make("h3", {}, "Broker defaults"), list(described.defaults ?? {}),
   ];
 }
 
@@ -74,7 +74,7 @@ export function drawTopics() {
     listed.length > ROWS && empty(`${listed.length - ROWS} more: use the filter.`));
   byId("topic").hidden = !topic;
   byId("no-topic").hidden = Boolean(topic) || !state.topics;
-  update(byId("no-topic"), chosen ? `There is no topic ${chosen}.` : "No topics yet. The first record of a client makes one.");
+  update(byId("no-topic"), chosen ? `Topic ${chosen} does not exist.` : "No topics yet. Create one here, or produce a record from a client.");
   if (!topic) return;
   update(byId("topic-name"), topic.topic);
   update(byId("topic-tabs"), [["", "Records"], ["partitions", "Partitions"], ["configuration", "Configuration"]]
@@ -90,11 +90,11 @@ byId("produce").onclick = () => produceTo(chosen);
 byId("new-topic").onclick = dialog("topic-dialog", async () => {
   const name = field("new-name").value.trim();
   // A browser would take these for steps in the path.
-  if (["", ".", ".."].includes(name)) throw new Error(`"${name}" cannot be the name of a topic.`);
+  if (["", ".", ".."].includes(name)) throw new Error(`"${name}" is not a valid topic name.`);
   // The same order would replace the configuration of a topic that exists.
   /** @type {Topic[]} */
   const topics = (await look("v1/topics")).topics;
-  if (topics.some(topic => topic.topic === name)) throw new Error(`The topic ${name} exists already.`);
+  if (topics.some(topic => topic.topic === name)) throw new Error(`Topic ${name} already exists.`);
   const [partitions, replicas] = ["new-partitions", "new-replicas"].map(id => field(id).valueAsNumber || undefined);
   const configs = Object.fromEntries(pairs(field("new-configs").value));
   state.topics = [...topics, await order("PUT", topicPath(name), { partitions, replicas, configs })];

@@ -1,7 +1,7 @@
-//! The clock: an advance makes all that exists older, and sessions can be held.
+//! The simulated clock, which ages existing data and can suspend the timeouts of group members.
 //!
-//! Neither heartbeats nor timestamps change, because clients keep their own clocks. The ages are in memory, and end with the
-//! process unless a snapshot has them.
+//! Heartbeats and timestamps are unaffected, because clients keep their own clocks. Ages are kept in memory, and are lost
+//! when the process exits unless they were saved in a snapshot.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,11 +32,11 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The jobs in their order, and what each may wait for.
 const JOBS: [(AgeJob, &str); 5] = [
-    (AgeJob::Retention, "retention waits for a disk"),
-    (AgeJob::Transactions, "a transaction waits for the leaders and the in-sync replicas of its partitions"),
-    (AgeJob::Offsets, "expired offsets wait for the in-sync replicas of __consumer_offsets"),
-    (AgeJob::Files, "compaction or the removal of files waits for a disk"),
-    (AgeJob::Tokens, "delegation tokens wait for the controller"),
+    (AgeJob::Retention, "retention is still waiting for a disk"),
+    (AgeJob::Transactions, "a transaction is still waiting for its partitions' leaders and ISRs"),
+    (AgeJob::Offsets, "offset expiration is still waiting for the in-sync replicas of __consumer_offsets"),
+    (AgeJob::Files, "compaction or file deletion is still waiting for a disk"),
+    (AgeJob::Tokens, "delegation token expiration is still waiting for the controller"),
 ];
 
 #[derive(Default)]
@@ -46,47 +46,47 @@ pub(super) struct Clock {
     turn: tokio::sync::Mutex<()>,
 }
 
-/// Whether time removes members from their groups.
+/// Whether group members can time out (`running`) or not (`held`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Sessions {
-    /// It does, as in Kafka.
+    /// Sessions time out as in Kafka.
     Running,
-    /// No session ends, and a rebalance waits for every member.
+    /// Sessions never time out, and a rebalance waits for every member.
     Held,
 }
 
-/// The clock.
+/// The state of the simulated clock.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClockView {
-    /// The sum of all advances.
+    /// The total time by which the clock has been advanced.
     pub advanced: Span,
-    /// The same in milliseconds.
+    /// The value of `advanced` in milliseconds.
     pub advanced_ms: i64,
-    /// Whether time removes members from their groups.
+    /// Whether group members can time out (`running`) or not (`held`).
     pub sessions: Sessions,
 }
 
-/// What an advance has done. Each number counts partitions, not their replicas.
+/// Counts of what was deleted, compacted or expired by advancing the clock. Replicas are not counted separately.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Advanced {
-    /// Segments that retention has deleted.
+    /// The number of segments deleted by retention.
     pub segments_deleted: usize,
-    /// Partitions that the cleaner has gone through.
+    /// The number of partitions compacted.
     pub partitions_compacted: usize,
-    /// Committed offsets that have expired.
+    /// The number of committed offsets that expired.
     pub offsets_expired: usize,
-    /// Empty groups that have no offsets left.
+    /// The number of empty groups deleted because they had no offsets left.
     pub groups_deleted: usize,
-    /// Open transactions that have timed out.
+    /// The number of open transactions that timed out.
     pub transactions_aborted: usize,
-    /// Transactional ids that have expired.
+    /// The number of transactional ids that expired.
     pub transactional_ids_expired: usize,
-    /// Producer ids that have expired, once for each of their partitions.
+    /// The number of producer ids that expired, counted once per partition.
     pub producers_expired: usize,
-    /// Delegation tokens that have expired.
+    /// The number of delegation tokens that expired.
     pub tokens_expired: usize,
 }
 
@@ -104,19 +104,19 @@ struct Advance {
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new((Method::GET, "/v1/clock"), "The clock", |cluster, _: NoParameters| async move {
+        Route::new((Method::GET, "/v1/clock"), "Get the clock", |cluster, _: NoParameters| async move {
             Ok(cluster.clock())
         }),
         Route::with_body(
             (Method::PUT, "/v1/clock"),
-            "Hold the sessions of members, or let them run",
+            "Suspend or resume the timeouts of group members",
             |cluster, _: NoParameters, change: ClockChange| async move {
                 Ok(cluster.set_sessions(change.sessions))
             },
         ),
         Route::with_body(
             (Method::POST, "/v1/clock/advance"),
-            "Make all that exists older",
+            "Advance the clock, aging existing records, offsets and transactions",
             |cluster, _: NoParameters, advance: Advance| async move { cluster.advance(advance.by.0).await },
         ),
     ]
@@ -142,20 +142,22 @@ impl Cluster {
     pub async fn advance(&self, by: Duration) -> Result<Advanced, Problem> {
         let by_ms =
             i64::try_from(by.as_millis()).ok().filter(|_| by.subsec_nanos().is_multiple_of(1_000_000));
-        let by_ms = by_ms.ok_or_else(|| Problem::invalid("by", "the clock counts whole milliseconds"))?;
+        let by_ms = by_ms.ok_or_else(|| Problem::invalid("by", "must be a whole number of milliseconds"))?;
         let deadline = Instant::now() + ADVANCE_TIMEOUT;
-        let is_busy = |_| Problem::conflict("the clock has not advanced: an earlier order has not ended");
+        let is_busy =
+            |_| Problem::conflict("the clock was not advanced: an earlier call is still in progress");
         let _jobs = timeout_at(deadline, self.clock.turn.lock()).await.map_err(is_busy)?;
         if by_ms > 0 {
             let clock = self.clock.of_brokers.clone();
             if clock.advanced().0 >= ADVANCES_MAX {
-                let detail = format!("the clock has been advanced {ADVANCES_MAX} times. Reset the cluster");
+                let detail =
+                    format!("the limit of {ADVANCES_MAX} clock advances is reached. Reset the cluster");
                 return Err(Problem::conflict(detail));
             }
             // A node cannot start again while the advance looks at its replicas.
             let _nodes = timeout_at(deadline, self.turn.lock()).await.map_err(is_busy)?;
             let noted = timeout_at(deadline, spawn_blocking(move || clock.advance(by_ms))).await;
-            noted.map(drop).map_err(|_| unfinished("a log waits for a disk"))?;
+            noted.map(drop).map_err(|_| unfinished("a log is still waiting for a disk"))?;
         }
         self.run_age_jobs(deadline).await
     }
@@ -227,9 +229,8 @@ impl Cluster {
 
     /// Goes back to the ages of [`Cluster::saved_clock`], and lets sessions run. All nodes are down.
     pub fn restore_clock(&self, saved: &[u8]) -> Result<(), Problem> {
-        let saved = serde_json::from_slice(saved).map_err(|error| {
-            Problem::conflict(format!("the clock of the snapshot cannot be read: {error}"))
-        })?;
+        let saved = serde_json::from_slice(saved)
+            .map_err(|error| Problem::conflict(format!("cannot read the snapshot's clock: {error}")))?;
         self.clock.of_brokers.restore(saved);
         Ok(())
     }
@@ -237,7 +238,7 @@ impl Cluster {
 
 fn unfinished(waits: &str) -> Problem {
     Problem::conflict(format!(
-        "the clock has advanced, but after {ADVANCE_TIMEOUT:?} {waits}. End the fault, and advance by 0s to run the jobs again"
+        "the clock has advanced, but after {ADVANCE_TIMEOUT:?} {waits}. Clear the fault, then advance by 0s to finish the work"
     ))
 }
 

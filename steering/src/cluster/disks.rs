@@ -1,7 +1,7 @@
-//! Disks that are full, slow or failing.
+//! Simulates full, slow and failing disks.
 //!
-//! The fault is in all log directories of a node, and never in its metadata log. The broker meets it at its next write or
-//! read, and then does what it does with a real one. A directory that has failed comes back only with a restart.
+//! A fault affects all of a node's log directories, but never its metadata log. The broker encounters it at its next read
+//! or write and handles it like a real disk error. A failed directory recovers only after a restart.
 
 use std::sync::Arc;
 
@@ -17,26 +17,26 @@ use super::route::Route;
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The faults of a node's disk.
+/// A node's disk faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Disk {
-    /// Each write fails. Records can be read until then.
+    /// Whether writes fail. Reads keep working until the first write fails.
     pub full: bool,
-    /// Each write and each read fails, and the node cannot start.
+    /// Whether reads and writes fail, which also prevents the node from starting.
     pub failing: bool,
-    /// Each write takes this long.
+    /// The latency added to every write.
     pub latency: Span,
 }
 
-/// How a node's disk should be. A field that is left out stays as it is.
+/// The disk faults to inject or clear. Omitted fields are left unchanged.
 #[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DiskChange {
-    /// Whether each write fails.
+    /// Whether writes fail. Reads keep working until the first write fails.
     pub full: Option<bool>,
-    /// Whether each write and each read fails.
+    /// Whether reads and writes fail, which also prevents the node from starting.
     pub failing: Option<bool>,
-    /// How long each write takes. `0s` lifts the fault.
+    /// The latency to add to every write. `0s` clears the fault.
     pub latency: Option<Span>,
 }
 
@@ -44,7 +44,7 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::new(
             (Method::GET, "/v1/nodes/{node}/disk"),
-            "The faults of a node's disk",
+            "Get a node's disk faults",
             |cluster, path: NodePath| async move { cluster.disk(path.node) },
         ),
         Route::with_body(

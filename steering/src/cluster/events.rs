@@ -1,6 +1,7 @@
-//! What has happened in the cluster, in words: changes of the metadata, states of nodes, rules, and other orders.
+//! Human-readable cluster events: metadata changes, node states, rules and other control API calls.
 //!
-//! Every node hears each change of the metadata, sooner or later. It is told once, as a step from the last image that was told.
+//! Every node eventually applies each metadata change. The change is reported once, as the difference from the last
+//! reported image.
 
 use std::collections::VecDeque;
 
@@ -19,37 +20,37 @@ const EVENTS: usize = 1000;
 /// A longer text is cut.
 const TEXT_BYTES: usize = 2048;
 
-/// Something that has happened.
+/// A cluster event, such as a leader change.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Event {
-    /// Grows by one with each event.
+    /// The sequence number, which increases by one per event.
     pub seq: u64,
-    /// Milliseconds since 1970.
+    /// The timestamp in milliseconds since the Unix epoch.
     pub time: i64,
-    /// For people. Its wording may change.
+    /// A human-readable description. The wording may change between releases.
     pub text: String,
 }
 
-/// Some of the newest events.
+/// A list of recent events.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct EventList {
-    /// The oldest comes first.
+    /// The events, oldest first.
     pub events: Vec<Event>,
-    /// The `since` that gives only later events.
+    /// Pass this value as `since` to get only newer entries.
     pub next: u64,
 }
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 struct Since {
-    /// The lowest `seq`.
+    /// Matches entries whose `seq` is at least this value.
     since: Option<u64>,
 }
 
 pub(super) fn routes() -> Vec<Route> {
     vec![Route::new(
         (Method::GET, "/v1/events"),
-        "The newest 1,000 events",
+        "List the latest 1,000 events",
         |cluster, query: Since| async move { Ok(cluster.events(query.since.unwrap_or(0))) },
     )]
 }

@@ -1,7 +1,7 @@
-//! Waits until the cluster is as a test expects, or says how it is.
+//! Waits until the cluster reaches an expected state, or reports its actual state.
 //!
-//! Invariants: all expectations hold in the same look. What is not known, such as the end of a log without a leader, meets no
-//! expectation. A wait looks again only after a change.
+//! Invariants: all conditions must be true in the same check. An unknown value, such as the end offset of a partition
+//! without a leader, satisfies no condition. Conditions are rechecked only after a change.
 
 mod expectation;
 mod explain;
@@ -29,23 +29,23 @@ use crate::problem::Problem;
 const EXPECTATIONS_MAX: usize = 100;
 const WITHIN_MAX: Duration = Duration::from_secs(600);
 
-/// What a test expects.
+/// An assertion about the cluster's state.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expect {
-    /// 1 to 100 expectations, which must hold together.
+    /// 1 to 100 conditions that must be true at the same time.
     #[serde(deserialize_with = "super::route::at_most::<EXPECTATIONS_MAX, _, _>")]
     pub that: Vec<Expectation>,
-    /// How long they may take, at most 10 minutes. Without it, they must hold now.
+    /// How long to wait for the conditions, up to 10 minutes. If omitted, they are checked once.
     pub within: Option<Span>,
-    /// Once they hold, they must go on holding for so long, at most 10 minutes. This finds a duplicate that comes with a retry.
+    /// How long the conditions must then remain true, up to 10 minutes. Use it to catch duplicates caused by retries.
     pub stays: Option<Span>,
 }
 
-/// The answer of `POST /v1/expect`.
+/// The response to `POST /v1/expect`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Met {
-    /// For each expectation, the values of the fields that it has named.
+    /// The actual values of the fields in each condition.
     #[schema(value_type = Vec<Object>)]
     pub found: Vec<Value>,
 }
@@ -86,7 +86,7 @@ impl Cluster {
         loop {
             let look = self.look(&subjects, expect).await;
             if !look.failed.is_empty() {
-                let held = format!("it has held for only {}ms: ", began.elapsed().as_millis());
+                let held = format!("the conditions held for only {}ms: ", began.elapsed().as_millis());
                 return Err(self.failure(&subjects, &look, &held));
             }
             if !changes.next().await {
@@ -123,11 +123,11 @@ impl Cluster {
     /// Refuses what can never hold. A topic, a group or a transactional id may still come.
     fn subjects_of<'a>(&self, expect: &'a Expect) -> Result<Vec<Subject<'a>>, Problem> {
         if !(1..=EXPECTATIONS_MAX).contains(&expect.that.len()) {
-            return Err(Problem::invalid("that", format!("it has 1 to {EXPECTATIONS_MAX} expectations")));
+            return Err(Problem::invalid("that", format!("must contain 1 to {EXPECTATIONS_MAX} conditions")));
         }
         for (field, span) in [("within", expect.within), ("stays", expect.stays)] {
             if span.is_some_and(|span| span.0 > WITHIN_MAX) {
-                return Err(Problem::invalid(field, "a wait takes at most 10 minutes"));
+                return Err(Problem::invalid(field, "the duration must not exceed 10 minutes"));
             }
         }
         let checked = |wanted: &'a Expectation| {

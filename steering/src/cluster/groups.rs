@@ -26,29 +26,30 @@ use crate::problem::{Problem, unknown};
 /// How long a look waits for a coordinator that loads its log.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The answer of `GET /v1/groups`.
+/// The response to `GET /v1/groups`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct GroupList {
-    /// The groups whose coordinator runs, by name.
+    /// The groups whose coordinator is running, sorted by id.
     pub groups: Vec<GroupView>,
 }
 
 /// A group.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct GroupView {
-    /// Its id.
+    /// The group id.
     pub group: String,
     /// `classic`, `consumer`, `share` or `streams`.
     pub kind: String,
-    /// Kafka's name of its state, such as `Stable`, `PreparingRebalance` or `Empty`.
+    /// The group state, such as `Stable`, `PreparingRebalance` or `Empty`.
     pub state: String,
-    /// The node that coordinates it.
+    /// The coordinator's node id.
     pub coordinator: i32,
-    /// Its members.
+    /// The current members.
     pub members: Vec<MemberView>,
-    /// Each partition for which it has an offset, and each of the topics that its members read, or read before they left.
+    /// One entry for each partition that has a committed offset, or whose topic the members consume or consumed before
+    /// leaving.
     pub offsets: Vec<GroupOffset>,
-    /// The sum of the lags. Null if one is unknown, or if no partition is.
+    /// The total lag. Null if any partition's lag is unknown, or if the group has no known partitions.
     pub lag: Option<i64>,
 }
 
@@ -61,13 +62,13 @@ pub struct MemberView {
     pub client: String,
     /// `group.instance.id`.
     pub instance: Option<String>,
-    /// The address of its client.
+    /// The client's address.
     pub host: String,
-    /// Its partitions, by topic.
+    /// The assigned partitions, by topic.
     pub assignment: BTreeMap<String, Vec<i32>>,
 }
 
-/// How far a group has come in a partition.
+/// A group's progress in one partition.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct GroupOffset {
     /// The topic.
@@ -76,28 +77,29 @@ pub struct GroupOffset {
     pub partition: i32,
     /// The committed offset, or the start offset of a share group. Null if there is none.
     pub committed: Option<i64>,
-    /// The high watermark. Null unless the leader runs.
+    /// The high watermark. Null if the leader is not running.
     pub end: Option<i64>,
-    /// The offsets from `committed`, or else from the log's start, to `end`. It is 0 if only markers and aborted records are left.
+    /// `end` minus `committed`, or minus the log start offset if nothing is committed. The lag is 0 if only transaction
+    /// markers and aborted records remain.
     pub lag: Option<i64>,
 }
 
-/// Whose sessions end.
+/// Selects the members whose sessions to expire.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemberChoice {
-    /// A member id, client id or instance id. `*` ends a prefix. Without it, all members.
+    /// A member id, client id or instance id. A trailing `*` matches a prefix. If omitted, all members expire.
     pub member: Option<String>,
 }
 
-/// The answer of `POST /v1/groups/{group}/expire`.
+/// The response to `POST /v1/groups/{group}/expire`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ExpiredMembers {
-    /// The ids of the members whose sessions have ended.
+    /// The ids of the expired members.
     pub expired: Vec<String>,
 }
 
-/// Which producer is fenced.
+/// Selects the producer to fence.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct ProducerChoice {
@@ -105,13 +107,13 @@ pub struct ProducerChoice {
     pub transactional_id: String,
 }
 
-/// The answer of `POST /v1/producers/fence`.
+/// The response to `POST /v1/producers/fence`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FencedProducer {
-    /// The producer id that the transactional id has now.
+    /// The producer id now assigned to the transactional id.
     pub producer_id: i64,
-    /// Its epoch, which no client has.
+    /// The new producer epoch, which no client holds.
     pub producer_epoch: i16,
 }
 
@@ -124,15 +126,17 @@ struct GroupInPath {
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new((Method::GET, "/v1/groups"), "All groups", |cluster, _: NoParameters| async move {
+        Route::new((Method::GET, "/v1/groups"), "List groups", |cluster, _: NoParameters| async move {
             Ok(cluster.groups().await)
         }),
-        Route::new((Method::GET, "/v1/groups/{group}"), "A group", |cluster, path: GroupInPath| async move {
-            cluster.group(&path.group).await
-        }),
+        Route::new(
+            (Method::GET, "/v1/groups/{group}"),
+            "Get a group",
+            |cluster, path: GroupInPath| async move { cluster.group(&path.group).await },
+        ),
         Route::with_body(
             (Method::POST, "/v1/groups/{group}/expire"),
-            "End the sessions of members",
+            "Expire the sessions of group members",
             |cluster, path: GroupInPath, choice: MemberChoice| async move {
                 cluster.expire(&path.group, choice.member.as_deref()).await
             },
@@ -225,7 +229,7 @@ impl Cluster {
         if expired.is_empty() {
             return Err(Problem::not_found(
                 "member",
-                unknown(pattern, "no member", seen.members.iter().flat_map(names)),
+                unknown(pattern, "not a member of the group", seen.members.iter().flat_map(names)),
             ));
         }
         let (group, ids) = (group.to_owned(), expired.clone());
@@ -260,7 +264,7 @@ impl Cluster {
             }
             if !changes.next().await {
                 return Err(Problem::conflict(
-                    "the transaction has not ended: each of its partitions needs a leader and enough in-sync replicas",
+                    "the transaction could not be completed: each of its partitions needs a leader and enough in-sync replicas",
                 ));
             }
         }
@@ -278,7 +282,9 @@ impl Cluster {
             self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move { broker.seen_group(&id).await });
         match seen.await? {
             Some(seen) => Ok(seen),
-            None => Err(Problem::not_found("group", unknown(id, "no group", self.group_ids().await))),
+            None => {
+                Err(Problem::not_found("group", unknown(id, "not a known group", self.group_ids().await)))
+            }
         }
     }
 
@@ -294,7 +300,7 @@ impl Cluster {
                 id,
                 |broker, id| async move { broker.seen_transaction(&id) },
             );
-        let missing = || unknown(id, "no transactional id that a producer has begun to use", [""; 0]);
+        let missing = || unknown(id, "not a transactional id that a producer has initialized", [""; 0]);
         // An id has no timeout until its first InitProducerId is committed.
         let begun = seen.await?.filter(|(_, seen)| seen.timeout_ms > 0);
         begun.ok_or_else(|| Problem::not_found(field, missing()))
@@ -317,12 +323,12 @@ impl Cluster {
             let index = partition_of_id(id, topic.partitions.len());
             let missing = |why: &str| {
                 Problem::conflict(format!(
-                    "its coordinator, the leader of {}-{index}, is missing: {why}",
+                    "the coordinator (the leader of {}-{index}) is unavailable: {why}",
                     &*topic.name
                 ))
             };
             let node = topic.partition(index).and_then(metadata::PartitionRegistration::leader);
-            let node = node.ok_or_else(|| missing("run a node of the ISR"))?;
+            let node = node.ok_or_else(|| missing("start a node that is in the ISR"))?;
             let seen = self.ask_node(node, LOOK_TIMEOUT, |broker| look(broker, id.to_owned())).await;
             match seen.map_err(|problem| missing(&problem.detail))? {
                 Ok(seen) => return Ok(seen.map(|seen| (node, seen))),

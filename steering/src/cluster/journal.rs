@@ -1,6 +1,7 @@
-//! The journal: the newest requests of clients, and those between nodes that a rule has matched.
+//! The request log: the latest 10,000 client requests, including any inter-broker requests that matched a rule.
 //!
-//! The brokers write it ([`broker::journal`]). This module asks it, and gives its entries their names.
+//! The brokers write it ([`broker::journal`]), and this module queries and formats it. An entry keeps about 250
+//! partitions, and is marked as truncated if the request had more.
 
 mod when;
 
@@ -20,35 +21,35 @@ use super::Cluster;
 use super::route::Route;
 use crate::problem::{Problem, unknown};
 
-/// Conditions on the requests in the journal. All must hold. A name that ends with `*` stands for all that begin so.
+/// A request log filter. Every field that is set must match, and a trailing `*` matches a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema, IntoParams)]
 #[serde(deny_unknown_fields)]
 pub struct RequestFilter {
-    /// Kafka's name of an API, such as `Produce`.
+    /// Matches requests of this Kafka API, such as `Produce`.
     #[serde(default, deserialize_with = "api_name", skip_serializing_if = "Option::is_none")]
     pub api: Option<String>,
-    /// One of its topics.
+    /// Matches requests that include this topic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
-    /// One of its partitions.
+    /// Matches requests that include this partition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<i32>,
-    /// One of its groups.
+    /// Matches requests that include this group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// Its `client.id`.
+    /// Matches requests with this `client.id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// The node that has received it.
+    /// Matches requests sent to this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<i32>,
-    /// Kafka's name of the first error in its response.
+    /// Matches requests by the first error in their response, such as `NOT_ENOUGH_REPLICAS`.
     #[serde(default, deserialize_with = "error_name", skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The id of the rule that has matched it.
+    /// Matches requests affected by the rule with this id.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
-    /// The lowest `seq`.
+    /// Matches entries whose `seq` is at least this value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<u64>,
 }
@@ -68,7 +69,7 @@ fn error_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Strin
 impl RequestFilter {
     fn query(&self) -> Result<Query, Problem> {
         let Self { api, topic, partition, group, client, node, error, rule, since } = self.clone();
-        let no_rule = || Problem::invalid("rule", "the id of a rule is like r1");
+        let no_rule = || Problem::invalid("rule", "expected a rule id such as r1");
         Ok(Query {
             selector: When { api, topic, partition, group, client, node }.selector()?,
             since: since.unwrap_or(0),
@@ -91,88 +92,89 @@ fn rule_number(id: &str) -> Option<u64> {
     id.strip_prefix('r')?.parse().ok()
 }
 
-/// A part of the journal.
+/// The matching entries of the request log.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Requests {
-    /// In the order of their arrival.
+    /// The requests, in order of arrival.
     pub requests: Vec<RequestView>,
-    /// The `since` that gives only later requests.
+    /// Pass this value as `since` to get only newer entries.
     pub next: u64,
 }
 
-/// One request.
+/// An entry in the request log.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestView {
-    /// Grows by one with each request.
+    /// The sequence number, which increases by one per request.
     pub seq: u64,
-    /// Its arrival, in milliseconds since 1970.
+    /// The arrival time in milliseconds since the Unix epoch.
     pub time: i64,
-    /// The node that has received it.
+    /// The node that received the request.
     pub node: i32,
-    /// The node that has sent it, if no client has.
+    /// The sending node, for an inter-broker request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<i32>,
-    /// Its `client.id`.
+    /// The sender's `client.id`.
     pub client: String,
-    /// Kafka's name of its API, or the key of an unknown one.
+    /// The Kafka API name, or the numeric key of an unknown API.
     pub api: String,
     /// The version of the API.
     pub version: i16,
-    /// Its topics.
+    /// The topics named in the request.
     pub topics: Vec<RequestedTopic>,
-    /// Its first group.
+    /// The first group named in the request.
     pub group: Option<String>,
-    /// It has more or longer names than the journal keeps.
+    /// True if the request had more or longer names than an entry can store (about 250 partitions).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub truncated: Option<bool>,
-    /// What has become of it.
+    /// The outcome of the request so far.
     pub state: RequestState,
-    /// Its size.
+    /// The request size in bytes.
     pub request_bytes: usize,
-    /// The size of its response, if that is on its way to the client.
+    /// The response size in bytes, if a response was sent.
     pub response_bytes: Option<usize>,
-    /// The first error in its response.
+    /// The first error in the response.
     pub error: Option<&'static str>,
-    /// The time from its arrival to its end.
+    /// The time from arrival to completion, in milliseconds.
     pub took_ms: Option<f64>,
-    /// The id of the rule that has matched it.
+    /// The id of the rule that matched the request.
     pub rule: Option<String>,
 }
 
 /// A topic in a request.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct RequestedTopic {
-    /// Its name, also if the request has its id.
+    /// The topic name, even if the request used the topic id.
     pub topic: String,
-    /// Empty if the request is about the whole topic.
+    /// The partition numbers. Empty if the request applies to the whole topic.
     pub partitions: Vec<i32>,
 }
 
-/// What has become of a request.
+/// The outcome of a request: still `waiting`, `answered`, `unanswered` (a Produce with acks=0), or its connection was
+/// `closed` before the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RequestState {
-    /// It is parked, by the broker or by a rule.
+    /// The request is waiting in the broker or is blocked by a rule.
     Waiting,
-    /// It has got its response.
+    /// The response was sent.
     Answered,
-    /// It was served, and needs no response: a Produce with acks=0.
+    /// The request was processed and needs no response: a Produce with acks=0.
     Unanswered,
-    /// Its connection has ended before the response.
+    /// The connection closed before the response was sent.
     Closed,
 }
 
 pub(super) fn routes() -> Vec<Route> {
     vec![Route::new(
         (Method::GET, "/v1/requests"),
-        "The newest 10,000 requests",
+        "Query the request log, which keeps the latest 10,000 requests",
         |cluster, filter: RequestFilter| async move { cluster.requests(&filter) },
     )]
 }
 
 impl Cluster {
-    /// The requests in the journal that match.
+    /// Returns the matching entries of the request log, oldest first.
     pub fn requests(&self, filter: &RequestFilter) -> Result<Requests, Problem> {
         self.check_filter(filter)?;
         let (entries, next) = self.journal.find(&filter.query()?);
@@ -186,10 +188,12 @@ impl Cluster {
         let why = match gap.filter(|_| !is_bound_enough) {
             None => return Ok(count as u64),
             Some(Gap::Dropped(first)) => {
-                format!("the journal has dropped the requests before {first}; give since")
+                format!("the request log has dropped the requests before {first}; filter by since")
             }
             Some(Gap::Cut(seq)) => {
-                format!("request {seq} has more partitions than the journal keeps; give api, client or since")
+                format!(
+                    "request {seq} has more partitions than the request log keeps; filter by api, client or since"
+                )
             }
         };
         Err(Problem::conflict(format!("count is {count} or more, because {why}")))
@@ -199,7 +203,7 @@ impl Cluster {
     pub fn check_filter(&self, filter: &RequestFilter) -> Result<(), Problem> {
         let Query { selector: Selector { node, topic, partition, .. }, rule, .. } = filter.query()?;
         if let Some(number) = rule.filter(|number| !self.rules.has_had(*number)) {
-            return Err(Problem::not_found("rule", format!("there has been no rule {}", rule_id(number))));
+            return Err(Problem::not_found("rule", format!("rule {} has never existed", rule_id(number))));
         }
         node.map(|node| self.slot(node)).transpose()?;
         let of_topic =
@@ -223,8 +227,12 @@ impl Cluster {
         let known = images.iter().filter_map(|image| image.topics.by_name(topic));
         match (known.map(|topic| topic.partitions.len()).max(), partition) {
             (None, _) => {
-                let why = unknown(topic, "no topic", first.topics.iter().map(|topic| topic.name.as_str()));
-                Err(Problem::not_found("topic", format!("{why}. With * at its end, it may be created later")))
+                let why =
+                    unknown(topic, "not a known topic", first.topics.iter().map(|topic| topic.name.as_str()));
+                Err(Problem::not_found(
+                    "topic",
+                    format!("{why}. Append * to match a topic that does not exist yet"),
+                ))
             }
             (Some(count), Some(partition)) if partition as usize >= count => {
                 Err(Problem::not_found("partition", format!("{topic} has {count} partitions")))

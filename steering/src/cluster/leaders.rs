@@ -48,13 +48,13 @@ impl Turns {
     }
 }
 
-/// How a partition should be. What is not named stays as it is.
+/// The desired leader and ISR of a partition. Omitted fields are left unchanged.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartitionWish {
-    /// The node that should lead. It must be in the ISR.
+    /// The new leader's node id. It must be in the ISR.
     pub leader: Option<i32>,
-    /// The nodes that should be the ISR; the other replicas are kept out. `null` lets them return.
+    /// Restricts the ISR to these nodes. `null` lets the other replicas rejoin.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Vec<i32>>, min_items = 1)]
     pub isr: Option<Option<Vec<i32>>>,
@@ -65,17 +65,17 @@ fn given<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Vec
     Option::deserialize(deserializer).map(Some)
 }
 
-/// The roles of a partition's replicas.
+/// A partition's leader, replicas and ISR.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionRoles {
-    /// The node that leads.
+    /// The leader's node id.
     pub leader: i32,
     /// The leader epoch.
     pub leader_epoch: i32,
-    /// The nodes with a replica. The preferred leader comes first.
+    /// The node ids of the replicas, with the preferred leader first.
     pub replicas: Vec<i32>,
-    /// The nodes that are in sync, by their ids.
+    /// The node ids of the in-sync replicas.
     pub isr: Vec<i32>,
     /// The nodes that may not join the ISR.
     pub kept_out: Vec<i32>,
@@ -85,11 +85,11 @@ pub struct PartitionRoles {
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CoordinatorMove {
-    /// The node of the coordinator.
+    /// The coordinator's node id.
     pub coordinator: i32,
-    /// The partition of `__consumer_offsets` that has the group.
+    /// The `__consumer_offsets` partition that stores the group.
     pub partition: i32,
-    /// The other groups in that partition. Empty if the node was the coordinator already.
+    /// The other groups in that partition, which moved too. Empty if the node was already the coordinator.
     pub moved_along: Vec<String>,
 }
 
@@ -105,7 +105,7 @@ struct GroupWish {
 struct PartitionPath {
     /// The name of the topic.
     topic: String,
-    /// The number of the partition.
+    /// The partition number.
     partition: i32,
 }
 
@@ -200,7 +200,7 @@ impl Cluster {
         });
         let (topic, partition) = found.await.ok_or_else(|| {
             late(
-                "__consumer_offsets is not created",
+                "__consumer_offsets has not been created",
                 "It needs offsets.topic.replication.factor running nodes",
             )
         })?;
@@ -213,7 +213,7 @@ impl Cluster {
         });
         let beside = loaded
             .await
-            .ok_or_else(|| late(&format!("node {node} has not loaded the group"), "Look at its log"))?;
+            .ok_or_else(|| late(&format!("node {node} has not loaded the group"), "Check the server log"))?;
         let moved_along = if before.leader == node { Vec::new() } else { beside };
         Ok(CoordinatorMove { coordinator: node, partition, moved_along })
     }
@@ -232,12 +232,12 @@ impl Cluster {
     async fn controllers_image(&self) -> Result<Arc<MetadataImage>, Problem> {
         if self.zookeeper.is_down() {
             return Err(Problem::conflict(
-                "only a controller can do that, and it needs ZooKeeper. Bring that up first",
+                "this operation needs a controller, but ZooKeeper is down. Bring ZooKeeper up first",
             ));
         }
         if !self.may_have_controller() || self.brokers().next().is_none() {
             return Err(Problem::conflict(
-                "only a controller can do that, and too few run. Run their nodes first",
+                "this operation needs an active controller, but too few controllers are running. Start their nodes first",
             ));
         }
         until(|| async { self.image_now() }).await.ok_or_else(no_controller)
@@ -251,11 +251,11 @@ impl Cluster {
         let image = self.controllers_image().await?;
         let Some(known) = image.topics.by_name(topic) else {
             let names = image.topics.iter().map(|topic| topic.name.as_str());
-            return Err(Problem::not_found("topic", unknown(topic, "no topic", names)));
+            return Err(Problem::not_found("topic", unknown(topic, "not a known topic", names)));
         };
         let state = known.partition(partition).ok_or_else(|| {
             let last = known.partitions.len().saturating_sub(1);
-            Problem::not_found("partition", format!("{topic} has the partitions 0 to {last}"))
+            Problem::not_found("partition", format!("{topic} only has partitions 0 to {last}"))
         })?;
         Ok(((known.id, partition), state.clone()))
     }
@@ -271,17 +271,17 @@ impl Cluster {
         if isr.is_some_and(<[i32]>::is_empty) {
             return Err(Problem::invalid(
                 "isr",
-                "an ISR has at least one node; null lets all replicas return",
+                "isr must contain at least one node; use null to let all replicas rejoin",
             ));
         }
         if wish.leader.zip(isr).is_some_and(|(leader, isr)| !isr.contains(&leader)) {
-            return Err(Problem::invalid("leader", "the leader must be one of isr"));
+            return Err(Problem::invalid("leader", "the leader must be listed in isr"));
         }
         let members = isr.unwrap_or_default();
         // Among more ids than there are nodes, one of the first is unknown or repeated. So this ends early.
         for (at, id) in members.iter().enumerate() {
             if members[..at].contains(id) {
-                return Err(Problem::invalid("isr", format!("node {id} is named twice")));
+                return Err(Problem::invalid("isr", format!("node {id} is listed twice")));
             }
             self.check_replica("isr", state, *id)?;
         }
@@ -289,7 +289,7 @@ impl Cluster {
         self.check_replica("leader", state, leader)?;
         if wish.isr.is_none() && !state.isr.contains(&leader) && self.kept_out(key).contains(&leader) {
             let why = format!("node {leader} is kept out of the ISR, which is {:?}", state.isr);
-            return Err(Problem::conflict(format!("{why}. Let it return with {{\"isr\":null}}")));
+            return Err(Problem::conflict(format!("{why}. Let it rejoin with {{\"isr\":null}}")));
         }
         Ok(())
     }
@@ -311,10 +311,10 @@ impl Cluster {
     /// Why a node takes no part in the cluster, and what would help.
     fn why_absent(&self, id: i32) -> Option<&'static str> {
         let Some(slot) = self.slot(id).ok().filter(|slot| slot.running().is_some()) else {
-            return Some("it is not running. Run it first");
+            return Some("it is not running. Start it first");
         };
         let stays_out = self.is_fenced(id) && !self.is_unhindered(slot);
-        stays_out.then_some("the controller has fenced it. Lift the faults of its link and its disk first")
+        stays_out.then_some("the controller has fenced it. Clear its network and disk faults first")
     }
 
     fn is_fenced(&self, id: i32) -> bool {
@@ -359,7 +359,10 @@ impl Cluster {
         });
         if joined.await.is_none() {
             let what = format!("the nodes {:?} are not in the ISR", missing().ok_or_else(no_controller)?);
-            return Err(late(&what, "They need a running leader, a link to it, and a disk that keeps up"));
+            return Err(late(
+                &what,
+                "They must be able to reach a running leader, and their disks must keep up",
+            ));
         }
         let decided = until(|| async {
             let controller = self.controller()?.running()?.controller;
@@ -391,8 +394,8 @@ impl Cluster {
         });
         shown.await.ok_or_else(|| {
             let node = behind().unwrap_or(wanted.leader);
-            let what = format!("the controller has made the change, but node {node} has not carried it out");
-            late(&what, "Lift the faults of links and disks")
+            let what = format!("the controller has made the change, but node {node} has not applied it");
+            late(&what, "Clear any network and disk faults")
         })
     }
 }
@@ -426,5 +429,5 @@ fn late(what: &str, remedy: &str) -> Problem {
 }
 
 fn no_controller() -> Problem {
-    late("no controller has answered", "It needs a majority of the controllers, or ZooKeeper")
+    late("no controller has responded", "A majority of the controllers, or ZooKeeper, must be available")
 }

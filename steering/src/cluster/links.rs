@@ -1,6 +1,7 @@
-//! Cuts the links of nodes: to their clients, to each other, and to the built-in ZooKeeper server.
+//! Injects network faults between a node and its clients, other nodes, or the built-in ZooKeeper server.
 //!
-//! A test says what holds for each node. This module makes the ways of [`net::links`] from that, which the connections ask.
+//! A test sets the link states of each node. This module translates them into the per-direction states in [`net::links`],
+//! which the connections consult.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,40 +17,41 @@ use super::nodes::NodePath;
 use super::route::Route;
 use crate::problem::Problem;
 
-/// The state of a link. Where several apply, the one that is named last here wins.
+/// The state of a network link: `up`, `drop` (traffic stalls) or `refuse` (connections are closed). If several apply,
+/// `refuse` overrides `drop`, which overrides `up`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum LinkState {
-    /// Bytes pass.
+    /// Traffic flows normally.
     #[default]
     Up,
-    /// Silence, as behind a firewall. What has waited arrives when the link is up again, unless its sender has given up.
+    /// Traffic stalls, as behind a firewall. It is delivered when the link is up again, unless the sender has given up.
     Drop,
-    /// Connections end at once, and so do new ones.
+    /// Existing and new connections are closed immediately.
     Refuse,
 }
 
-/// The links of a node.
+/// The state of a node's network links.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, ToSchema)]
 pub struct LinkView {
-    /// To and from Kafka's clients. HTTP is never cut.
+    /// Traffic to and from Kafka clients. HTTP is never affected.
     pub clients: LinkState,
-    /// To and from all other nodes, and the built-in ZooKeeper server.
+    /// Traffic to and from all other nodes and the built-in ZooKeeper server.
     pub nodes: LinkState,
-    /// One way: the requests and responses that this node sends to the node with that id.
+    /// One-way faults on the requests and responses that this node sends, by destination node id.
     #[schema(value_type = BTreeMap<String, LinkState>)]
     pub to: BTreeMap<i32, LinkState>,
 }
 
-/// How the links of a node should be. A field that is left out stays as it is.
+/// The network faults to inject or clear. Omitted fields are left unchanged.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LinkChange {
-    /// To and from Kafka's clients.
+    /// Traffic to and from Kafka clients. HTTP is never affected.
     pub clients: Option<LinkState>,
-    /// To and from all other nodes, and the built-in ZooKeeper server.
+    /// Traffic to and from all other nodes and the built-in ZooKeeper server.
     pub nodes: Option<LinkState>,
-    /// One way, by the id of the other node. This replaces all such cuts of the node.
+    /// One-way faults by destination node id. Replaces all of this node's earlier one-way faults.
     #[schema(value_type = Option<BTreeMap<String, LinkState>>)]
     pub to: Option<BTreeMap<i32, LinkState>>,
 }
@@ -78,12 +80,12 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::new(
             (Method::GET, "/v1/nodes/{node}/link"),
-            "The links of a node",
+            "Get a node's network faults",
             |cluster, path: NodePath| async move { cluster.link(path.node) },
         ),
         Route::with_body(
             (Method::PUT, "/v1/nodes/{node}/link"),
-            "Cut a node off from clients or other nodes, or connect it again",
+            "Disconnect a node from clients or other nodes, or reconnect it",
             |cluster, path: NodePath, change: LinkChange| async move { cluster.set_link(path.node, change).await },
         ),
     ]

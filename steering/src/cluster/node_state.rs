@@ -3,21 +3,21 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The state of a node.
+/// The state of a node. `starting` and `failed` are reported but cannot be set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeState {
-    /// It serves clients.
+    /// The node is serving clients.
     Running,
-    /// As after SIGSTOP: its connections stay open, and it says nothing.
+    /// The node is suspended, as after SIGSTOP. Its connections stay open, but it does not respond.
     Frozen,
-    /// As after kill -9.
+    /// The node was stopped abruptly, as after kill -9.
     Killed,
-    /// As after SIGTERM: it has handed over its leaderships and closed its logs.
+    /// The node shut down gracefully, as after SIGTERM, moving its leaderships and closing its logs.
     Stopped,
-    /// It is on its way to `running`. This state cannot be set.
+    /// The node is starting up. This state cannot be set.
     Starting,
-    /// It has ended by itself. This state cannot be set.
+    /// The node exited because of an error. This state cannot be set.
     Failed,
 }
 

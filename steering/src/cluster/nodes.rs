@@ -41,13 +41,13 @@ pub struct ClusterView {
     pub mode: &'static str,
     /// The addresses for `bootstrap.servers`.
     pub bootstrap: String,
-    /// The settings for a client.
+    /// The connection settings for your application's Kafka clients.
     pub client: ClientSettings,
-    /// With SASL, those for the super user. Otherwise the same.
+    /// The connection settings for the super user. Without SASL, these equal `client`.
     pub admin: ClientSettings,
-    /// The node with the active controller, if a running node knows one that runs.
+    /// The node id of the active controller, if one is known and running.
     pub controller: Option<i32>,
-    /// All nodes, whatever their state.
+    /// All nodes, including those that are down.
     pub nodes: Vec<NodeView>,
 }
 
@@ -56,13 +56,13 @@ pub struct ClusterView {
 pub struct NodeView {
     /// `node.id`.
     pub id: i32,
-    /// Its state.
+    /// The node's current state.
     pub state: NodeState,
-    /// The address of its first listener for clients.
+    /// The address of the node's first client listener.
     pub address: Option<String>,
     /// `broker.rack`.
     pub rack: Option<String>,
-    /// Why it has failed.
+    /// The reason for the failure, if the node has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
@@ -84,15 +84,15 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::new(
             (Method::GET, "/v1/cluster"),
-            "The nodes and the controller",
+            "Get the nodes, the active controller and the client settings",
             |cluster, _: NoParameters| async move { Ok(cluster.view()) },
         ),
-        Route::new((Method::GET, "/v1/nodes/{node}"), "A node", |cluster, path: NodePath| async move {
+        Route::new((Method::GET, "/v1/nodes/{node}"), "Get a node", |cluster, path: NodePath| async move {
             cluster.node(path.node)
         }),
         Route::with_body(
             (Method::PUT, "/v1/nodes/{node}"),
-            "Kill, freeze, stop or run a node",
+            "Kill, freeze, stop or start a node",
             |cluster, path: NodePath, change: NodeChange| async move {
                 cluster.set_state(path.node, change.state).await
             },
@@ -186,10 +186,7 @@ impl Cluster {
         let turn = self.turn.lock().await;
         match (slot.state(), state) {
             (_, NodeState::Starting | NodeState::Failed) => {
-                return Err(Problem::invalid(
-                    "state",
-                    "a node can be set to running, frozen, killed or stopped",
-                ));
+                return Err(Problem::invalid("state", "state must be running, frozen, killed or stopped"));
             }
             (now, wanted) if now == wanted => return Ok(view(slot)),
             (NodeState::Running, NodeState::Frozen) => {
@@ -209,7 +206,7 @@ impl Cluster {
             (NodeState::Frozen | NodeState::Starting, NodeState::Running) => thaw(slot),
             (_, NodeState::Running) => self.start_again(slot).await?,
             (NodeState::Killed | NodeState::Failed, NodeState::Stopped) => {
-                return Err(Problem::conflict("the node has ended without a stop; run it first"));
+                return Err(Problem::conflict("cannot stop a killed or failed node; start it first"));
             }
             (_, NodeState::Killed | NodeState::Stopped) => {
                 self.links.network.note_fault();
@@ -255,7 +252,7 @@ impl Cluster {
         let process = Process::new(self.links.node(slot.id()));
         let mut life = slot.life.lock();
         if self.is_ended.load(Ordering::SeqCst) {
-            return Err("the cluster has ended".to_owned());
+            return Err("the cluster has shut down".to_owned());
         }
         (life.process, life.stop) = (Some(process.clone()), CancellationToken::new());
         (life.heeds_stop, life.failure) = (false, None);
@@ -342,15 +339,15 @@ impl Cluster {
                 format!("the node has failed: {}", slot.life.lock().failure.clone().unwrap_or_default())
             }
             NodeState::Killed | NodeState::Stopped => {
-                "another order has ended the node before it was ready".to_owned()
+                "another call stopped the node before it was ready".to_owned()
             }
             NodeState::Starting => {
                 let needs = match self.could_elect(has_come_up) {
                     true => "a controller that it can reach",
                     false if self.setup.has_zookeeper => "ZooKeeper, which is down",
-                    false => "a majority of the controllers. Run their nodes too",
+                    false => "a majority of the controllers. Start their nodes too",
                 };
-                format!("the node is not ready after {waited:?}, and goes on trying. It needs {needs}")
+                format!("the node is not ready after {waited:?} and is still starting. It needs {needs}")
             }
         };
         Err(Problem::conflict(why))
@@ -486,7 +483,7 @@ pub(super) async fn wait_for_threads(slot: &Slot) -> Result<(), Problem> {
     match spawn_blocking(move || process.wait_for_end(END_TIMEOUT)).await {
         Ok(true) => Ok(()),
         _ => Err(Problem::conflict(format!(
-            "a thread of node {} has not ended: it may wait for a disk",
+            "a thread of node {} has not exited: it may be waiting for a disk",
             slot.id()
         ))),
     }

@@ -1,4 +1,4 @@
-//! A port of a node. Steering accepts its connections, so that it can be reached there while the node does not run.
+//! A node's port. The control API accepts the connections, so it stays reachable while the node is unresponsive.
 //!
 //! | the node | Kafka's clients | HTTP |
 //! |---|---|---|

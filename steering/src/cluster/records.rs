@@ -19,12 +19,12 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::new(
             (Method::GET, "/v1/topics/{topic}/records"),
-            "Records of a topic",
+            "Read or search a topic's records",
             |cluster, query: RecordQuery| async move { cluster.records(query).await },
         ),
         Route::with_body(
             (Method::POST, "/v1/topics/{topic}/records"),
-            "Write records, with acks=all",
+            "Produce records with acks=all",
             |cluster, path: TopicInPath, records: NewRecords| async move {
                 cluster.produce(&path.topic, &records.0).await
             },

@@ -1,4 +1,4 @@
-//! One row of the table of routes: a function of [`Cluster`], and the types of its request and its answer.
+//! A control API route: its handler on [`Cluster`], and its request and response types.
 //!
 //! The same types parse a request and describe it in the OpenAPI file, so the two cannot differ.
 
@@ -173,8 +173,8 @@ fn refusal(path: &serde_path_to_error::Path, message: &str) -> Problem {
     // Serde tells the unknown name and the known ones only in its text, each in backticks.
     let mut names = message.split('`').skip(1).step_by(2);
     let detail = match message.split('`').next() {
-        Some("unknown field ") => unknown(names.next().unwrap_or_default(), "no field here", names),
-        Some("unknown variant ") => unknown(names.next().unwrap_or_default(), "no value here", names),
+        Some("unknown field ") => unknown(names.next().unwrap_or_default(), "not a valid field", names),
+        Some("unknown variant ") => unknown(names.next().unwrap_or_default(), "not a valid value", names),
         _ => message.chars().take(500).collect(),
     };
     let field = path.iter().next().map(|_| path.to_string().chars().take(500).collect());
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn a_refusal_names_the_field_and_the_nearest_name() {
         let refused = parse_body::<Wish>(br#"{"then":{"leadr":1}}"#).unwrap_err();
-        assert_eq!(refused.to_string(), "then.leadr: leadr is no field here; nearest: leader");
+        assert_eq!(refused.to_string(), "then.leadr: leadr is not a valid field; nearest: leader");
         assert_eq!(parse_query::<Wish>("leader=x").unwrap_err().field.as_deref(), Some("leader"));
         assert_eq!(parse_body::<Wish>(b"{} x").unwrap_err().status, 400);
         let wish = parse_body::<Wish>(b"").unwrap();

@@ -1,7 +1,8 @@
-//! Rules: faults for the requests that match. This module has the list; [`effect`] does what a rule says.
+//! Rules inject faults into matching requests. This module keeps the list of up to 1,000 rules, and [`effect`] applies
+//! them.
 //!
-//! Invariants: a request is matched once, when it arrives, and the first rule that takes it wins. A rule that is deleted keeps
-//! no request waiting.
+//! Invariants: a request is matched once, on arrival, and only the first rule that fires applies. Deleting a rule unblocks
+//! all of its requests.
 
 mod amend;
 mod effect;
@@ -37,7 +38,7 @@ const LOGIN: [i16; 2] = [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE];
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct RuleList {
-    /// A rule that is used up stays until it is deleted.
+    /// The rules. A rule that has reached its `times` limit stays listed until it is deleted.
     pub rules: Vec<RuleView>,
 }
 
@@ -50,12 +51,12 @@ struct RulePath {
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new((Method::GET, "/v1/rules"), "The rules", |cluster, _: NoParameters| async move {
+        Route::new((Method::GET, "/v1/rules"), "List rules", |cluster, _: NoParameters| async move {
             Ok(cluster.rules())
         }),
         Route::with_body(
             (Method::POST, "/v1/rules"),
-            "Add a fault for requests",
+            "Add a rule that injects a fault into matching requests (up to 1,000 rules)",
             |cluster, _: NoParameters, rule: Rule| async move { cluster.add_rule(rule).await },
         ),
         Route::new(
@@ -63,7 +64,7 @@ pub(super) fn routes() -> Vec<Route> {
             "Delete all rules",
             |cluster, _: NoParameters| async move { Ok(cluster.delete_rules()) },
         ),
-        Route::new((Method::GET, "/v1/rules/{rule}"), "A rule", |cluster, path: RulePath| async move {
+        Route::new((Method::GET, "/v1/rules/{rule}"), "Get a rule", |cluster, path: RulePath| async move {
             cluster.rule(&path.rule)
         }),
         Route::new(
@@ -142,7 +143,9 @@ impl Cluster {
         self.check_selector(&selector).map_err(in_when)?;
         let added = self.rules.change(|rules, last_number| {
             if rules.len() >= RULES_MAX {
-                return Err(Problem::conflict(format!("there are {RULES_MAX} rules; delete some")));
+                return Err(Problem::conflict(format!(
+                    "the limit of {RULES_MAX} rules is reached; delete some"
+                )));
             }
             *last_number += 1;
             let added = Arc::new(ActiveRule::new(*last_number, rule, selector, effect));
@@ -184,7 +187,7 @@ impl Cluster {
         selector.node.map(|node| self.slot(node)).transpose()?;
         let apis = selector.apis.as_deref();
         if self.setup.has_only_sasl && apis.is_some_and(|apis| apis.iter().all(|api| LOGIN.contains(api))) {
-            return Err(Problem::invalid("api", "rules do not see the requests of a login"));
+            return Err(Problem::invalid("api", "rules cannot match SASL authentication requests"));
         }
         match &selector.topic {
             Some(topic) if !apis.is_some_and(|apis| apis.iter().any(|api| CREATING.contains(api))) => {

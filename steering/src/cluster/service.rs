@@ -1,4 +1,4 @@
-//! What a listener of `dev` serves: the broker's own service, with steering around it.
+//! The service behind each `dev` listener: the broker's own service, wrapped with fault injection and the request log.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

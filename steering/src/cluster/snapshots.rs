@@ -1,4 +1,4 @@
-//! Snapshots, and the reset to one of them beneath living clients.
+//! Takes snapshots, and resets the cluster to one while clients stay connected.
 //!
 //! ```text
 //!   take:   clients pause ─▶ the metadata, and the log of each leader, go into memory ─▶ clients go on
@@ -55,13 +55,13 @@ const COPY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A snapshot.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct SnapshotView {
-    /// Its name.
+    /// The snapshot name.
     pub name: String,
-    /// When it was taken, in ms since 1970.
+    /// The creation time in milliseconds since the Unix epoch.
     pub time: i64,
-    /// The number of its topics, the internal ones included.
+    /// The number of topics, including internal topics.
     pub topics: usize,
-    /// The size of its logs, with one replica of each.
+    /// The total size of the logs in bytes, counting one replica per partition.
     pub bytes: u64,
 }
 
@@ -75,7 +75,7 @@ pub struct SnapshotList {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewSnapshot {
-    /// Any text that does not end in `.tar`. An earlier snapshot of this name is replaced.
+    /// The snapshot name, which must not end in `.tar`. An existing snapshot with this name is replaced.
     #[schema(min_length = 1, max_length = 128)]
     name: String,
 }
@@ -90,7 +90,7 @@ struct SnapshotPath {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct Reset {
-    /// The name of a snapshot. Without it, the cluster is as it was when it became ready.
+    /// The snapshot to restore. If omitted, the cluster returns to its initial state.
     to: Option<String>,
 }
 
@@ -107,7 +107,7 @@ pub(super) struct Snapshots {
 pub(super) fn routes() -> Vec<Route> {
     let mut tar = Route::new(
         (Method::GET, "/v1/snapshots/{name}.tar"),
-        "The files of a snapshot, for `dev --from`",
+        "Download a snapshot as a tar file for `dev --from`",
         |cluster, path: SnapshotPath| async move { cluster.snapshot(&path.name) },
     );
     tar.answer = ("application/x-tar", None);
@@ -117,7 +117,7 @@ pub(super) fn routes() -> Vec<Route> {
     });
     let (all, one) = ("/v1/snapshots", "/v1/snapshots/{name}");
     vec![
-        Route::new((Method::GET, all), "The snapshots", |cluster, _: NoParameters| async move {
+        Route::new((Method::GET, all), "List snapshots", |cluster, _: NoParameters| async move {
             Ok(cluster.snapshots())
         }),
         Route::with_body(
@@ -129,7 +129,7 @@ pub(super) fn routes() -> Vec<Route> {
             Ok(cluster.delete_snapshots())
         }),
         tar,
-        Route::new((Method::GET, one), "A snapshot", |cluster, path: SnapshotPath| async move {
+        Route::new((Method::GET, one), "Get a snapshot", |cluster, path: SnapshotPath| async move {
             cluster.snapshot(&path.name)
         }),
         Route::new((Method::DELETE, one), "Delete a snapshot", |cluster, path: SnapshotPath| async move {
@@ -137,7 +137,7 @@ pub(super) fn routes() -> Vec<Route> {
         }),
         Route::with_body(
             (Method::POST, "/v1/reset"),
-            "Take the cluster back to a snapshot, or to its start, while its clients live on",
+            "Reset the cluster to a snapshot or its initial state while clients keep running",
             |cluster, _: NoParameters, reset: Reset| async move { cluster.reset(reset.to.as_deref()).await },
         ),
     ]
@@ -160,7 +160,7 @@ impl Snapshots {
         named
             .get(name)
             .cloned()
-            .ok_or_else(|| Problem::not_found(field, unknown(name, "no snapshot", named.keys())))
+            .ok_or_else(|| Problem::not_found(field, unknown(name, "not a known snapshot", named.keys())))
     }
 }
 
@@ -190,13 +190,13 @@ impl Cluster {
         let snapshot = self.snapshots.find("name", name)?;
         let packed =
             spawn_blocking(move || snapshot.tar()).await.unwrap_or_else(|error| Err(error.to_string()));
-        packed.map_err(|why| Problem::conflict(format!("the snapshot cannot be packed: {why}")))
+        packed.map_err(|why| Problem::conflict(format!("cannot create the snapshot archive: {why}")))
     }
 
     /// Takes a snapshot, which replaces any other of this name. Clients wait meanwhile.
     pub async fn take_snapshot(&self, name: &str) -> Result<SnapshotView, Problem> {
         if !(1..=NAME_MAX).contains(&name.chars().count()) || name.ends_with(".tar") {
-            let detail = format!("a name has 1 to {NAME_MAX} characters, and does not end in .tar");
+            let detail = format!("the name must have 1 to {NAME_MAX} characters and must not end in .tar");
             return Err(Problem::invalid("name", detail));
         }
         let _turn = self.turn.lock().await;
@@ -209,7 +209,7 @@ impl Cluster {
             .collect();
         if others.len() >= SNAPSHOTS_MAX {
             return Err(Problem::conflict(format!(
-                "there are {SNAPSHOTS_MAX} snapshots already. Delete one"
+                "the limit of {SNAPSHOTS_MAX} snapshots is reached. Delete one"
             )));
         }
         let (room, deadline) =
@@ -232,7 +232,7 @@ impl Cluster {
     async fn capture(&self, room: u64) -> Result<Snapshot, Setback> {
         let brokers: BTreeMap<_, _> = self.brokers().map(|(slot, broker)| (slot.id(), broker)).collect();
         if brokers.is_empty() {
-            return Err(Setback::Lasting("no node runs. Run one first".to_owned()));
+            return Err(Setback::Lasting("no node is running. Start one first".to_owned()));
         }
         let (nodes, clock) = (self.slots.iter().map(|slot| slot.id()).collect(), self.saved_clock());
         let znodes = self.znodes().await.map_err(|problem| Setback::Lasting(problem.detail))?;
@@ -240,7 +240,7 @@ impl Cluster {
         // In ZooKeeper mode, only the controller tells a broker that knows all from one that is cut off.
         if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
             return Err(Setback::Passing(
-                "no running node is the controller. Run its node, or wait for another one".to_owned(),
+                "there is no active controller. Start its node, or wait for an election".to_owned(),
             ));
         }
         let newest = self.newest_broker().map_err(|problem| Setback::Lasting(problem.detail))?;
@@ -252,7 +252,7 @@ impl Cluster {
         match timeout(COPY_TIMEOUT, spawn_blocking(take)).await {
             Ok(Ok(taken)) => taken,
             _ => Err(Setback::Lasting(format!(
-                "the logs were not read within {COPY_TIMEOUT:?}. Mend the disks"
+                "the logs were not read within {COPY_TIMEOUT:?}. Clear any disk faults"
             ))),
         }
     }
@@ -265,7 +265,7 @@ impl Cluster {
         let saved = self.saved_zookeeper().await.and_then(|file| Znodes::decode(file.into()));
         saved.map(Some).ok_or_else(|| {
             Problem::conflict(
-                "the metadata is in a ZooKeeper of your own. Use --zookeeper without an address",
+                "snapshots do not support an external ZooKeeper. Use --zookeeper without an address",
             )
         })
     }

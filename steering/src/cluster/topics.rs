@@ -18,45 +18,45 @@ use super::Cluster;
 use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
-/// The answer of `GET /v1/topics`.
+/// The response to `GET /v1/topics`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct TopicList {
-    /// All topics, by name. Their configurations are left out.
+    /// All topics, sorted by name, without their configurations.
     pub topics: Vec<TopicView>,
 }
 
 /// A topic.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct TopicView {
-    /// Its name.
+    /// The topic name.
     pub topic: String,
-    /// Its id.
+    /// The topic id.
     pub id: String,
-    /// Whether it is one of Kafka's own.
+    /// Whether this is an internal topic, such as `__consumer_offsets`.
     pub internal: bool,
-    /// Its partitions, in order.
+    /// The partitions, sorted by number.
     pub partitions: Vec<PartitionView>,
-    /// The configurations that are set for this topic. A secret is null.
+    /// The topic's configuration overrides. Sensitive values are null.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub configs: Option<BTreeMap<String, Option<String>>>,
-    /// The other configurations, which it takes from the brokers.
+    /// The remaining configuration, inherited from the brokers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub defaults: Option<BTreeMap<String, Option<String>>>,
 }
 
-/// A partition. Its offsets are null unless its leader runs.
+/// A partition. The offsets are null if its leader is not running.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PartitionView {
-    /// Its number.
+    /// The partition number.
     pub partition: i32,
-    /// Its leader, if it has one.
+    /// The leader's node id, if the partition has a leader.
     pub leader: Option<i32>,
-    /// The epoch of its leader.
+    /// The leader epoch.
     pub leader_epoch: i32,
-    /// The nodes with a replica.
+    /// The node ids of the replicas.
     pub replicas: Vec<i32>,
-    /// The replicas that are in sync.
+    /// The node ids of the in-sync replicas.
     pub isr: Vec<i32>,
     /// The log start offset.
     pub start: Option<i64>,
@@ -76,23 +76,23 @@ pub(super) struct TopicInPath {
 struct PartitionInPath {
     /// The name of the topic.
     topic: String,
-    /// The number of the partition.
+    /// The partition number.
     partition: i32,
 }
 
 pub(super) fn routes() -> Vec<Route> {
     vec![
-        Route::new((Method::GET, "/v1/topics"), "All topics", |cluster, _: NoParameters| async move {
+        Route::new((Method::GET, "/v1/topics"), "List topics", |cluster, _: NoParameters| async move {
             cluster.topics().await
         }),
         Route::new(
             (Method::GET, "/v1/topics/{topic}"),
-            "A topic with its configurations",
+            "Get a topic and its configuration",
             |cluster, path: TopicInPath| async move { cluster.topic(&path.topic).await },
         ),
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}"),
-            "Create or change a topic",
+            "Create or update a topic",
             |cluster, path: TopicInPath, wish: TopicWish| async move {
                 cluster.set_topic(&path.topic, &wish).await
             },
@@ -104,7 +104,7 @@ pub(super) fn routes() -> Vec<Route> {
         ),
         Route::new(
             (Method::GET, "/v1/topics/{topic}/partitions/{partition}"),
-            "A partition",
+            "Get a partition",
             |cluster, path: PartitionInPath| async move { cluster.partition(&path.topic, path.partition).await },
         ),
     ]

@@ -19,20 +19,20 @@ use crate::problem::Problem;
 /// How long an order waits until the cluster has noticed the end of a session.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Whether the built-in ZooKeeper server runs.
+/// Whether the built-in ZooKeeper server is running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ZooKeeperState {
-    /// It serves.
+    /// The server is running.
     Up,
-    /// Its port is closed. Its data and its sessions are there again when it is up.
+    /// The server's port is closed. Its data and sessions are preserved until it is up again.
     Down,
 }
 
 /// The built-in ZooKeeper server.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct ZooKeeperView {
-    /// Its state.
+    /// The server's state.
     pub state: ZooKeeperState,
     /// The value for `zookeeper.connect`.
     pub address: String,
@@ -47,7 +47,7 @@ struct ZooKeeperChange {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SessionExpiry {
-    /// The node whose sessions end.
+    /// The node whose ZooKeeper sessions to expire.
     node: i32,
 }
 
@@ -79,7 +79,7 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::new(
             (Method::GET, "/v1/zookeeper"),
-            "The built-in ZooKeeper server",
+            "Get the state and address of the built-in ZooKeeper server",
             |cluster, _: NoParameters| async move { cluster.zookeeper() },
         ),
         Route::with_body(
@@ -91,7 +91,7 @@ pub(super) fn routes() -> Vec<Route> {
         ),
         Route::with_body(
             (Method::POST, "/v1/zookeeper/expire"),
-            "End the sessions of a node with the built-in ZooKeeper server",
+            "Expire a node's sessions on the built-in ZooKeeper server",
             |cluster, _: NoParameters, expiry: SessionExpiry| async move {
                 cluster.expire_zookeeper_sessions(expiry.node).await
             },
@@ -122,7 +122,7 @@ impl Cluster {
     async fn switch_zookeeper(&self, state: ZooKeeperState) -> Result<(), Problem> {
         let is_down = state == ZooKeeperState::Down;
         let switched = self.zookeeper.get()?.0.set_up(!is_down).await;
-        switched.map_err(|error| Problem::conflict(format!("ZooKeeper cannot be switched: {error}")))?;
+        switched.map_err(|error| Problem::conflict(format!("cannot start or stop ZooKeeper: {error}")))?;
         if is_down {
             self.links.network.note_fault();
         }

@@ -1,11 +1,11 @@
-//! Who may look at a cluster, and who may steer it.
+//! Access control: who may read and who may modify the cluster through the control API.
 //!
-//! | | look | steer |
+//! | | read | modify |
 //! |---|---|---|
 //! | this machine | yes | unless `--steer off` |
 //! | another machine | yes | with `--steer all` |
-//! | anybody, if the cluster has TLS, SASL or an authorizer | as steer | as above, but only if `--steer` is given |
-//! | a web page of another site | no | no |
+//! | anybody, if the cluster has TLS, SASL or an authorizer | only those who may modify | as above, but only if `--steer` is given |
+//! | a cross-origin web page | no | no |
 
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN};
@@ -22,12 +22,15 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
 pub(super) fn check_page(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool) -> Result<(), Problem> {
     let host = text(headers, &HOST).unwrap_or_default();
     if !is_own_host(host) {
-        return Err(Problem::new(403, "use an address or a name without dots, such as localhost"));
+        return Err(Problem::new(
+            403,
+            "the Host header must be an IP address or a name without dots, such as localhost",
+        ));
     }
     let is_own = |origin: &str| origin.split_once("://").is_some_and(|(_, at)| at.eq_ignore_ascii_case(host));
     match text(headers, &ORIGIN).is_none_or(is_own) {
         true => Ok(()),
-        false => Err(Problem::new(403, "a web page of another site may not steer the cluster")),
+        false => Err(Problem::new(403, "the control API does not accept cross-origin requests")),
     }
 }
 
@@ -35,10 +38,12 @@ pub(super) fn check_visitor(setup: &Setup, is_loopback: bool, is_order: bool) ->
     let why = match setup.steer {
         _ if !is_order && !setup.is_protected => return Ok(()),
         None if setup.is_protected => {
-            "the cluster has TLS, SASL or an authorizer, and steering passes them by. Allow it with --steer loopback"
+            "the control API is disabled because it would bypass the cluster's TLS, SASL or authorizer. Enable it with --steer loopback"
         }
-        Some(Steer::Off) => "the cluster runs with --steer off",
-        None | Some(Steer::Loopback) if !is_loopback => "another machine may steer only with --steer all",
+        Some(Steer::Off) => "this request is not allowed with --steer off",
+        None | Some(Steer::Loopback) if !is_loopback => {
+            "this request came from another machine, which requires --steer all"
+        }
         None | Some(Steer::Loopback | Steer::All) => return Ok(()),
     };
     Err(Problem::new(403, why))
@@ -47,7 +52,8 @@ pub(super) fn check_visitor(setup: &Setup, is_loopback: bool, is_order: bool) ->
 /// Who may not look gets from the page what a client without credentials sees. That client runs on this machine, where ACLs
 /// may allow more, and where it reaches listeners that other machines do not.
 pub(super) fn check_client_view(is_loopback: bool) -> Result<(), Problem> {
-    let why = "the cluster has TLS, SASL or an authorizer, so another machine may look only with --steer all";
+    let why =
+        "the cluster uses TLS, SASL or an authorizer, so access from another machine requires --steer all";
     if is_loopback { Ok(()) } else { Err(Problem::new(403, why)) }
 }
 

@@ -23,7 +23,7 @@ pub(super) fn file(routes: &[Route]) -> String {
     }
     let problem = describe::<Problem>(&mut components);
     let components = ComponentsBuilder::new().schemas_from_iter(components).schema("Problem", problem);
-    let info = Info::new("Steering of minikafka", env!("CARGO_PKG_VERSION"));
+    let info = Info::new("minikafka control API", env!("CARGO_PKG_VERSION"));
     let file = OpenApiBuilder::new().info(info).paths(paths).components(Some(components.build())).build();
     file.to_pretty_json().expect("the keys of its maps are text")
 }
@@ -46,10 +46,12 @@ fn operation(route: &Route, components: &mut Components) -> Operation {
         .summary(Some(route.summary))
         .parameters(Some(parameters))
         .request_body(body)
-        .response("200", ResponseBuilder::new().description("Done").content(content_type, answer))
+        .response("200", ResponseBuilder::new().description("Success").content(content_type, answer))
         .response(
             "4XX",
-            ResponseBuilder::new().description("Refused").content("application/problem+json", refusal),
+            ResponseBuilder::new()
+                .description("The request was rejected")
+                .content("application/problem+json", refusal),
         )
         .build()
 }

@@ -1,7 +1,7 @@
-//! Bounds the connections of HTTP and their requests, so that no client keeps the others out.
+//! Limits HTTP connections and concurrent requests, so that one client cannot lock out the others.
 //!
-//! Invariants: a connection that waits for its client gives way to a new one. The requests of one route never take all places.
-//! A request counts until its work is done, even if its sender has left.
+//! Invariants: an idle connection is evicted to make room for a new one. One route never uses all connections. A request
+//! counts toward the limit until its work is done, even if its sender has disconnected.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -72,7 +72,7 @@ impl Place {
             let (method, path) = route;
             Problem::new(
                 429,
-                format!("{most} requests {method} {path} are under way; wait until one has ended"),
+                format!("{most} {method} {path} requests are already in progress; wait for one to finish"),
             )
         })?;
         *self.idle_since.lock() = None;

@@ -68,8 +68,8 @@ fn a_failure_says_what_was_found() {
         &kafka,
         &[
             case(json!({"topic": "order", "records": 0}), 409, "nearest: orders"),
-            case(json!({"group": "billing", "lag": 0}), 409, "no group"),
-            case(json!({"topic": "orders"}), 400, "expects nothing"),
+            case(json!({"group": "billing", "lag": 0}), 409, "not a known group"),
+            case(json!({"topic": "orders"}), 400, "no expected value"),
             case(json!({"records": 0}), 400, "needs a subject"),
             case(json!({"topic": "orders", "lag": 0}), 400, "that[0].lag"),
             case(json!({"topic": "orders", "records": {}}), 400, "atLeast or atMost"),
@@ -122,20 +122,20 @@ fn requests_and_hits_are_counted_and_explain_a_failure() {
             case(
                 json!({"requests": {"api": "Fetch", "group": "billing"}, "count": 0}),
                 400,
-                "names no group",
+                "contain no group",
             ),
             case(
                 json!({"requests": {"api": "EndTxn", "topic": "orders"}, "count": 0}),
                 400,
-                "names no topic",
+                "contain no topic",
             ),
-            case(json!({"requests": {"rule": "r9"}, "count": 0}), 404, "no rule r9"),
+            case(json!({"requests": {"rule": "r9"}, "count": 0}), 404, "r9 has never existed"),
             case(
                 json!({"requests": {"topic": "orders", "partition": 5}, "count": 0}),
                 409,
                 "has 1 partitions",
             ),
-            case(json!({"rule": "r1", "hits": {"atLeast": 3, "atMost": 1}}), 400, "above atMost"),
+            case(json!({"rule": "r1", "hits": {"atLeast": 3, "atMost": 1}}), 400, "exceed atMost"),
             case(json!({"requests": {"topic": "order"}, "count": 0}), 409, "nearest: orders"),
         ],
     );
@@ -173,7 +173,7 @@ fn a_count_has_no_upper_bound_if_the_journal_lacks_requests() {
     let none = |filter: Value| json!({"that": [{"requests": filter, "count": 0}]});
     assert_refused(
         &kafka,
-        &[("POST", "expect", none(json!({"topic": "orders"})), 409, "than the journal keeps")],
+        &[("POST", "expect", none(json!({"topic": "orders"})), 409, "than the request log keeps")],
     );
     kafka.post("expect", none(json!({"api": "Produce", "topic": "orders"})));
     for _ in 0..100 {
@@ -181,7 +181,7 @@ fn a_count_has_no_upper_bound_if_the_journal_lacks_requests() {
             wire.receive::<ApiVersionsRequest>(0, id).unwrap();
         }
     }
-    assert_refused(&kafka, &[("POST", "expect", none(json!({"api": "Metadata"})), 409, "give since")]);
+    assert_refused(&kafka, &[("POST", "expect", none(json!({"api": "Metadata"})), 409, "filter by since")]);
     kafka.post("expect", none(json!({"api": "Metadata", "since": 1_000})));
     kafka.post("expect", json!({"that": [{"requests": {}, "count": {"atLeast": 10_000}}]}));
 }

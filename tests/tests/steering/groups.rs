@@ -75,7 +75,7 @@ fn a_member_that_is_expired_joins_again(mode: &[&str]) {
         assert_ne!(after["members"][0]["member"], group["members"][0]["member"]);
         assert_eq!(after["lag"], 0);
         kafka.put(&format!("nodes/{}", after["coordinator"]), json!({"state": "frozen"}));
-        assert_refused(&kafka, &[("GET", "groups/billing", Value::Null, 409, "does not run")]);
+        assert_refused(&kafka, &[("GET", "groups/billing", Value::Null, 409, "is not running")]);
     });
 }
 
@@ -83,7 +83,7 @@ fn a_fenced_producer_cannot_commit(mode: &[&str]) {
     let kafka = Steered::three(mode);
     kafka.put("topics/orders", json!({"partitions": 1, "replicas": 3}));
     let fence = json!({"transactionalId": "tx-1"});
-    assert_refused(&kafka, &[("POST", "producers/fence", fence.clone(), 404, "no transactional id")]);
+    assert_refused(&kafka, &[("POST", "producers/fence", fence.clone(), 404, "not a transactional id")]);
     Runtime::new().unwrap().block_on(async {
         let producer = transaction(&kafka, "tx-1", &["7"]).await;
         kafka.post("expect", json!({"that": [{"transaction": "tx-1", "state": "Ongoing"}]}));

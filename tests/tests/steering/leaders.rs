@@ -99,7 +99,7 @@ fn a_replica_that_is_kept_out_gets_no_records(mode: &[&str]) {
     kafka.put(ORDERS, json!({"isr": [1, 2]}));
     assert_eq!(produce(&mut first), (ErrorCode::NONE, 1));
     kafka.put("nodes/3", json!({"state": "killed"}));
-    assert_refused(&kafka, ORDERS, json!({"leader": 3}), 409, "Run it first");
+    assert_refused(&kafka, ORDERS, json!({"leader": 3}), 409, "Start it first");
     kafka.put("nodes/3", json!({"state": "running"}));
     (2..20).for_each(|offset| assert_eq!(produce(&mut first), (ErrorCode::NONE, offset)));
     assert_isr(&kafka, &[1, 2]);
@@ -154,7 +154,7 @@ fn what_cannot_be_had_is_explained() {
         (ORDERS, json!({"isr": [1, 7]}), 404, "no node 7"),
         (ORDERS, json!({"isr": []}), 400, "at least one"),
         (ORDERS, json!({"isr": [1, 1]}), 400, "twice"),
-        (ORDERS, json!({"isr": [1], "leader": 2}), 400, "one of isr"),
+        (ORDERS, json!({"isr": [1], "leader": 2}), 400, "listed in isr"),
         ("groups/g", json!({"coordinator": 7}), 404, "no node 7"),
         ("groups/g", json!({}), 400, "coordinator"),
     ] {
@@ -162,5 +162,5 @@ fn what_cannot_be_had_is_explained() {
     }
     assert_isr(&kafka, &[1, 2, 3]);
     kafka.put("nodes/1", json!({"state": "killed"}));
-    assert_refused(&kafka, ORDERS, json!({"leader": 2}), 409, "only a controller");
+    assert_refused(&kafka, ORDERS, json!({"leader": 2}), 409, "needs an active controller");
 }

@@ -103,9 +103,9 @@ fn what_is_wrong_is_named() {
     let kafka = Steered::start(&[]);
     for (method, path, body, status, detail) in [
         ("PUT", "nodes/1", json!({"state": "frozn"}), 400, "nearest: frozen"),
-        ("PUT", "nodes/1", json!({"state": "starting"}), 400, "can be set to"),
+        ("PUT", "nodes/1", json!({"state": "starting"}), 400, "state must be"),
         ("PUT", "nodes/7", json!({"state": "killed"}), 404, "the nodes are [1]"),
-        ("GET", "nodes/1?x=1", Value::Null, 400, "x is no field"),
+        ("GET", "nodes/1?x=1", Value::Null, 400, "x is not a valid field"),
         ("GET", "clustr", Value::Null, 404, "nearest: /v1/cluster"),
         ("DELETE", "cluster", Value::Null, 405, "GET"),
     ] {

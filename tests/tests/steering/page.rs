@@ -101,7 +101,7 @@ fn a_visitor_gives_nodes_faults_and_sees_leaders_move() {
     press("Reconnect node 3");
 
     press("Kill node 2");
-    browser.wait_for("This page came from the port of node 2, which is down.");
+    browser.wait_for("This dashboard was loaded from node 2, which is down.");
     browser.click("#notices a");
     browser
         .wait_until(&format!("location.host.endsWith(':{}')", kafka.address(1).rsplit(':').next().unwrap()));
@@ -120,7 +120,7 @@ fn a_visitor_who_may_not_look_sees_what_a_client_sees() {
     ]);
     transact(&kafka, &["the <i>first</i>", "the second"]);
     let browser = open(&kafka, 1, "");
-    for text in ["Allow it with --steer loopback", "the <i>first</i>", "orders\n2 records"] {
+    for text in ["Enable it with --steer loopback", "the <i>first</i>", "orders\n2 records"] {
         browser.wait_for(text);
     }
     assert!(!browser.text().contains("Kill"));

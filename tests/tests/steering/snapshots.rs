@@ -291,9 +291,9 @@ fn a_cluster_starts_from_an_archive(mode: &[&str]) {
     copy.post("reset", json!({}));
     assert_eq!(end(&mut self::wire(&copy, 1), 0), 2);
 
-    assert!(refusal(&["--from", file, "--brokers", "3"]).contains("it has the nodes [1]"));
+    assert!(refusal(&["--from", file, "--brokers", "3"]).contains("the snapshot has nodes [1]"));
     assert!(refusal(&["--from", file, "--data", data]).contains("--data"));
-    assert!(refusal(&["--from", &format!("{data}/1/meta.properties")]).contains("no snapshot of minikafka"));
+    assert!(refusal(&["--from", &format!("{data}/1/meta.properties")]).contains("not a minikafka snapshot"));
 
     let mut damaged = std::fs::read(file).unwrap();
     let name = b"orders-0/00000000000000000000.log";
@@ -329,7 +329,7 @@ fn names_are_text_and_have_limits() {
     assert_eq!(kafka.delete("snapshots/warm7")["topics"], 0);
     assert_eq!(kafka.call("GET", "snapshots/warm7.tar", &Value::Null).0, 404);
     let (status, problem) = kafka.call("POST", "reset", &json!({"to": "wram8"}));
-    assert_eq!((status, &problem["detail"]), (404, &json!("wram8 is no snapshot; nearest: warm8")));
+    assert_eq!((status, &problem["detail"]), (404, &json!("wram8 is not a known snapshot; nearest: warm8")));
     assert_eq!(kafka.delete("snapshots")["snapshots"].as_array().unwrap().len(), 63);
     assert_eq!(kafka.get("snapshots"), json!({"snapshots": []}));
 }

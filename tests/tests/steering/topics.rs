@@ -107,7 +107,7 @@ fn a_topic_is_created_changed_and_deleted(mode: &[&str]) {
     assert_refused(
         &kafka,
         &[
-            ("PUT", "topics/orders", json!({"partitions": 1}), 409, "cannot lose"),
+            ("PUT", "topics/orders", json!({"partitions": 1}), 409, "cannot be reduced"),
             ("PUT", "topics/orders", json!({"replicas": 3}), 409, "has 2 replicas"),
             (
                 "PUT",
@@ -118,7 +118,7 @@ fn a_topic_is_created_changed_and_deleted(mode: &[&str]) {
             ),
             ("PUT", "topics/orders", json!({"configs": {"retention.ms": "x"}}), 400, "INVALID_CONFIG"),
             ("PUT", "topics/other", json!({"replicas": 4}), 409, "INVALID_REPLICATION_FACTOR"),
-            ("PUT", "topics/other", json!({"partitions": 0}), 400, "1 to 1000"),
+            ("PUT", "topics/other", json!({"partitions": 0}), 400, "between 1 and 1000"),
             ("PUT", "topics/a%20b", json!({}), 400, "INVALID_TOPIC"),
             ("PUT", "topics/__consumer_offsets", json!({}), 400, "internal topic"),
             ("GET", "topics/order", Value::Null, 404, "nearest: orders"),
@@ -163,11 +163,11 @@ fn a_client_reads_what_is_seeded(mode: &[&str]) {
         &[
             ("POST", path, json!([{}, {"partition": 12}]), 404, "[1].partition"),
             ("POST", path, json!([{"valueBase64": "!"}]), 400, "[0].valueBase64"),
-            ("POST", path, json!([{"key": "a", "keyBase64": "YQ=="}]), 400, "not as both"),
+            ("POST", path, json!([{"key": "a", "keyBase64": "YQ=="}]), 400, "not both"),
             ("POST", path, json!(vec![json!({}); 100_001]), 400, "at most 100000"),
-            ("GET", "topics/orders/records?before=x", Value::Null, 400, "no cursor"),
+            ("GET", "topics/orders/records?before=x", Value::Null, 400, "invalid cursor"),
             ("GET", "topics/orders/records?offset=1&time=1", Value::Null, 400, "only one"),
-            ("GET", "topics/orders/records?limit=0", Value::Null, 400, "1 to 1000"),
+            ("GET", "topics/orders/records?limit=0", Value::Null, 400, "between 1 and 1000"),
         ],
     );
     assert_eq!(values(&kafka, "").len(), 2, "a refused request writes nothing");

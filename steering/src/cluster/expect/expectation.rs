@@ -16,18 +16,22 @@ const GROUP_STATES: &[&str] =
 const TRANSACTION_STATES: &[&str] =
     &["Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort"];
 
-/// A number, or its bounds.
+/// An exact number or an inclusive range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(untagged, deny_unknown_fields, expecting = "a number from 0 on, or an object with atLeast or atMost")]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = "expected an integer >= 0, or an object with atLeast or atMost"
+)]
 pub enum Amount {
-    /// This number.
+    /// Exactly this number.
     Exactly(u64),
     /// Any number within these bounds.
     Between {
-        /// The lowest.
+        /// The inclusive lower bound.
         #[serde(rename = "atLeast", skip_serializing_if = "Option::is_none")]
         at_least: Option<u64>,
-        /// The highest.
+        /// The inclusive upper bound.
         #[serde(rename = "atMost", skip_serializing_if = "Option::is_none")]
         at_most: Option<u64>,
     },
@@ -49,45 +53,47 @@ impl Amount {
     }
 }
 
-/// One subject, and at least one field that says how it should be.
+/// A condition: one subject and at least one expected value.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expectation {
-    /// The subject for `records`, `start`, `end`, `leader` and `isr`. Beside `group`, it narrows `lag` and `committed`.
+    /// The topic whose `records`, `start`, `end`, `leader` or `isr` to check. With `group`, it restricts `lag` and
+    /// `committed` to this topic.
     pub topic: Option<String>,
-    /// Only this partition of `topic`. Without it, numbers are sums, and `leader` and `isr` must hold in every partition.
+    /// Restricts the condition to one partition of `topic`. If omitted, numbers are summed over all partitions, and
+    /// `leader` and `isr` must match in each.
     pub partition: Option<i32>,
-    /// The number of records, without markers and without those of aborted and open transactions.
+    /// The number of records, excluding transaction markers and aborted or open transactions.
     pub records: Option<Amount>,
     /// The log start offset.
     pub start: Option<Amount>,
     /// The high watermark.
     pub end: Option<Amount>,
-    /// The leader. -1 is none.
+    /// The leader's node id, or -1 for no leader.
     pub leader: Option<i32>,
     /// The in-sync replicas, in any order.
     pub isr: Option<BTreeSet<i32>>,
-    /// The subject for `state`, `members`, `lag` and `committed`.
+    /// The group whose `state`, `members`, `lag` or `committed` to check.
     pub group: Option<String>,
     /// The number of members.
     pub members: Option<Amount>,
-    /// The lag. A partition without a committed offset counts from its start.
+    /// The consumer lag. For a partition without a committed offset, it is measured from the log start offset.
     pub lag: Option<Amount>,
     /// The committed offset. A partition without one counts as 0.
     pub committed: Option<Amount>,
-    /// A subject for `state`.
+    /// The node whose `state` to check.
     pub node: Option<i32>,
-    /// A transactional id, as a subject for `state`.
+    /// The transactional id whose `state` to check.
     pub transaction: Option<String>,
     /// The state of the group, node or transaction, such as `Stable`, `killed` or `CompleteAbort`.
     pub state: Option<String>,
-    /// The subject for `count`: the requests in the journal that match.
+    /// Selects the request log entries whose `count` to check.
     pub requests: Option<RequestFilter>,
-    /// Their number.
+    /// The number of matching requests.
     pub count: Option<Amount>,
-    /// The id of a rule, as the subject for `hits`.
+    /// The id of the rule whose `hits` to check.
     pub rule: Option<String>,
-    /// How often it has fired.
+    /// The number of times the rule has fired.
     pub hits: Option<Amount>,
 }
 
@@ -159,7 +165,7 @@ impl Expectation {
             _ => {
                 return Err(Problem::new(
                     400,
-                    "it needs a subject: topic, group, node, transaction, requests or rule",
+                    "a condition needs a subject: topic, group, node, transaction, requests or rule",
                 ));
             }
         };
@@ -167,30 +173,30 @@ impl Expectation {
         let given = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         let given: Vec<&str> =
             given.map(|(name, _)| name.as_str()).filter(|name| !naming.contains(name)).collect();
-        let takes = format!("{} takes {}", naming[0], checks.join(", "));
+        let takes = format!("a {} condition supports {}", naming[0], checks.join(", "));
         if let Some(stray) = given.iter().find(|name| !checks.contains(name)) {
             return Err(Problem::invalid(stray, takes));
         }
         if given.is_empty() {
-            return Err(Problem::new(400, format!("it expects nothing; {takes}")));
+            return Err(Problem::new(400, format!("no expected value was given; {takes}")));
         }
         if let Some(vague) = given.iter().find(|name| fields[name] == json!({})) {
-            return Err(Problem::invalid(vague, "it needs atLeast or atMost"));
+            return Err(Problem::invalid(vague, "a range needs atLeast or atMost"));
         }
         let is_empty = |bounds: &Value| {
             bounds["atMost"].as_u64().is_some_and(|most| Some(most) < bounds["atLeast"].as_u64())
         };
         if let Some(empty) = given.iter().find(|name| is_empty(&fields[name])) {
-            return Err(Problem::invalid(empty, "atLeast is above atMost"));
+            return Err(Problem::invalid(empty, "atLeast must not exceed atMost"));
         }
         if self.partition.is_some() && self.topic.is_none() {
-            return Err(Problem::invalid("partition", "it needs a topic"));
+            return Err(Problem::invalid("partition", "partition requires topic"));
         }
         if self.group.is_some() && self.topic.is_some() && self.lag.or(self.committed).is_none() {
-            return Err(Problem::invalid("topic", "beside a group, it is for lag and committed"));
+            return Err(Problem::invalid("topic", "with group, topic applies only to lag and committed"));
         }
         match self.state.as_deref().filter(|state| !states.contains(state)) {
-            Some(state) => Err(Problem::invalid("state", unknown(state, "no such state", states))),
+            Some(state) => Err(Problem::invalid("state", unknown(state, "not a valid state", states))),
             None => Ok(subject),
         }
     }

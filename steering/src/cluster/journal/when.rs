@@ -1,4 +1,4 @@
-//! The conditions on a request, which rules and questions to the journal share.
+//! The request conditions shared by rules and request log queries.
 
 use broker::refusals::{self, SubjectKinds};
 use broker::selector::{NamePattern, Selector};
@@ -11,27 +11,27 @@ use crate::problem::{Problem, unknown};
 /// The most bytes of a name. The journal keeps no longer ones.
 const NAME_BYTES: usize = 255;
 
-/// Conditions on a request. All must hold. A name that ends with `*` stands for all that begin so.
+/// Selects requests. Every field that is set must match, and a trailing `*` matches a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct When {
-    /// Kafka's name of its API, such as `Produce`.
+    /// Matches requests of this Kafka API, such as `Produce`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub api: Option<String>,
-    /// One of its topics. A fetch also has the topics of its session.
+    /// Matches requests that include this topic. A Fetch also matches the topics in its fetch session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
-    /// One of its partitions.
+    /// Matches requests that include this partition.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 0)]
     pub partition: Option<i32>,
-    /// One of its groups.
+    /// Matches requests that include this group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
-    /// Its `client.id`.
+    /// Matches requests with this `client.id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
-    /// The node that receives it.
+    /// Matches requests sent to this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<i32>,
 }
@@ -40,14 +40,14 @@ impl When {
     /// A problem names its field without a path.
     pub(in crate::cluster) fn selector(&self) -> Result<Selector, Problem> {
         if self.partition.is_some_and(|partition| partition < 0) {
-            return Err(Problem::invalid("partition", "a partition is not negative"));
+            return Err(Problem::invalid("partition", "a partition number must not be negative"));
         }
         let pattern = |field, name: &Option<String>| match name {
             Some(name) if name.len() > NAME_BYTES => {
-                Err(Problem::invalid(field, format!("a name has at most {NAME_BYTES} bytes")))
+                Err(Problem::invalid(field, format!("a name must not exceed {NAME_BYTES} bytes")))
             }
             Some(name) if name.strip_suffix('*').unwrap_or(name).contains('*') => {
-                Err(Problem::invalid(field, "* stands only at the end of a name, for all that begin so"))
+                Err(Problem::invalid(field, "the * wildcard is allowed only at the end of a name"))
             }
             _ => Ok(name.clone().map(NamePattern)),
         };
@@ -82,7 +82,7 @@ fn check_subjects(selector: &Selector) -> Result<(), Problem> {
     } else {
         return Ok(());
     };
-    Err(Problem::invalid(field, format!("a request of this API names no {field}; select its client")))
+    Err(Problem::invalid(field, format!("requests of this API contain no {field}; match on client instead")))
 }
 
 /// The keys of the APIs that a name stands for.
@@ -91,7 +91,7 @@ pub(super) fn api_keys(name: &str) -> Result<Vec<i16>, String> {
     let keys: Vec<i16> =
         refusals::apis().filter(|(_, api)| pattern.matches(api)).map(|(key, _)| key).collect();
     if keys.is_empty() {
-        return Err(unknown(name, "no API of a broker", refusals::apis().map(|(_, api)| api)));
+        return Err(unknown(name, "not a broker API", refusals::apis().map(|(_, api)| api)));
     }
     Ok(keys)
 }
@@ -99,7 +99,7 @@ pub(super) fn api_keys(name: &str) -> Result<Vec<i16>, String> {
 /// The error with this name.
 pub(in crate::cluster) fn error_code(name: &str) -> Result<ErrorCode, String> {
     let names = refusals::errors().map(ErrorCode::name);
-    refusals::error_code(name).ok_or_else(|| unknown(name, "no error of Kafka", names))
+    refusals::error_code(name).ok_or_else(|| unknown(name, "not a Kafka error", names))
 }
 
 #[cfg(test)]

@@ -28,45 +28,45 @@ const WORK_BYTES: usize = 64 * 1024 * 1024;
 /// What one step in a partition should read. A step back is given up at eight times as much.
 const STEP_BYTES: usize = 256 * 1024;
 
-/// Which records to show. Without `before`, `after`, `offset` and `time`, the newest. At most one of these four is given.
+/// Selects records. Use at most one of `before`, `after`, `offset` and `time`; the default is the newest records.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RecordQuery {
     /// The name of the topic.
     pub topic: String,
-    /// Only this partition.
+    /// Reads only this partition.
     pub partition: Option<i32>,
-    /// The most records: 1 to 1,000, and 100 if it is left out.
+    /// The maximum number of records, from 1 to 1,000. Defaults to 100.
     pub limit: Option<usize>,
-    /// The newest records before this cursor, which is `older` of an answer.
+    /// Reads the page before this cursor, taken from `older` in a previous response.
     pub before: Option<String>,
-    /// The oldest records after this cursor, which is `newer` of an answer.
+    /// Reads the page after this cursor, taken from `newer` in a previous response.
     pub after: Option<String>,
-    /// The oldest records from this offset on, in each partition.
+    /// Reads each partition starting at this offset.
     pub offset: Option<i64>,
-    /// The oldest records from this time on, in milliseconds since 1970.
+    /// Reads starting at this timestamp, in milliseconds since the Unix epoch.
     pub time: Option<i64>,
-    /// Only records with this text in their key, value or headers. Case matters.
+    /// Returns only records whose key, value or headers contain this text (case-sensitive).
     pub search: Option<String>,
-    /// Keys, values and headers are cut after so many bytes: at most 1,048,576, and 16,384 if it is left out.
+    /// Truncates keys, values and headers to this many bytes, up to 1,048,576. Defaults to 16,384.
     pub max_bytes: Option<usize>,
 }
 
-/// The answer of `GET /v1/topics/{topic}/records`.
+/// The response to `GET /v1/topics/{topic}/records`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordPage {
-    /// Oldest first: each partition by offset, and the partitions merged by timestamp.
+    /// The records, oldest first. Each partition is in offset order, and partitions are merged by timestamp.
     pub records: Vec<RecordView>,
-    /// The cursor for `before`. Null if nothing is older.
+    /// Pass this cursor as `before` to get the previous page. Null if there are no older records.
     pub older: Option<String>,
-    /// The cursor for `after`. It also serves to ask later for what has come since.
+    /// Pass this cursor as `after` to get the next page or to poll for new records.
     pub newer: String,
-    /// Whether the log goes on after `newer`.
+    /// Whether the log continues after `newer`.
     pub has_newer: bool,
-    /// Whether a limit of work or size ended the page before it had `limit` records. The cursor goes on from there.
+    /// Whether a scan or size limit ended the page before it had `limit` records. Use the cursor to continue.
     pub stopped_early: bool,
-    /// The partitions that are missing here, because their leader does not run or their log cannot be read.
+    /// The partitions that were skipped because their leader is not running or their log is unreadable.
     pub unavailable: Vec<i32>,
 }
 
@@ -249,11 +249,11 @@ impl RecordQuery {
             return Err(Problem::new(400, "only one of before, after, offset and time can be given"));
         }
         if self.search.as_ref().is_some_and(|text| text.len() > SEARCH_BYTES) {
-            return Err(Problem::invalid("search", format!("it has at most {SEARCH_BYTES} bytes")));
+            return Err(Problem::invalid("search", format!("search must not exceed {SEARCH_BYTES} bytes")));
         }
         let bounded = |field, given: Option<usize>, [usual, most]: [usize; 2]| match given.unwrap_or(usual) {
             value if (1..=most).contains(&value) => Ok(value),
-            _ => Err(Problem::invalid(field, format!("it is 1 to {most}"))),
+            _ => Err(Problem::invalid(field, format!("{field} must be between 1 and {most}"))),
         };
         Ok(Search {
             is_forward: places > 0,
@@ -271,9 +271,9 @@ impl RecordQuery {
             _ => return Ok(Vec::new()),
         };
         let offsets = text.split('.').map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
-        offsets
-            .collect::<Result<_, _>>()
-            .map_err(|_| Problem::invalid(field, "this is no cursor of an answer"))
+        offsets.collect::<Result<_, _>>().map_err(|_| {
+            Problem::invalid(field, "invalid cursor; use older or newer from a previous response")
+        })
     }
 
     /// `logs` and `cursor` have an entry for each partition.

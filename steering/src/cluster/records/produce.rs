@@ -25,7 +25,7 @@ const RECORDS_MAX: usize = 100_000;
 /// How long a batch waits for the in-sync replicas.
 const TIMEOUT_MS: i32 = 5_000;
 
-/// A record to write. A key or value that is left out is null. Each is given as text or as base64, not as both.
+/// A record to produce. Pass the key and the value either as text or as base64. An omitted key or value is null.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct NewRecord {
@@ -37,9 +37,10 @@ pub struct NewRecord {
     pub value: Option<String>,
     /// The value, as base64.
     pub value_base64: Option<String>,
-    /// Without it, the key decides as in Java's producer. The records of a request that have no key go to the partitions in turn.
+    /// The partition. By default, keys are partitioned as in the Java producer, and a request's keyless records are
+    /// distributed round-robin.
     pub partition: Option<i32>,
-    /// Milliseconds since 1970. Without it, now.
+    /// The timestamp in milliseconds since the Unix epoch. Defaults to the current time.
     pub timestamp: Option<i64>,
     /// The headers, in order.
     #[serde(default)]
@@ -56,19 +57,19 @@ impl<'de> Deserialize<'de> for NewRecords {
     }
 }
 
-/// The answer of `POST /v1/topics/{topic}/records`.
+/// The response to `POST /v1/topics/{topic}/records`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Produced {
-    /// Where each record is, in the order of the request.
+    /// The partition and offset of each record, in request order.
     pub records: Vec<RecordPlace>,
 }
 
-/// Where a record is.
+/// The partition and offset of a record.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
 pub struct RecordPlace {
-    /// Its partition.
+    /// The partition number.
     pub partition: i32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
 }
 
@@ -83,10 +84,10 @@ fn bytes<'a>(
     let refuse = |why: String| Problem::invalid(&format!("{field}Base64"), why);
     match (text, base64) {
         (text, None) => Ok(text.map(|text| text.as_bytes().into())),
-        (None, Some(base64)) => {
-            Ok(Some(STANDARD.decode(base64).map_err(|error| refuse(format!("no base64: {error}")))?.into()))
-        }
-        (Some(_), Some(_)) => Err(refuse("bytes are given as text or as base64, not as both".to_owned())),
+        (None, Some(base64)) => Ok(Some(
+            STANDARD.decode(base64).map_err(|error| refuse(format!("invalid base64: {error}")))?.into(),
+        )),
+        (Some(_), Some(_)) => Err(refuse("pass either text or base64, not both".to_owned())),
     }
 }
 
@@ -145,7 +146,7 @@ impl Cluster {
         let configs = self.newest_broker()?.topic_configs(topic);
         let topic = topic_in(&*self.newest_metadata()?, topic)?;
         if broker::reads::is_internal(&topic.name) {
-            return Err(Problem::invalid("topic", "only coordinators write to an internal topic"));
+            return Err(Problem::invalid("topic", "cannot produce to an internal topic"));
         }
         let limits =
             configs.iter().filter(|config| matches!(&*config.name, "max.message.bytes" | "segment.bytes"));
@@ -211,7 +212,7 @@ impl Cluster {
         batch: BatchBuilder,
     ) -> Result<i64, Problem> {
         let leader = topic.partition(partition).and_then(metadata::PartitionRegistration::leader);
-        let leader = leader.ok_or_else(|| Problem::conflict("it has no leader; run a node of its ISR"))?;
+        let leader = leader.ok_or_else(|| Problem::conflict("no leader; start a node that is in the ISR"))?;
         let data =
             PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().freeze()));
         let data = TopicProduceData::default()
@@ -223,7 +224,7 @@ impl Cluster {
             self.ask_node(leader, ORDER_TIMEOUT, |broker| async move { broker.request(9, request).await });
         let response = asked.await?.map_err(Problem::conflict)?;
         let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
-        let result = result.ok_or_else(|| Problem::conflict("the response lacks it"))?;
+        let result = result.ok_or_else(|| Problem::conflict("missing from the Produce response"))?;
         let of_record =
             result.record_errors.first().and_then(|error| error.batch_index_error_message.as_ref());
         check_code(result.error_code, of_record.or(result.error_message.as_ref()))

@@ -15,42 +15,43 @@ const HEADERS_MAX: usize = 100;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RecordHeader {
-    /// Its name.
+    /// The header key.
     pub key: String,
-    /// Its value, if that is text.
+    /// The value, if it is valid UTF-8.
     pub value: Option<String>,
-    /// Its value, if that is no text.
+    /// The value as base64, if it is not valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
 }
 
-/// A record. Bytes that are UTF-8 come as text, and others as base64. If both fields are null or missing, it is Kafka's null.
+/// A record. Keys and values are returned as text if they are valid UTF-8, and as base64 otherwise. If neither field has a
+/// value, the key or value is null.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RecordView {
-    /// Its partition.
+    /// The partition number.
     pub partition: i32,
-    /// Its offset.
+    /// The record's offset.
     pub offset: i64,
-    /// Milliseconds since 1970, or -1.
+    /// The timestamp in milliseconds since the Unix epoch, or -1 if there is none.
     pub timestamp: i64,
-    /// The key, if it is text.
+    /// The key, if it is valid UTF-8.
     pub key: Option<String>,
-    /// The key, if it is no text.
+    /// The key as base64, if it is not valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key_base64: Option<String>,
-    /// The value, if it is text.
+    /// The value, if it is valid UTF-8.
     pub value: Option<String>,
-    /// The value, if it is no text.
+    /// The value as base64, if it is not valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value_base64: Option<String>,
-    /// The size of the whole value.
+    /// The size of the value in bytes, before truncation.
     pub value_bytes: usize,
-    /// Its headers.
+    /// The record's headers, in order.
     pub headers: Vec<RecordHeader>,
-    /// Whether a part of its key, value or headers is left out.
+    /// Whether the key, value or headers were truncated.
     pub cut: bool,
-    /// What has become of its transaction. Missing if it has none.
+    /// The state of the record's transaction. Omitted for non-transactional records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<RecordFate>,
 }

@@ -13,15 +13,15 @@ use utoipa::ToSchema;
 /// The first read of a walk is small, because most walks end soon. Each further one is twice as large.
 const PIECE_BYTES: Range<usize> = 8 * 1024..1024 * 1024;
 
-/// What has become of the transaction of a record.
+/// The state of a record's transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RecordFate {
-    /// It is committed.
+    /// The transaction was committed.
     Committed,
-    /// It is aborted.
+    /// The transaction was aborted.
     Aborted,
-    /// It has not ended.
+    /// The transaction is still open.
     Open,
 }
 

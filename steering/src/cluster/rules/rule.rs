@@ -13,86 +13,87 @@ use crate::cluster::journal::{When, error_code, rule_id};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// A fault for the requests that match.
+/// A rule that injects a fault into matching requests.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Rule {
-    /// Without it, every request matches.
+    /// The requests to match. By default, every request matches.
     #[serde(default)]
     pub when: When,
-    /// The fault.
+    /// The fault to inject.
     pub then: Then,
-    /// The moment of the fault.
+    /// When to inject the fault. Defaults to `arrival`.
     #[serde(default)]
     pub at: At,
-    /// This many requests that match pass first.
+    /// The number of matching requests to let through before the rule starts firing.
     #[serde(default)]
     pub after: u64,
-    /// The rule fires at most this often.
+    /// The maximum number of times the rule fires. Unlimited by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1)]
     pub times: Option<u64>,
-    /// The rule is for requests of other brokers, in place of those of clients.
+    /// Matches inter-broker requests instead of client requests.
     #[serde(default)]
     pub between: bool,
-    /// With `delay` or `hold` at `arrival`: the request is served even if its client has left, as after a slow network.
+    /// Processes the request even if its client has disconnected, as on a slow network. Requires `delay` or `hold` at
+    /// `arrival`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub serve_abandoned: bool,
 }
 
-/// A fault. It has exactly one field.
+/// The fault to inject. Set exactly one field.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Then {
-    /// The response has this error, such as `NOT_ENOUGH_REPLICAS`.
+    /// Responds with a Kafka error, such as `NOT_ENOUGH_REPLICAS`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// The request, and those behind it on its connection, wait this long.
+    /// Delays the request by this duration. Later requests on the same connection wait too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub delay: Option<Span>,
-    /// The connection is closed.
+    /// Closes the connection.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub close: bool,
-    /// The request, and those behind it on its connection, wait until the rule is deleted.
+    /// Blocks the request, and later requests on the same connection, until the rule is deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hold: bool,
-    /// As with a quota: the response has this throttle time, and the connection is not served for so long.
+    /// Simulates a quota violation: the response carries this throttle time, and the connection is muted for that long.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throttle: Option<Span>,
 }
 
-/// The moment of a fault.
+/// When to inject a fault: before the request is processed (`arrival`), or just before the response (`answer`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum At {
-    /// Nothing was done for the request.
+    /// Before the request is processed.
     #[default]
     Arrival,
-    /// All was done, and the client has not heard of it.
+    /// After the request is processed and replicated, but before the response is sent.
     Answer,
 }
 
-/// A rule of the cluster.
+/// A rule with its id and hit count.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RuleView {
-    /// Such as `r1`.
+    /// The rule id, such as `r1`.
     pub id: String,
-    /// As it was added.
+    /// The requests to match. By default, every request matches.
     pub when: When,
-    /// As it was added.
+    /// The fault to inject.
     pub then: Then,
-    /// As it was added.
+    /// When to inject the fault. Defaults to `arrival`.
     pub at: At,
-    /// As it was added.
+    /// The number of matching requests to let through before the rule starts firing.
     pub after: u64,
-    /// As it was added.
+    /// The maximum number of times the rule fires. Unlimited by default.
     pub times: Option<u64>,
-    /// As it was added.
+    /// Matches inter-broker requests instead of client requests.
     pub between: bool,
-    /// As it was added.
+    /// Processes a delayed or held request even if its client has disconnected.
     pub serve_abandoned: bool,
-    /// How often it has fired. With `"at":"answer"`, a request counts when its work is done.
+    /// The number of times the rule has fired. With `"at":"answer"`, a request is counted once it has been processed.
     pub hits: u64,
 }
 
@@ -110,16 +111,16 @@ impl Rule {
     pub(super) fn effect(&self) -> Result<Effect, Problem> {
         let Then { error, delay, close, hold, throttle } = &self.then;
         if self.times == Some(0) {
-            return Err(Problem::invalid(
-                "times",
-                "a rule fires at least once; without times, it has no limit",
-            ));
+            return Err(Problem::invalid("times", "times must be at least 1; omit it for no limit"));
         }
         if throttle.is_some_and(|time| i32::try_from(time.0.as_millis()).is_err()) {
-            return Err(Problem::invalid("then.throttle", "a throttle time is at most 24 days"));
+            return Err(Problem::invalid("then.throttle", "the throttle time must not exceed 24 days"));
         }
         if self.serve_abandoned && !(self.at == At::Arrival && (*hold || delay.is_some())) {
-            return Err(Problem::invalid("serveAbandoned", "it is for a delay or a hold at arrival"));
+            return Err(Problem::invalid(
+                "serveAbandoned",
+                "serveAbandoned requires delay or hold at arrival",
+            ));
         }
         let error = error.as_deref().map(error_code).transpose();
         let effects = [
@@ -133,7 +134,7 @@ impl Rule {
             [effect] => Ok(effect),
             _ => Err(Problem::invalid(
                 "then",
-                "a rule has exactly one of error, delay, close, hold and throttle",
+                "a rule must have exactly one of error, delay, close, hold and throttle",
             )),
         }
     }

@@ -93,7 +93,7 @@ impl Snapshot {
             files
                 .remove(path)
                 .map(|file| file.bytes)
-                .ok_or_else(|| format!("the archive lacks {path}. Is it cut?"))
+                .ok_or_else(|| format!("the archive lacks {path} and may be truncated"))
         };
         let manifest: Manifest =
             serde_json::from_slice(&take(MANIFEST)?).map_err(|e| format!("{MANIFEST}: {e}"))?;
@@ -112,7 +112,7 @@ impl Snapshot {
                 Some(PartitionDir::Current(partition)) if is_file_of_log(name) => {
                     logs.entry(partition).or_default().files.insert(name.to_owned(), file);
                 }
-                _ => return Err(format!("{path} is no file of a snapshot").into()),
+                _ => return Err(format!("{path} does not belong in a snapshot").into()),
             }
         }
         for checkpoint in checkpoints {
@@ -130,25 +130,27 @@ impl Snapshot {
 
 /// All files of an archive that begins as ours do, by their paths.
 fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, Refusal> {
-    let foreign = || format!("this is no snapshot of minikafka: it does not begin with {MANIFEST}");
+    let foreign = || format!("this is not a minikafka snapshot: it does not begin with {MANIFEST}");
     let (mut archive, mut files) = (Archive::new(archive.take(ARCHIVE_MAX)), BTreeMap::new());
     for entry in archive.entries()? {
         let mut entry = entry.map_err(|error| match files.is_empty() {
             true => foreign(),
-            false => format!("the archive is damaged, or has more than {} MiB: {error}", ARCHIVE_MAX >> 20),
+            false => format!("the archive is damaged or larger than {} MiB: {error}", ARCHIVE_MAX >> 20),
         })?;
         let path: String = String::from_utf8_lossy(&entry.path_bytes()).chars().take(1000).collect();
         if files.is_empty() && path != MANIFEST {
             return Err(foreign().into());
         }
         if !entry.header().entry_type().is_file() {
-            return Err(format!("{path} is no plain file").into());
+            return Err(format!("{path} is not a regular file").into());
         }
         let (modified, mut bytes) = (Duration::from_secs(entry.header().mtime()?), Vec::new());
         if entry.read_to_end(&mut bytes)? as u64 != entry.size() {
-            return Err(
-                format!("the archive ends in {path}, or has more than {} MiB", ARCHIVE_MAX >> 20).into()
-            );
+            return Err(format!(
+                "the archive is truncated at {path} or larger than {} MiB",
+                ARCHIVE_MAX >> 20
+            )
+            .into());
         }
         if files.is_empty() {
             check_version(&bytes)?;
@@ -167,7 +169,7 @@ fn check_version(manifest: &[u8]) -> Result<(), Refusal> {
     match serde_json::from_slice(manifest).map_err(|error| format!("{MANIFEST}: {error}"))? {
         Versioned { version: VERSION } => Ok(()),
         Versioned { version } => Err(format!(
-            "the archive has version {version}, and this release reads {VERSION}. Use a newer one"
+            "the archive has version {version}, but this release reads version {VERSION}. Upgrade minikafka"
         )
         .into()),
     }
@@ -180,7 +182,7 @@ fn check(
     logs: &BTreeMap<TopicPartition, SavedLog>,
 ) -> Result<(), Refusal> {
     if protocol::parse_base64_id(&manifest.cluster_id).is_none() {
-        return Err(format!("{MANIFEST} has no id of a cluster").into());
+        return Err(format!("{MANIFEST} has no valid cluster id").into());
     }
     image.topics.iter().try_for_each(|topic| validate_topic_name(&topic.name))?;
     let is_known = |name: &TopicPartition| {
@@ -206,7 +208,8 @@ fn check_records(log: &SavedLog) -> Result<(), Refusal> {
         let mut rest = &file.bytes[..];
         // A file that was allocated in advance ends with zeros.
         while rest.iter().any(|byte| *byte != 0) {
-            let whole = batches(rest).next().ok_or_else(|| format!("{name} ends in a batch"))?;
+            let whole =
+                batches(rest).next().ok_or_else(|| format!("{name} ends in the middle of a batch"))?;
             let header = whole.and_then(|batch| verify_crc(batch.bytes).and_then(|()| batch.header()));
             let header = header.map_err(|error| format!("{name}: {error}"))?;
             (end, rest) = (header.last_offset().saturating_add(1), &rest[header.size()..]);
@@ -295,12 +298,13 @@ mod tests {
         {
             assert_eq!(
                 refusal(&with_entry(path, EntryType::Regular, 0)),
-                format!("{path} is no file of a snapshot")
+                format!("{path} does not belong in a snapshot")
             );
         }
         for kind in [EntryType::Symlink, EntryType::Link, EntryType::Directory, EntryType::Fifo] {
             assert!(
-                refusal(&with_entry("orders-0/00000000000000000003.log", kind, 0)).contains("no plain file")
+                refusal(&with_entry("orders-0/00000000000000000003.log", kind, 0))
+                    .contains("not a regular file")
             );
         }
         let other = with_entry("other-0/00000000000000000000.log", EntryType::Regular, 0);
@@ -312,13 +316,13 @@ mod tests {
     fn a_foreign_or_cut_archive_is_refused() {
         let whole = archive_with("orders");
         for foreign in [&b""[..], &[7; 4096], &whole[1024..]] {
-            assert!(refusal(foreign).contains("no snapshot of minikafka"));
+            assert!(refusal(foreign).contains("not a minikafka snapshot"));
         }
         for cut in (256..whole.len() - 1536).step_by(256) {
             assert!(Snapshot::unpack(&whole[..cut]).is_err(), "{cut}");
         }
         let huge = with_entry("orders-0/00000000000000000003.log", EntryType::Regular, 1 << 50);
-        assert!(refusal(&huge).contains("more than 512 MiB"));
+        assert!(refusal(&huge).contains("larger than 512 MiB"));
         assert!(check_version(br#"{"version":2}"#).unwrap_err().to_string().contains("version 2"));
     }
 }

@@ -54,9 +54,9 @@ impl Cluster {
             let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
             let refused = match &snapshot.manifest.nodes {
                 _ if !self.setup.is_throw_away => Err(Problem::conflict(KEPT)),
-                own if *own != nodes => {
-                    Err(Problem::conflict(format!("it has the nodes {own:?}, not {nodes:?}")))
-                }
+                own if *own != nodes => Err(Problem::conflict(format!(
+                    "the snapshot has nodes {own:?}, but the cluster has {nodes:?}"
+                ))),
                 _ => self.restore(snapshot).await,
             };
             refused.map_err(|problem| format!("--from: {problem}"))?;
@@ -191,7 +191,7 @@ impl Cluster {
         if wait_for_roles(KNOWN_TIMEOUT, || self.do_all_serve()).await {
             return Ok(());
         }
-        Err(Problem::conflict("the brokers have not taken their roles. Reset again"))
+        Err(Problem::conflict("the brokers did not become ready in time. Reset again"))
     }
 
     fn do_all_serve(&self) -> bool {
@@ -227,8 +227,8 @@ impl Cluster {
     }
 }
 
-const KEPT: &str = "this cluster keeps its data, which would be destroyed. Start it without --data, log.dirs and a ZooKeeper \
-                    of your own; a snapshot and --from bring the data along";
+const KEPT: &str = "this would destroy the cluster's persistent data. Start it without --data, log.dirs or an external \
+                    ZooKeeper; to copy the data, take a snapshot and load it with --from";
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
     spawn_blocking(work).await?

@@ -81,8 +81,11 @@ impl Snapshot {
                 let leader = brokers.get(&partition.leader).filter(|_| !is_replaced);
                 let copied =
                     leader.and_then(|leader| leader.with_still_log((&topic.name, *index), copy).ok());
-                let no_leader =
-                    || format!("{name} has no leader that works. Run its nodes, and mend their disks");
+                let no_leader = || {
+                    format!(
+                        "{name} has no working leader. Start its replicas' nodes and clear any disk faults"
+                    )
+                };
                 if let Some(log) = copied.ok_or_else(|| Setback::Passing(no_leader()))?? {
                     room = room.saturating_sub(log.bytes());
                     logs.insert(name, log);
@@ -125,7 +128,7 @@ fn copy(
     }
     if log.size() > room {
         let most = BYTES_MAX >> 20;
-        let why = format!("the logs of all snapshots have at most {most} MiB. Delete snapshots, or topics");
+        let why = format!("snapshots are limited to {most} MiB of logs in total. Delete snapshots or topics");
         return Err(Setback::Lasting(why));
     }
     let mut copy = || {

@@ -44,7 +44,7 @@ impl Cluster {
             Some(((slot.state() == NodeState::Running, offset, controller == Some(slot.id())), broker))
         });
         let newest = known.max_by_key(|(rank, _)| *rank).map(|(_, broker)| broker);
-        newest.ok_or_else(|| Problem::conflict("all nodes are down; run one"))
+        newest.ok_or_else(|| Problem::conflict("all nodes are down; start one"))
     }
 
     /// Runs `work` on the runtime of a node.
@@ -58,7 +58,7 @@ impl Cluster {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        let gone = || Problem::conflict(format!("node {node} does not run"));
+        let gone = || Problem::conflict(format!("node {node} is not running"));
         let slot = self.slot(node).map_err(|_| gone())?;
         let mut task = slot.running().map(|node| node.runtime.spawn(work(node.broker))).ok_or_else(gone)?;
         let mut state = slot.state.subscribe();
@@ -67,7 +67,7 @@ impl Cluster {
             done = &mut task => done.map_err(|_| gone()),
             _ = state.wait_for(|state| *state != NodeState::Running) => Err(gone()),
             () = sleep(patience) => Err(Problem::conflict(format!(
-                "node {node} has not responded within {patience:?}; it may wait for a node that is frozen or cut off"
+                "node {node} has not responded within {patience:?}; it may be waiting for a frozen or disconnected node"
             ))),
         };
         task.abort();
@@ -100,7 +100,7 @@ impl Cluster {
 pub(in crate::cluster) fn topic_in(image: &MetadataImage, name: &str) -> Result<Arc<TopicImage>, Problem> {
     image.topics.by_name(name).cloned().ok_or_else(|| {
         let known = image.topics.iter().map(|topic| topic.name.as_str());
-        Problem::not_found("topic", unknown(name, "no topic", known))
+        Problem::not_found("topic", unknown(name, "not a known topic", known))
     })
 }
 

@@ -29,15 +29,15 @@ const VALUE_BYTES: usize = i16::MAX as usize;
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
 const TIMEOUT_MS: i32 = ORDER_TIMEOUT.as_millis() as i32;
 
-/// How a topic should be. What is left out stays as it is, and a new topic takes it from the brokers' defaults.
+/// Topic settings. Omitted settings use the broker defaults for a new topic, and are left unchanged for an existing one.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TopicWish {
     /// The number of partitions, at most 1,000. It can only grow.
     pub partitions: Option<i32>,
-    /// The replication factor. It cannot change.
+    /// The replication factor. It cannot be changed for an existing topic.
     pub replicas: Option<i16>,
-    /// All configurations of the topic: those that are not named go back to their defaults.
+    /// The complete set of configuration overrides. Properties that are not listed revert to their defaults.
     pub configs: Option<BTreeMap<String, String>>,
 }
 
@@ -46,19 +46,19 @@ impl TopicWish {
         if self.partitions.is_some_and(|count| !(1..=PARTITIONS_MAX).contains(&count)) {
             return Err(Problem::invalid(
                 "partitions",
-                format!("a topic gets 1 to {PARTITIONS_MAX} partitions"),
+                format!("partitions must be between 1 and {PARTITIONS_MAX}"),
             ));
         }
         if self.replicas.is_some_and(|count| count < 1) {
-            return Err(Problem::invalid("replicas", "a partition needs a replica"));
+            return Err(Problem::invalid("replicas", "replicas must be at least 1"));
         }
         for (key, value) in self.configs.iter().flatten() {
             if topic_key(key).is_none() {
                 let known = topic_keys().map(|key| key.name);
-                return Err(Problem::invalid("configs", unknown(key, "no configuration of a topic", known)));
+                return Err(Problem::invalid("configs", unknown(key, "not a topic property", known)));
             }
             if value.len() > VALUE_BYTES {
-                return Err(Problem::invalid("configs", format!("{key} has more than {VALUE_BYTES} bytes")));
+                return Err(Problem::invalid("configs", format!("{key} exceeds {VALUE_BYTES} bytes")));
             }
         }
         Ok(())
@@ -68,13 +68,13 @@ impl TopicWish {
         let partitions = topic.partitions.len();
         let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
         let (field, why) = if self.partitions.is_some_and(|wanted| (wanted as usize) < partitions) {
-            ("partitions", format!("the topic has {partitions} partitions, and cannot lose any"))
+            ("partitions", format!("the topic has {partitions} partitions, which cannot be reduced"))
         } else if self.replicas.is_some_and(|wanted| wanted as usize != replicas) {
-            ("replicas", format!("the topic has {replicas} replicas"))
+            ("replicas", format!("the topic has {replicas} replicas, which this call cannot change"))
         } else {
             return Ok(());
         };
-        Err(Problem { status: 409, ..Problem::invalid(field, format!("{why}; delete it first")) })
+        Err(Problem { status: 409, ..Problem::invalid(field, format!("{why}; delete the topic first")) })
     }
 
     fn has_configs(&self, image: &MetadataImage, topic: &str) -> bool {
@@ -100,7 +100,7 @@ fn refuse_internal(topic: &str) -> Result<(), Problem> {
     if broker::reads::is_internal(topic) {
         return Err(Problem::invalid(
             "topic",
-            "the brokers create an internal topic; only its configs can change",
+            "internal topics are managed by the brokers; only their configs can be changed",
         ));
     }
     Ok(())
@@ -148,7 +148,7 @@ impl Cluster {
             }
             if tokio::time::Instant::now() >= deadline {
                 return Err(Problem::conflict(
-                    "the topic is being deleted. Run and connect all nodes that had it",
+                    "the topic is still being deleted. Start and reconnect all nodes that hosted it",
                 ));
             }
             // Nothing tells of the end of a deletion.
@@ -232,7 +232,9 @@ impl Cluster {
             match self.controller() {
                 Some(slot) => break slot.id(),
                 None if changes.next().await => {}
-                None => return Err(Problem::conflict("no controller is active; run its node, or ZooKeeper")),
+                None => {
+                    return Err(Problem::conflict("no controller is active; start its node or ZooKeeper"));
+                }
             }
         };
         let asked = self

@@ -68,7 +68,7 @@ fn orders_for_one_partition_take_turns(mode: &[&str]) {
 fn a_node_that_waits_for_zookeeper_is_stopped_and_reset() {
     let kafka = with_orders(&["--zookeeper"], &[]);
     kafka.put("zookeeper", json!({"state": "down"}));
-    assert_conflict(kafka.call("PUT", ORDERS, &json!({"leader": 1})), "it needs ZooKeeper");
+    assert_conflict(kafka.call("PUT", ORDERS, &json!({"leader": 1})), "ZooKeeper is down");
     set(&kafka, 2, "killed");
     let (address, running) = (kafka.address(1), json!({"state": "running"}));
     scope(|threads| {
