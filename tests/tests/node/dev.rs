@@ -5,11 +5,13 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Instant;
 
+use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::node::output::Output;
 use minikafka_tests::node::process::dying_with_the_test;
 use minikafka_tests::node::{Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::{Scrape, exchange};
 use minikafka_tests::setup;
+use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use serde_json::Value;
@@ -151,6 +153,20 @@ fn fewer_brokers_than_were_killed_are_refused() {
     let dev = Dev::start(&["--data", &data, "--brokers", "1"], &[]);
     dev.brokers();
     dev.stop();
+}
+
+#[test]
+fn the_address_of_the_built_in_zookeeper_is_printed() {
+    if Target::from_env() == Target::Apache {
+        return;
+    }
+    let kafka = Steered::three(&["--zookeeper"]);
+    let logged = |line: &str| Some(line.split_once("ZooKeeper address: ")?.1.split(' ').next()?.to_owned());
+    let (_, address) = kafka.output.wait(0, WAIT_TIMEOUT, logged).expect("the log names the address");
+    assert_eq!(kafka.ready["zookeeper"], address);
+    let listed = run_ours("zookeeper-shell", &[&address], "ls /brokers/ids");
+    assert_eq!(listed.text.lines().last(), Some("[1, 2, 3]"));
+    assert!(Steered::start(&[]).ready["zookeeper"].is_null());
 }
 
 /// The sessions of killed brokers are in the data of ZooKeeper. A start on other ports must not wait for their end.
