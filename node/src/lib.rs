@@ -26,6 +26,8 @@
 mod cli;
 mod commands;
 mod config;
+#[cfg(test)]
+mod configuration_page;
 mod embedded;
 mod listener_security;
 mod log_dirs;

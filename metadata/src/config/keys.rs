@@ -23,11 +23,11 @@ const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 const SECURITY_PROTOCOLS: &[&str] = &["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
 /// Reasons why a change of a key has no effect.
-const THREADS: &str = "the number of threads depends on the number of processors";
+const THREADS: &str = "the number of threads depends on the number of CPUs";
 const CLASSES: &str = "this node does not run on a JVM and loads no classes";
-const JVM: &str = "it concerns only the cryptography of a JVM";
+const JVM: &str = "it only configures the JVM's security providers";
 const KERBEROS: &str = "Kerberos is not supported";
-const TOKENS_ON_DEMAND: &str = "this node gets a new token when it needs one";
+const TOKENS_ON_DEMAND: &str = "this node refreshes tokens on demand";
 const BUFFERS: &str = "the coordinators keep no buffers between writes";
 const TIERED_STORAGE: &str = "tiered storage is not supported yet";
 

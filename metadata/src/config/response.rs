@@ -32,7 +32,7 @@ pub fn answer(
             true => entries(image, node_id, fixed, levels, resource),
             false => Err((
                 ErrorCode::INVALID_REQUEST.code(),
-                "The request names this resource too often.".to_owned(),
+                "The request names this resource too many times.".to_owned(),
             )),
         };
         let result = match answered {
@@ -184,9 +184,6 @@ mod tests {
         let asked = request.with_include_documentation(true);
         let answer = super::answer(&MetadataImage::default(), 1, &StaticConfig::default(), Vec::new, &asked);
         let documentation = answer.results[4].configs[0].documentation.as_ref().unwrap();
-        assert_eq!(
-            documentation.as_str(),
-            "The number of partitions of a new topic, if the client gives none."
-        );
+        assert_eq!(documentation.as_str(), "Default number of partitions for new topics.");
     }
 }

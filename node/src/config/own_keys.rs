@@ -12,14 +12,13 @@ pub(crate) const KEYS: [(&str, &str, &str); 2] = [
     (
         ADVERTISE_REACHED,
         "false",
-        "Whether clients are told the address by which they have reached this broker, if `advertised.listeners` has no host \
-         for it. Otherwise they are told the name of this machine. The container image sets it.",
+        "Whether a listener without an advertised host advertises the address that the client connected to, \
+         instead of the host name. Enabled in the container image.",
     ),
     (
         observe::KEY,
         "",
-        "Addresses for /metrics and /health, separated by commas: http://host:port, or unix:/path for a local socket. \
-         Without this key they are off.",
+        "Comma-separated addresses that serve /metrics and /health: http://host:port or unix:/path. Disabled if unset.",
     ),
 ];
 

@@ -7,31 +7,30 @@ use super::{CLASSES, JVM, KERBEROS, SECURITY_PROTOCOLS, TOKENS_ON_DEMAND};
 
 pub(super) const KEYS: &[ConfigDef] = &[
     string("authorizer.class.name").or("").check(Check::NonNull).does(
-        "The class that decides who may do what: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or \
-         kafka.security.authorizer.AclAuthorizer in ZooKeeper mode. Empty: everybody may do everything.",
+        "Enables ACLs: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or \
+         kafka.security.authorizer.AclAuthorizer in ZooKeeper mode. If empty, everything is allowed.",
     ),
     int("connection.failed.authentication.delay.ms").or("100").at_least(0).does_at_start(
-        "How long a client waits for the answer to a failed login. Then its connection is closed.",
+        "Delay before the node responds to a failed authentication and closes the connection.",
     ),
     long("connections.max.reauth.ms").or("0").does_at_start(
-        "Time after which a client has to log in again with SASL; 0 for never. It can be set for \
-         one listener, and for one mechanism there.",
+        "Session lifetime after which a SASL client must re-authenticate; 0 disables it. Can be set per \
+         listener and per mechanism.",
     ),
     long("delegation.token.expiry.check.interval.ms")
         .or("3600000")
         .at_least(1)
-        .does("How often the controller removes delegation tokens that have expired."),
+        .does("How often the controller removes expired delegation tokens."),
     long("delegation.token.expiry.time.ms")
         .or("86400000")
         .at_least(1)
-        .does("How long a delegation token is valid, if nobody renews it."),
+        .does("How long a delegation token stays valid without being renewed."),
     long("delegation.token.max.lifetime.ms")
         .or("604800000")
         .at_least(1)
-        .does("How long a delegation token can be renewed."),
+        .does("Maximum lifetime of a delegation token, including renewals."),
     password("delegation.token.secret.key").does(
-        "The secret from which those of all delegation tokens are made. It is the same on every node. Without it, there are no \
-         delegation tokens.",
+        "Secret used to derive token HMACs; must be the same on all nodes. If unset, delegation tokens are disabled.",
     ),
     class("principal.builder.class")
         .or("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder")
@@ -39,12 +38,11 @@ pub(super) const KEYS: &[ConfigDef] = &[
         .lacks(CLASSES),
     class("sasl.client.callback.handler.class"),
     list("sasl.enabled.mechanisms").or("GSSAPI").per_broker().does_at_start(
-        "SASL mechanisms of the listeners: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. \
-         Kerberos (GSSAPI) does not exist here.",
+        "Enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER. Kerberos (GSSAPI) is not supported.",
     ),
     password("sasl.jaas.config").per_broker().does_at_start(
-        "The login module of a mechanism, with its users. Only \
-         `listener.name.<listener>.<mechanism>.sasl.jaas.config` counts, in lower case.",
+        "JAAS login module and users of a mechanism. Takes effect only as \
+         `listener.name.<listener>.<mechanism>.sasl.jaas.config`, in lower case.",
     ),
     string("sasl.kerberos.kinit.cmd").or("/usr/bin/kinit").per_broker().idle(KERBEROS),
     long("sasl.kerberos.min.time.before.relogin").or("60000").per_broker().idle(KERBEROS),
@@ -55,36 +53,37 @@ pub(super) const KEYS: &[ConfigDef] = &[
     class("sasl.login.callback.handler.class"),
     class("sasl.login.class"),
     int("sasl.login.connect.timeout.ms")
-        .does("Time for the connection to a server that issues tokens. It counts together with the next key."),
-    int("sasl.login.read.timeout.ms").does("Time for the answer of a server that issues tokens."),
+        .does("Connect timeout for the OAuth token endpoint. It is added to the read timeout to give one \
+             deadline."),
+    int("sasl.login.read.timeout.ms").does("Read timeout for the OAuth token endpoint."),
     short("sasl.login.refresh.buffer.seconds")
         .or("300")
         .between(0, 3600)
         .per_broker()
-        .does_at_start("A new token is fetched at least this long before the end of the old one."),
+        .does_at_start("A token is refreshed at least this long before it expires."),
     short("sasl.login.refresh.min.period.seconds")
         .or("60")
         .between(0, 900)
         .per_broker()
-        .does_at_start("A token is used at least for this time."),
+        .does_at_start("Minimum time before a token is refreshed."),
     double("sasl.login.refresh.window.factor")
         .or("0.8")
         .per_broker()
-        .does_at_start("The part of its time after which a token is fetched anew."),
+        .does_at_start("Fraction of a token's lifetime after which it is refreshed."),
     double("sasl.login.refresh.window.jitter").or("0.05").per_broker().idle(TOKENS_ON_DEMAND),
     long("sasl.login.retry.backoff.max.ms")
         .or("10000")
-        .does("How long this node asks a server for a token that does not answer."),
-    long("sasl.login.retry.backoff.ms").or("100").does("First pause before such a request is repeated."),
+        .does("How long to retry an unresponsive token endpoint."),
+    long("sasl.login.retry.backoff.ms").or("100").does("Initial backoff between requests to the token endpoint."),
     string("sasl.mechanism.controller.protocol")
         .or("GSSAPI")
-        .does_at_start("The SASL mechanism by which this node logs in to controllers."),
+        .does_at_start("SASL mechanism that this node uses to authenticate to controllers."),
     string("sasl.mechanism.inter.broker.protocol")
         .or("GSSAPI")
         .per_broker()
-        .does_at_start("The SASL mechanism by which this node logs in to other brokers."),
-    boolean("sasl.oauthbearer.allow.unverified.audience").newer().or("false").does_at_start("Whether a token may name any audience while no audience is expected."),
-    boolean("sasl.oauthbearer.allow.unverified.issuer").newer().or("false").does_at_start("Whether a node without an expected issuer starts without a warning."),
+        .does_at_start("SASL mechanism that this node uses to authenticate to other brokers."),
+    boolean("sasl.oauthbearer.allow.unverified.audience").newer().or("false").does_at_start("Whether tokens with any audience are accepted when sasl.oauthbearer.expected.audience is not set."),
+    boolean("sasl.oauthbearer.allow.unverified.issuer").newer().or("false").does_at_start("Suppresses the startup warning that sasl.oauthbearer.expected.issuer is not set."),
     string("sasl.oauthbearer.assertion.algorithm").or("RS256"),
     string("sasl.oauthbearer.assertion.claim.aud"),
     int("sasl.oauthbearer.assertion.claim.exp.seconds").or("300"),
@@ -97,106 +96,106 @@ pub(super) const KEYS: &[ConfigDef] = &[
     password("sasl.oauthbearer.assertion.private.key.passphrase"),
     string("sasl.oauthbearer.assertion.template.file"),
     string("sasl.oauthbearer.client.credentials.client.id").does(
-        "The name by which this node gets its tokens from a server. The option `clientId` of the login module does the same.",
+        "OAuth client ID with which this node requests tokens. Same as the JAAS option `clientId`.",
     ),
     password("sasl.oauthbearer.client.credentials.client.secret")
-        .does("The secret that belongs to it, or the option `clientSecret`."),
+        .does("OAuth client secret with which this node requests tokens. Same as the JAAS option `clientSecret`."),
     int("sasl.oauthbearer.clock.skew.seconds")
         .or("30")
-        .does_at_start("How far the clock of those who issue tokens may differ."),
+        .does_at_start("Allowed clock skew between the token issuer and this node."),
     list("sasl.oauthbearer.expected.audience").or("")
-        .does_at_start("A signed token has to name one of these. Without this key, it may name nobody."),
-    string("sasl.oauthbearer.expected.issuer").does_at_start("Who has to have issued a signed token."),
+        .does_at_start("Accepted values for the `aud` claim of signed tokens. If unset, tokens that have an audience \
+             are rejected."),
+    string("sasl.oauthbearer.expected.issuer").does_at_start("Required value for the `iss` claim of signed tokens."),
     long("sasl.oauthbearer.jwks.endpoint.refresh.ms")
         .or("3600000")
-        .does_at_start("How often the keys for signed tokens are fetched from a server."),
+        .does_at_start("How often signing keys are refreshed from the JWKS endpoint."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms")
         .or("10000")
-        .does_at_start("Longest pause before a failed request for them is repeated."),
+        .does_at_start("Maximum backoff between failed requests to the JWKS endpoint."),
     long("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms")
         .or("100")
-        .does_at_start("First pause before a failed request for them is repeated."),
+        .does_at_start("Initial backoff between failed requests to the JWKS endpoint."),
     string("sasl.oauthbearer.jwks.endpoint.url").does_at_start(
-        "The keys for signed tokens, as an `https:`, `http:` or `file:` URL. A file is read again when it changes. For a server, \
-         the options `ssl.*` of the login module say whom to trust.",
+        "JWKS for verifying tokens: an `https:`, `http:` or `file:` URL. A file is reloaded when it \
+         changes. The JAAS options `ssl.*` set the truststore.",
     ),
     class("sasl.oauthbearer.jwt.retriever.class")
         .or("org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever"),
     class("sasl.oauthbearer.jwt.validator.class")
         .or("org.apache.kafka.common.security.oauthbearer.DefaultJwtValidator"),
-    string("sasl.oauthbearer.scope").does("The scope of the tokens that this node gets from a server."),
+    string("sasl.oauthbearer.scope").does("Scope that this node requests from the token endpoint."),
     string("sasl.oauthbearer.scope.claim.name")
         .or("scope")
-        .does_at_start("The claim with the scope of a token."),
-    string("sasl.oauthbearer.sub.claim.name").or("sub").does_at_start("The claim with the name of the user."),
+        .does_at_start("Name of the claim that holds a token's scope."),
+    string("sasl.oauthbearer.sub.claim.name").or("sub").does_at_start("Name of the claim that holds the principal's name."),
     string("sasl.oauthbearer.token.endpoint.url").does(
-        "Where this node gets the tokens by which it logs in to others: an `https:` or `http:` URL of a server, or a `file:` URL.",
+        "Where this node gets tokens to authenticate to other nodes: an `https:`, `http:` or `file:` URL.",
     ),
     class("sasl.server.callback.handler.class"),
     int("sasl.server.max.receive.size")
         .or("524288")
-        .does_at_start("Size of the largest message during a login. More than 40 KiB are never accepted."),
+        .does_at_start("Maximum request size during SASL authentication. minikafka caps it at 40 KiB."),
     string("security.inter.broker.protocol")
         .or("PLAINTEXT")
         .one_of(SECURITY_PROTOCOLS)
-        .does("The protocol of the listener between brokers, if inter.broker.listener.name is not set."),
+        .does("Security protocol between brokers, used if inter.broker.listener.name is not set."),
     string("security.providers"),
     boolean("ssl.allow.dn.changes")
         .or("false")
-        .does_at_start("Whether a new certificate may have another subject, if it is replaced at run time."),
+        .does_at_start("Whether a dynamic keystore update can change the certificate's distinguished name."),
     boolean("ssl.allow.san.changes")
         .or("false")
-        .does_at_start("Whether a new certificate may lack alternative names of the old one."),
+        .does_at_start("Whether a dynamic keystore update can remove subject alternative names from the certificate."),
     list("ssl.cipher.suites")
         .or("")
         .per_broker()
-        .does_at_start("Ciphers of TLS, by their registered names; empty for all."),
+        .does_at_start("Enabled TLS cipher suites, by IANA name. If empty, all supported suites are enabled."),
     string("ssl.client.auth")
         .or("none")
         .one_of(&["required", "requested", "none"])
         .per_broker()
         .does_at_start(
-            "Whether clients need a certificate: `required`, `requested` or `none`. For SASL_SSL it \
-         counts only with the prefix of a listener.",
+            "Whether clients must present a certificate: `required`, `requested` or `none`. For SASL_SSL, \
+             it takes effect only with a listener prefix.",
         ),
     list("ssl.enabled.protocols")
         .or("TLSv1.2,TLSv1.3")
         .per_broker()
-        .does_at_start("Versions of TLS: TLSv1.2 and TLSv1.3."),
+        .does_at_start("Enabled TLS versions. TLSv1.2 and TLSv1.3 are supported."),
     string("ssl.endpoint.identification.algorithm")
         .or("https")
         .per_broker()
-        .does_at_start("If it is empty, this node does not check the host names of other nodes."),
+        .does_at_start("An empty value disables hostname verification on connections to other nodes."),
     class("ssl.engine.factory.class").per_broker().lacks(CLASSES),
     password("ssl.key.password")
         .per_listener()
-        .does("Password of the private key, if it is not that of the key store."),
+        .does("Password of the private key, if it differs from the keystore password."),
     string("ssl.keymanager.algorithm").or("SunX509").per_broker().idle(JVM),
     password("ssl.keystore.certificate.chain")
         .per_listener()
-        .does("The certificate of the node as PEM text."),
-    password("ssl.keystore.key").per_listener().does("Its private key as PEM text."),
+        .does("The node's certificate chain, in PEM format."),
+    password("ssl.keystore.key").per_listener().does("The node's private key, in PEM format."),
     string("ssl.keystore.location").per_listener().does(
-        "File with the certificate and the private key of the node. If it is set again at run \
-         time, even to the same value, the file is read again.",
+        "Keystore file with the node's certificate and private key. A dynamic update reloads it, even if \
+         the path is unchanged.",
     ),
-    password("ssl.keystore.password").per_listener().does("Password of the key store."),
+    password("ssl.keystore.password").per_listener().does("Keystore password."),
     string("ssl.keystore.type")
         .or("JKS")
         .per_listener()
-        .does("`PEM`, or `JKS`, `JCEKS` and `PKCS12`, which all read each of the three."),
+        .does("Keystore format: `PEM`, `JKS`, `JCEKS` or `PKCS12`. The last three are interchangeable."),
     string("ssl.principal.mapping.rules")
         .or("DEFAULT")
-        .does_at_start("How the subject of a certificate becomes the name of a user."),
+        .does_at_start("Rules that map a client certificate's distinguished name to a principal."),
     string("ssl.protocol").or("TLSv1.3").per_broker().idle(JVM),
     string("ssl.provider").per_broker().idle(JVM),
     string("ssl.secure.random.implementation").per_broker().idle(JVM),
     string("ssl.trustmanager.algorithm").or("PKIX").per_broker().idle(JVM),
-    password("ssl.truststore.certificates").per_listener().does("Trusted certificates as PEM text."),
+    password("ssl.truststore.certificates").per_listener().does("Trusted certificates, in PEM format."),
     string("ssl.truststore.location").per_listener().does(
-        "File with the trusted certificates. Without it, the authorities of the machine are \
-         trusted.",
+        "Truststore file. If unset, the system's CA certificates are trusted.",
     ),
-    password("ssl.truststore.password").per_listener().does("Password of the trust store."),
-    string("ssl.truststore.type").or("JKS").per_listener().does("Like `ssl.keystore.type`."),
+    password("ssl.truststore.password").per_listener().does("Truststore password."),
+    string("ssl.truststore.type").or("JKS").per_listener().does("Truststore format: `PEM`, `JKS`, `JCEKS` or `PKCS12`. The last three are interchangeable."),
 ];

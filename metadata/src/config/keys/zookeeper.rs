@@ -13,30 +13,30 @@ pub(super) const KEYS: &[ConfigDef] = &[
     boolean("auto.include.jmx.reporter").or("true"),
     boolean("broker.id.generation.enable")
         .or("true")
-        .does("Whether a broker without a broker.id gets one from ZooKeeper."),
+        .does("Whether a broker without a broker.id generates one through ZooKeeper."),
     string("control.plane.listener.name").does(
-        "The listener for requests between the controller and the brokers. If not set: inter.broker.listener.name.",
+        "Listener for requests between the controller and brokers. Defaults to inter.broker.listener.name.",
     ),
     int("controlled.shutdown.max.retries")
         .or("3")
-        .does("How often a broker asks the controller for new leaders before it stops."),
+        .does("How many times a broker attempts a controlled shutdown before it stops anyway."),
     long("controlled.shutdown.retry.backoff.ms")
         .or("5000")
-        .does("How long a broker that stops waits before it asks the controller again."),
+        .does("Backoff between controlled shutdown attempts."),
     password("delegation.token.master.key"),
     boolean("eligible.leader.replicas.enable").or("false"),
     short("group.share.max.groups").or("10").between(1, 100),
     string("inter.broker.protocol.version")
         .or("3.9-IV0")
-        .does("The oldest version of the brokers in the cluster, from 3.0 to 3.9. It decides how brokers talk."),
+        .does("Protocol version between brokers, from 3.0 to 3.9. Set it to the version of the oldest broker."),
     int("leader.imbalance.per.broker.percentage").or("10"),
-    boolean("log.message.downconversion.enable").or("true").cluster_wide().does("Default of the topic setting message.downconversion.enable."),
+    boolean("log.message.downconversion.enable").or("true").cluster_wide().does("Default for the topic property message.downconversion.enable."),
     string("log.message.format.version").or("3.0-IV1").check(Check::KafkaVersion),
     long("log.message.timestamp.difference.max.ms")
         .or("9223372036854775807")
         .at_least(0)
         .cluster_wide()
-        .does("Default of the topic setting message.timestamp.difference.max.ms."),
+        .does("Default for the topic property message.timestamp.difference.max.ms."),
     short("offsets.commit.required.acks").or("-1"),
     string("password.encoder.cipher.algorithm").or("AES/CBC/PKCS5Padding"),
     int("password.encoder.iterations").or("4096").at_least(1024),
@@ -47,20 +47,21 @@ pub(super) const KEYS: &[ConfigDef] = &[
     int("reserved.broker.max.id")
         .or("1000")
         .at_least(0)
-        .does("The highest broker.id that can be configured. Ids from ZooKeeper begin above it."),
+        .does("Highest broker.id that can be configured. Generated IDs start above it."),
     string("zookeeper.clientCnxnSocket").lacks(CLASSES),
     string("zookeeper.connect").does(
-        "The ZooKeeper servers, as host:port,host:port/path. With this key and without process.roles, the node runs in \
-         ZooKeeper mode.",
+        "ZooKeeper connection string, as host:port,host:port/chroot. Selects ZooKeeper mode unless \
+         process.roles is set.",
     ),
     int("zookeeper.connection.timeout.ms").does(
-        "A broker that cannot reach ZooKeeper for this time at its start stops. If not set: zookeeper.session.timeout.ms.",
+        "How long a starting broker waits for ZooKeeper before it exits. Defaults to zookeeper.session.timeout.ms.",
     ),
     int("zookeeper.max.in.flight.requests").or("10").at_least(1),
     boolean("zookeeper.metadata.migration.enable").or("false"),
     int("zookeeper.session.timeout.ms")
         .or("18000")
-        .does("A broker that ZooKeeper does not hear from for this time loses its registration and its leaderships."),
+        .does("ZooKeeper session timeout. When its session expires, a broker is unregistered and new leaders \
+             are elected."),
     boolean("zookeeper.set.acl").or("false"),
     list("zookeeper.ssl.cipher.suites"),
     boolean("zookeeper.ssl.client.enable").or("false"),
@@ -83,12 +84,12 @@ pub(super) const CHANGED: &[ConfigDef] = &[
         .or("9223372036854775807")
         .at_least(0)
         .cluster_wide()
-        .does("Default of the topic setting message.timestamp.after.max.ms."),
+        .does("Default for the topic property message.timestamp.after.max.ms."),
     int("log.segment.bytes")
         .or("1073741824")
         .at_least(SMALLEST_SEGMENT)
         .cluster_wide()
-        .does("Default of the topic setting segment.bytes, from 14 bytes on."),
+        .does("Default for the topic property segment.bytes. The minimum is 14 bytes."),
 ];
 
 const SMALLEST_SEGMENT: i64 = 14;
@@ -99,7 +100,7 @@ const ONLY_KRAFT: &str = "It is invalid to set `remote.log.delete.on.disable` or
 pub(super) const TOPIC: &[ConfigDef] = &[
     boolean("message.downconversion.enable")
         .or("true")
-        .does("Whether records are converted for consumers that know only the message formats 0 and 1.")
+        .does("Whether records are down-converted for consumers that only support message formats 0 and 1.")
         .falls_back_to(&[same("log.message.downconversion.enable")]),
     string("message.format.version")
         .or("3.0-IV1")
@@ -110,20 +111,20 @@ pub(super) const TOPIC: &[ConfigDef] = &[
         .or("9223372036854775807")
         .at_least(0)
         .succeeds("message.timestamp.difference.max.ms")
-        .does("How far the timestamp of a record may be ahead of the broker's clock.")
+        .does("How far a record's timestamp can be ahead of the broker's clock.")
         .falls_back_to(&[same("log.message.timestamp.after.max.ms")]),
     long("message.timestamp.before.max.ms")
         .or("9223372036854775807")
         .at_least(0)
         .succeeds("message.timestamp.difference.max.ms")
-        .does("How far the timestamp of a record may be behind the broker's clock.")
+        .does("How far a record's timestamp can be behind the broker's clock.")
         .falls_back_to(&[same("log.message.timestamp.before.max.ms")]),
     long("message.timestamp.difference.max.ms")
         .or("9223372036854775807")
         .at_least(0)
         .does(
-            "How far the timestamp of a record may be from the broker's clock, unless message.timestamp.after.max.ms or \
-             message.timestamp.before.max.ms is set.",
+            "How far a record's timestamp can differ from the broker's clock, unless \
+             message.timestamp.after.max.ms or message.timestamp.before.max.ms is set.",
         )
         .falls_back_to(&[same("log.message.timestamp.difference.max.ms")]),
     boolean("remote.log.copy.disable").or("false").check(Check::OnlyFalse(ONLY_KRAFT)),
@@ -131,6 +132,6 @@ pub(super) const TOPIC: &[ConfigDef] = &[
     int("segment.bytes")
         .or("1073741824")
         .at_least(SMALLEST_SEGMENT)
-        .does("The size of a segment, from 14 bytes on. Old records are deleted segment by segment.")
+        .does("Size at which the log rolls a new segment. The minimum is 14 bytes.")
         .falls_back_to(&[same("log.segment.bytes")]),
 ];
