@@ -53,7 +53,7 @@ for folder in opt/kafka/config opt/bitnami/kafka/config etc/kafka; do
   printf '%s\nbootstrap.servers=localhost:9092\n' "$mark" > "$root/$folder/producer.properties"
   printf '%s\nbootstrap.servers=localhost:9092\ngroup.id=test-consumer-group\n' "$mark" > "$root/$folder/consumer.properties"
   for name in log4j tools-log4j; do
-    echo '# This file has no effect. MINIKAFKA_LOG sets the levels of the log.' > "$root/$folder/$name.properties"
+    echo '# This file has no effect. MINIKAFKA_LOG sets the log levels.' > "$root/$folder/$name.properties"
   done
 done
 for folder in opt/kafka/config etc/kafka; do

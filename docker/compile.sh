@@ -5,7 +5,7 @@ set -eu
 case $1 in
   amd64) target=x86_64-unknown-linux-gnu gcc=x86_64-linux-gnu-gcc package=gcc-x86-64-linux-gnu ;;
   arm64) target=aarch64-unknown-linux-gnu gcc=aarch64-linux-gnu-gcc package=gcc-aarch64-linux-gnu ;;
-  *) echo "$1: the image is for amd64 and arm64" >&2; exit 1 ;;
+  *) echo "$1: the image supports only amd64 and arm64" >&2; exit 1 ;;
 esac
 host=$(rustc -vV | sed -n 's/^host: //p')
 if [ "$host" != "$target" ]; then

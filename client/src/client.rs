@@ -145,7 +145,7 @@ impl Client {
             (servers, "") => (Endpoint::Brokers, "bootstrap.servers", servers),
             ("", controllers) => (Endpoint::Controllers, "bootstrap.controllers", controllers),
             (_, controllers) => {
-                let reason = "bootstrap.servers is set too, and only one of them can be used".to_owned();
+                let reason = "bootstrap.servers is also set, and only one of them can be used".to_owned();
                 let value = controllers.to_owned();
                 return Err(ConfigError::Value { key: "bootstrap.controllers", value, reason }.into());
             }
@@ -328,7 +328,7 @@ impl Client {
 
     /// Waits before the next attempt, or returns the error of the call.
     pub(crate) async fn pause(&self, attempts: &mut Attempts, error: Error) -> Result<()> {
-        tracing::debug!("another attempt follows: {error}");
+        tracing::debug!("retrying: {error}");
         tokio::time::sleep(attempts.after(error, Instant::now(), random())?).await;
         Ok(())
     }

@@ -81,7 +81,7 @@ macro_rules! numbers {
     ($($number:ty),+) => {
         $(impl FromText for $number {
             fn from_text(text: &str) -> Result<Self, String> {
-                text.parse().map_err(|_| "a whole number in the key's range is expected".to_owned())
+                text.parse().map_err(|_| "an integer within the property's range is expected".to_owned())
             }
         })+
     };
@@ -130,7 +130,10 @@ impl FromText for Partitioner {
         match text.rsplit('.').next() {
             Some("" | "DefaultPartitioner") => Ok(Partitioner::Default),
             Some("RoundRobinPartitioner") => Ok(Partitioner::RoundRobin),
-            _ => Err("only RoundRobinPartitioner can be named; others are set in the program".to_owned()),
+            _ => {
+                Err("only RoundRobinPartitioner can be set by name; set other partitioners in code"
+                    .to_owned())
+            }
         }
     }
 }
@@ -142,7 +145,7 @@ impl FromText for Strategies {
             Some("roundrobin" | "RoundRobinAssignor") => Ok(Assignor::RoundRobin),
             Some("sticky" | "StickyAssignor") => Ok(Assignor::Sticky),
             Some("cooperative-sticky" | "CooperativeStickyAssignor") => Ok(Assignor::CooperativeSticky),
-            _ => Err("range, roundrobin, sticky and cooperative-sticky are possible".to_owned()),
+            _ => Err("range, roundrobin, sticky or cooperative-sticky is expected".to_owned()),
         });
         named.collect::<Result<_, _>>().map(Strategies)
     }
@@ -330,109 +333,109 @@ const fn ms(ms: u64) -> Duration {
 
 keys! {
     Client "bootstrap.servers", bootstrap_servers: String = String::new(),
-        "addresses of some brokers, as host:port with commas between them.";
+        "comma-separated host:port addresses of brokers, used to discover the cluster.";
     Client "bootstrap.controllers", bootstrap_controllers: String = String::new(),
-        "addresses of some controllers, for an administrator who talks to them instead of brokers.";
+        "controller addresses, for an admin client that connects to controllers instead of brokers.";
     Client "client.id", client_id: String = "minikafka-client".to_owned(),
         "the name of this client in the logs and quotas of the brokers.";
     Client "request.timeout.ms", request_timeout: Duration = ms(30_000),
-        "the longest wait for the answer to one request.";
+        "how long to wait for the response to one request.";
     Client "default.api.timeout.ms", default_api_timeout: Duration = ms(60_000),
-        "the longest time of a call, with all its attempts.";
+        "the timeout for a call, including all retries.";
     Client "retry.backoff.ms", retry_backoff: Duration = ms(100),
-        "the pause before the second attempt. It doubles with each further one.";
+        "the initial backoff before a retry. It doubles with each attempt.";
     Client "retry.backoff.max.ms", retry_backoff_max: Duration = ms(1_000),
-        "the longest pause between two attempts.";
+        "the maximum backoff between retries.";
     Client "socket.connection.setup.timeout.ms", socket_connection_setup_timeout: Duration = ms(10_000),
-        "the longest time to open a connection.";
+        "the timeout for opening a connection.";
     Client "metadata.max.age.ms", metadata_max_age: Duration = ms(300_000),
-        "the age at which the client asks again where partitions are.";
+        "the age at which the client refreshes its metadata.";
     Client "reconnect.backoff.ms", reconnect_backoff: Duration = ms(50),
-        "the pause before the next attempt to connect to a node. It doubles with each further one.";
+        "the initial backoff before reconnecting to a node. It doubles with each attempt.";
     Client "reconnect.backoff.max.ms", reconnect_backoff_max: Duration = ms(1_000),
-        "the longest pause between two attempts to connect to a node.";
+        "the maximum backoff before reconnecting to a node.";
 
     Producer "acks", acks: Acks = Acks::All,
-        "a producer waits for all replicas in sync (`all`), for the leader (1), or for nobody (0).";
+        "whether a producer waits for all in-sync replicas (`all`), only the leader (1), or no acknowledgement (0).";
     Producer "enable.idempotence", enable_idempotence: bool = true,
-        "whether a record is written once, even if it is sent twice. Only with `acks=all` and `retries`.";
+        "whether brokers deduplicate retried records. Requires `acks=all` and `retries`.";
     Producer "compression.type", compression_type: Codec = Codec::None,
         "how a producer compresses batches: none, gzip, snappy, lz4 or zstd.";
     Producer "compression.gzip.level", compression_gzip_level: i32 = -1,
-        "the level of gzip: 1 to 9, or -1 for its default.";
+        "the gzip compression level: 1 to 9, or -1 for its default.";
     Producer "compression.zstd.level", compression_zstd_level: i32 = 3,
-        "the level of zstd: -131072 to 22.";
+        "the zstd compression level: -131072 to 22.";
     Producer "linger.ms", linger: Duration = ms(5),
         "how long a batch waits for more records.";
     Producer "batch.size", batch_size: usize = 16_384,
         "the size at which a batch is full, before compression.";
     Producer "buffer.memory", buffer_memory: usize = 32 * 1024 * 1024,
-        "bytes of records that a producer holds. More records wait.";
+        "the size of the producer's buffer. When it is full, sends wait.";
     Producer "max.block.ms", max_block: Duration = ms(60_000),
-        "how long a record waits for memory, or for its topic.";
+        "how long a send waits for buffer space or topic metadata.";
     Producer "delivery.timeout.ms", delivery_timeout: Duration = ms(120_000),
-        "the longest time until a record has a result.";
+        "the maximum time until a send succeeds or fails.";
     Producer "max.request.size", max_request_size: usize = 1024 * 1024,
-        "the size of the largest record, and of the largest request with several batches.";
+        "the maximum size of a record, and of a request with several batches.";
     Producer "max.in.flight.requests.per.connection", max_in_flight_requests_per_connection: usize = 5,
-        "requests of a producer to one node that may wait for their answers.";
+        "the maximum number of unacknowledged produce requests per node.";
     Producer "transactional.id", transactional_id: String = String::new(),
-        "the name of a producer that writes transactions. A later producer with the same name replaces it.";
+        "the ID of a transactional producer. A newer producer with the same ID fences it.";
     Producer "transaction.timeout.ms", transaction_timeout: Duration = ms(60_000),
-        "the coordinator aborts a transaction that is open for longer.";
+        "how long a transaction can stay open before the coordinator aborts it.";
     Producer "partitioner.class", partitioner: Partitioner = Partitioner::Default,
-        "how a partition is chosen for a record that names none.";
+        "how a partition is chosen for a record that does not specify one.";
 
     Consumer "group.id", group_id: String = String::new(),
         "the group of a consumer. Its members share the partitions and the committed offsets.";
     Consumer "group.instance.id", group_instance_id: String = String::new(),
-        "a fixed name of the member. With one, a short restart causes no rebalance.";
+        "the ID of a static member, which can restart briefly without causing a rebalance.";
     Consumer "group.protocol", group_protocol: GroupProtocol = GroupProtocol::Classic,
-        "who shares the partitions out: one of the members (`classic`), or the coordinator (`consumer`).";
+        "who assigns partitions: one of the members (`classic`), or the coordinator (`consumer`).";
     Consumer "group.remote.assignor", group_remote_assignor: String = String::new(),
-        "the strategy of the coordinator, such as `uniform` or `range`. Only with `group.protocol=consumer`.";
+        "the server-side assignor, such as `uniform` or `range`. Only with `group.protocol=consumer`.";
     Consumer "partition.assignment.strategy", partition_assignment_strategy: Strategies =
         Strategies(vec![Assignor::Range, Assignor::CooperativeSticky]),
-        "how a group shares partitions: range, roundrobin, sticky, cooperative-sticky.";
+        "the client-side assignors: range, roundrobin, sticky, cooperative-sticky.";
     Consumer "session.timeout.ms", session_timeout: Duration = ms(45_000),
-        "a member without a heartbeat for so long is dead.";
+        "the time without a heartbeat after which a member is removed from its group.";
     Consumer "heartbeat.interval.ms", heartbeat_interval: Duration = ms(3_000),
         "the time between two heartbeats.";
     Consumer "max.poll.interval.ms", max_poll_interval: Duration = ms(300_000),
-        "a consumer that does not ask for records for so long leaves its group.";
+        "the maximum time between polls before the consumer leaves its group.";
     Consumer "enable.auto.commit", enable_auto_commit: bool = true,
-        "whether the consumer commits the offsets of what it has handed out.";
+        "whether the consumer automatically commits the offsets of the records it has returned.";
     Consumer "auto.commit.interval.ms", auto_commit_interval: Duration = ms(5_000),
         "the time between two automatic commits.";
     Consumer "auto.offset.reset", auto_offset_reset: OffsetReset = OffsetReset::Latest,
         "where a consumer begins without a committed offset: earliest, latest or none.";
     Consumer "isolation.level", isolation_level: IsolationLevel = IsolationLevel::ReadUncommitted,
-        "whether a consumer gets records of transactions that are not committed.";
+        "whether a consumer receives records from open and aborted transactions.";
     Consumer "client.rack", client_rack: String = String::new(),
-        "where this client stands. A consumer then reads from a replica that is near.";
+        "the client's rack, which lets a consumer fetch from a nearby replica.";
     Consumer "fetch.min.bytes", fetch_min_bytes: i32 = 1,
-        "a broker answers a fetch when it has so many bytes.";
+        "the minimum number of bytes that a broker waits for before it responds to a fetch.";
     Consumer "fetch.max.wait.ms", fetch_max_wait: Duration = ms(500),
-        "a broker answers a fetch after this time, even with fewer bytes.";
+        "how long a broker waits for `fetch.min.bytes` before it responds anyway.";
     Consumer "fetch.max.bytes", fetch_max_bytes: i32 = 50 * 1024 * 1024,
-        "the size of the largest answer to a fetch.";
+        "the maximum size of a fetch response.";
     Consumer "max.partition.fetch.bytes", max_partition_fetch_bytes: i32 = 1024 * 1024,
-        "the size of the largest part of one partition in an answer.";
+        "the maximum number of bytes per partition in a fetch response.";
     Consumer "max.poll.records", max_poll_records: usize = 500,
-        "the most records that one `poll` returns.";
+        "the maximum number of records that one `poll` returns.";
     Consumer "check.crcs", check_crcs: bool = true,
-        "whether a consumer compares the checksums of batches.";
+        "whether a consumer verifies the checksums of batches.";
 
     // These have no field: see `later_keys.rs`.
     =>
     Producer "retries", retries: u32,
-        "how often a batch is sent again, or a request of an administrator that got no answer.";
+        "how many times to retry a batch, or an admin request that got no response.";
     Producer "partitioner.ignore.keys", partitioner_ignore_keys: bool,
-        "whether the default partitioner treats records with a key like those without one.";
+        "whether the default partitioner ignores record keys.";
     Consumer "allow.auto.create.topics", allow_auto_create_topics: bool,
         "whether the brokers may create a topic that a consumer names. In Java, the default is true.";
     Consumer "exclude.internal.topics", exclude_internal_topics: bool,
-        "whether a pattern leaves out the topics that Kafka itself uses. Only with `group.protocol=classic`.";
+        "whether pattern subscriptions exclude internal topics. Only with `group.protocol=classic`.";
 }
 
 impl Config {
@@ -450,7 +453,7 @@ impl Config {
     /// ```
     /// let mut config = minikafka_client::Config::default();
     /// let left_out = config.set_all([("linger.ms", "20"), ("schema.registry.url", "http://registry")]);
-    /// assert_eq!(left_out[0].to_string(), "unknown configuration key schema.registry.url");
+    /// assert_eq!(left_out[0].to_string(), "unknown configuration property schema.registry.url");
     /// ```
     pub fn set_all<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<ConfigError> {
         let pairs: Vec<(&str, &str)> = pairs.into_iter().collect();
@@ -467,7 +470,7 @@ impl Config {
         // By default, idempotence gives way to `acks`. Who asks for it must not get copies.
         let key = "enable.idempotence";
         if self.enable_idempotence && self.acks != Acks::All && pairs.iter().any(|(given, _)| *given == key) {
-            let (value, reason) = ("true".to_owned(), "it needs acks=all".to_owned());
+            let (value, reason) = ("true".to_owned(), "requires acks=all".to_owned());
             self.security.later.refusals.add(&[Scope::Producer], ConfigError::Value { key, value, reason });
         }
         left_out
@@ -516,8 +519,8 @@ impl Config {
             GroupProtocol::Consumer => None,
         };
         let reason = match self.group_protocol {
-            GroupProtocol::Classic => "only group.protocol=consumer uses it",
-            GroupProtocol::Consumer => "with group.protocol=consumer, the brokers decide it",
+            GroupProtocol::Classic => "requires group.protocol=consumer",
+            GroupProtocol::Consumer => "with group.protocol=consumer, this is configured on the brokers",
         };
         wrong.map_or(Ok(()), |(key, value)| Err(ConfigError::Value { key, value, reason: reason.to_owned() }))
     }

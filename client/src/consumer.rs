@@ -606,7 +606,7 @@ impl Consumer {
         }
         for asked in replaced {
             self.committed.remove(&*asked.partition);
-            self.reset(&asked, "the topic was deleted and made again");
+            self.reset(&asked, "the topic was deleted and recreated");
         }
         if !committed.is_empty() {
             self.ask_committed(committed);
@@ -700,7 +700,7 @@ impl Consumer {
                 Err(error) if error.is_cancelled() => {}
                 // The listener has panicked, and nobody would end the change.
                 Err(error) if self.changes > 0 => std::panic::resume_unwind(error.into_panic()),
-                Err(error) => tracing::error!("a task of the consumer ended: {error}"),
+                Err(error) => tracing::error!("a background task of the consumer stopped: {error}"),
             },
             Some(event) = news => self.follow(event),
             () = tokio::time::sleep_until(until.into()) => {}
@@ -758,7 +758,7 @@ impl Consumer {
                     Ok(true) => self.recount(),
                     Ok(false) => {}
                     Err(error) if error.is_retriable() => {
-                        tracing::debug!("leaders are looked up again: {error}")
+                        tracing::debug!("refreshing partition leaders: {error}")
                     }
                     Err(error) => self.failures.push_back(error),
                 }
@@ -805,7 +805,7 @@ impl Consumer {
                         self.committed.insert((*asked.partition).clone(), mark);
                         self.positions.resume(&asked, mark);
                     }
-                    None => self.reset(&asked, "the group has no offset"),
+                    None => self.reset(&asked, "the group has no committed offset"),
                 },
                 Err(error) => self.failed(&asked, error.clone()),
             }

@@ -90,7 +90,7 @@ pub enum Error {
         limit: usize,
     },
     /// `buffer.memory` was full for so long.
-    #[error("no memory was free for the record within {} ms", .0.as_millis())]
+    #[error("no buffer memory became available for the record within {} ms", .0.as_millis())]
     Full(Duration),
     /// Records of a partition cannot be read. The consumer can seek to a later offset.
     #[error("{partition} at offset {offset}: {source}")]
@@ -103,7 +103,7 @@ pub enum Error {
         source: RecordError,
     },
     /// The consumer does not read this partition.
-    #[error("the consumer does not read {0}")]
+    #[error("{0} is not assigned to this consumer")]
     NotAssigned(TopicPartition),
     /// The call does not fit the state of the producer's transaction.
     #[error("{0}")]
@@ -115,7 +115,7 @@ pub enum Error {
     #[error("closed")]
     Closed,
     /// The time for a call is over.
-    #[error("no success within {} ms: {last}", .after.as_millis())]
+    #[error("timed out after {} ms: {last}", .after.as_millis())]
     TimedOut {
         /// The time that the call had.
         after: Duration,

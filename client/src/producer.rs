@@ -155,12 +155,12 @@ fn rules(config: &Config) -> Result<Rules> {
     let is_idempotent = config.enable_idempotence && config.acks == Acks::All && config.later().retries > 0;
     let max_in_flight = config.max_in_flight_requests_per_connection;
     if max_in_flight == 0 || (is_idempotent && max_in_flight > REMEMBERED) {
-        let reason = format!("1 to {REMEMBERED} are possible with enable.idempotence");
+        let reason = format!("must be between 1 and {REMEMBERED} with enable.idempotence");
         let key = "max.in.flight.requests.per.connection";
         return Err(ConfigError::Value { key, value: max_in_flight.to_string(), reason }.into());
     }
     if !is_idempotent && !config.transactional_id.is_empty() {
-        let reason = "it needs enable.idempotence, acks=all and retries above 0".to_owned();
+        let reason = "requires enable.idempotence, acks=all and retries above 0".to_owned();
         let value = config.transactional_id.clone();
         return Err(ConfigError::Value { key: "transactional.id", value, reason }.into());
     }
@@ -169,7 +169,7 @@ fn rules(config: &Config) -> Result<Rules> {
         _ => ("compression.gzip.level", config.compression_gzip_level, 1..=9),
     };
     if config.compression_level().is_some() && !levels.contains(&level) {
-        let reason = format!("{} to {} are possible", levels.start(), levels.end());
+        let reason = format!("must be between {} and {}", levels.start(), levels.end());
         return Err(ConfigError::Value { key, value: level.to_string(), reason }.into());
     }
     Ok(Rules {
@@ -227,8 +227,9 @@ impl Producer {
                 format!("topic {topic} has no partitions"),
             )),
             Err(NotTaken::UnknownPartition(partitions)) => {
-                let what =
-                    format!("topic {topic} has {partitions} partitions, and the record is for another one");
+                let what = format!(
+                    "topic {topic} has {partitions} partitions, so the record's partition does not exist"
+                );
                 Err(Error::missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, what))
             }
         }

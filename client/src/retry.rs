@@ -22,7 +22,10 @@ pub(crate) fn closing_time(config: &Config) -> Duration {
 
 /// The error of what was not done within [`closing_time`].
 pub(crate) fn closed_without_answer(config: &Config) -> Error {
-    let last = Error::missing(ErrorCode::BROKER_NOT_AVAILABLE, "the consumer closes, and no broker answers");
+    let last = Error::missing(
+        ErrorCode::BROKER_NOT_AVAILABLE,
+        "the consumer is closing, and no broker is responding",
+    );
     Error::TimedOut { after: closing_time(config), last: Arc::new(last) }
 }
 
@@ -92,7 +95,7 @@ mod tests {
         let second = pause(&mut attempts, Duration::ZERO).unwrap();
         assert!(second > first * 3 / 2, "{first:?} {second:?}");
         let over = pause(&mut attempts, Duration::from_millis(900)).unwrap_err();
-        assert_eq!(over.to_string(), "no success within 1000 ms: no broker");
+        assert_eq!(over.to_string(), "timed out after 1000 ms: no broker");
     }
 
     #[test]

@@ -179,7 +179,7 @@ impl ShareConsumer {
             tokio::select! {
                 Some(event) = self.tasks.join_next() => match event {
                     Ok(event) => self.handle(event),
-                    Err(error) => tracing::error!("a task of the share consumer ended: {error}"),
+                    Err(error) => tracing::error!("a background task of the share consumer stopped: {error}"),
                 },
                 changed = self.assigned.changed() => if changed.is_err() {
                     return Err(Error::Closed);
@@ -310,7 +310,7 @@ impl ShareConsumer {
             let (client, topics) = (self.client.clone(), self.topics.clone());
             self.tasks.spawn(async move {
                 if let Err(error) = client.find_leaders(&topics, Absent::Stays).await {
-                    tracing::debug!("leaders are looked up again: {error}");
+                    tracing::debug!("refreshing partition leaders: {error}");
                 }
                 Event::Learnt
             });
@@ -412,7 +412,7 @@ impl ShareConsumer {
         let Some(name) = self.client.metadata().name_of(partition.0) else { return };
         if part.acknowledge_error_code != 0 {
             let code = ErrorCode(part.acknowledge_error_code);
-            tracing::warn!("{name}-{}: records will come again: {}", partition.1, code.message());
+            tracing::warn!("{name}-{}: records will be redelivered: {}", partition.1, code.message());
         }
         match ErrorCode(part.error_code) {
             ErrorCode::NONE => {}

@@ -24,7 +24,7 @@ use protocol::features::{KRAFT_VERSION, METADATA_VERSION, MetadataVersion};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
     /// A topic with this name or id exists already.
-    #[error("topic {0} with the id {1} exists")]
+    #[error("topic {0} with the id {1} already exists")]
     DuplicateTopic(String, Uuid),
     /// There is no topic with this id.
     #[error("no topic has the id {0}")]

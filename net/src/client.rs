@@ -103,10 +103,10 @@ pub enum ClientError {
     #[error("{0}")]
     Authentication(String),
     /// There was no connection or no response in time. The connection is closed.
-    #[error("no answer in time")]
+    #[error("the request timed out")]
     TimedOut,
     /// The connection ended before the response.
-    #[error("the connection ended")]
+    #[error("the connection was closed")]
     Disconnected,
     /// The peer and this node have no common version of the API.
     #[error("this node and the peer have no common version of API {key}")]
@@ -115,7 +115,7 @@ pub enum ClientError {
         key: i16,
     },
     /// The response does not match the version of the API. The connection is closed.
-    #[error("unreadable answer to API {key}: {reason}")]
+    #[error("unreadable response to API {key}: {reason}")]
     Malformed {
         /// Key of the API.
         key: i16,
@@ -589,11 +589,11 @@ async fn read_responses(
         while let Some(frame) = take_frame(&mut buffer, response_bytes)? {
             expected = frame.len().saturating_mul(2).clamp(READ_BYTES, EXPECTED_BYTES_MAX);
             let oldest = in_flight.lock().as_mut().and_then(VecDeque::pop_front);
-            let (id, waiting) = oldest.ok_or_else(|| invalid("an answer without a request"))?;
+            let (id, waiting) = oldest.ok_or_else(|| invalid("a response without a request"))?;
             let header = parse_response_header(waiting.key, waiting.version, &frame);
             let (answered, start) = header.map_err(|_| invalid("an unreadable response header"))?;
             if answered != id {
-                return Err(invalid("an answer out of order"));
+                return Err(invalid("a response out of order"));
             }
             // The caller may have stopped waiting.
             let _ = waiting.reply.send(Ok(frame.slice(start..)));

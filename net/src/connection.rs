@@ -60,7 +60,7 @@ const PARKED_BYTES: usize = 256 * 1024;
 const FAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Why a connection ends whose service has no response.
-const UNANSWERED: &str = "the request could not be answered";
+const UNANSWERED: &str = "cannot respond to the request";
 
 /// The limits for the connections of a role's listeners.
 pub struct Bounds {
@@ -366,7 +366,7 @@ impl<S: Service> Connection<S> {
         let deadline = self.deadline();
         // Only after the idle time: a producer with `acks=0` may leave while its records wait for their turn.
         if now >= deadline && !self.parked.is_empty() && self.is_abandoned() {
-            return Err(End::Refused("the peer has left, and its requests still wait".to_owned()));
+            return Err(End::Refused("the peer disconnected while its requests were pending".to_owned()));
         }
         self.period = self.wanted_period();
         let next = self.period.map_or(deadline.max(now + Duration::from_secs(1)), |period| now + period);
@@ -645,7 +645,7 @@ impl<S: Service> Connection<S> {
                 next_check = now + self.timeouts.short_period();
                 self.check_memory(now, all.saturating_sub(unsent) as f64 / all.max(1) as f64)?;
                 if now >= self.deadline() {
-                    return Err(End::Refused("the peer does not read its answers".to_owned()));
+                    return Err(End::Refused("the peer is not reading its responses".to_owned()));
                 }
             }
             self.wait_for_link(cancelled).await?;

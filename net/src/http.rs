@@ -82,7 +82,7 @@ impl Endpoint {
     ///
     /// The URL is invalid, or a store cannot be used.
     pub fn new(url: &str, tls: &TlsSettings, timeout: Duration) -> Result<Self, String> {
-        let location = Location::parse(url).ok_or_else(|| format!("{url} is no http: or https: URL"))?;
+        let location = Location::parse(url).ok_or_else(|| format!("{url} is not an http: or https: URL"))?;
         let own = location.has_tls.then(|| TlsClient::new(tls)).transpose()?;
         Ok(Self { location, tls: own, elsewhere: Arc::new(tls.anonymous()), timeout })
     }
@@ -107,7 +107,7 @@ impl Endpoint {
 
     async fn ask(&self, question: Question<'_>) -> Result<Bytes, HttpError> {
         let answer = tokio::time::timeout(self.timeout, self.follow(question)).await;
-        answer.map_err(|_| HttpError::passing(format!("{self:?} does not answer in time")))?
+        answer.map_err(|_| HttpError::passing(format!("the request to {self:?} timed out")))?
     }
 
     /// Asks until the response is no redirect.

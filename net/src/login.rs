@@ -144,7 +144,7 @@ impl<'a> Entrance<'a> {
         let accepted = accepted.map_err(|_| Refused::Unproven("SSL handshake timed out".to_owned()))?;
         let (stream, name) = accepted.map_err(|error| match error.kind() {
             _ if is_plain_text(&error) => Refused::OtherProtocol(
-                "SSL handshake failed: the client sends plain text to a listener with TLS. It may lack security.protocol"
+                "SSL handshake failed: the client sent plaintext to a TLS listener. Check its security.protocol"
                     .to_owned(),
             ),
             io::ErrorKind::InvalidData | io::ErrorKind::Other => {
@@ -176,7 +176,9 @@ impl<'a> Entrance<'a> {
             // Some clients leave as soon as they hear that their token is bad.
             (_, Some(reason)) => return Err(Refused::Unproven(reason)),
             (Ok(Err(error)), None) => return Err(error.into()),
-            (Err(_), None) => return Err(Refused::Unproven("the client did not log in in time".to_owned())),
+            (Err(_), None) => {
+                return Err(Refused::Unproven("the client did not authenticate in time".to_owned()));
+            }
         };
         tokio::time::sleep(sasl.failure_delay).await;
         if let Some(answer) = answer {
@@ -207,7 +209,7 @@ async fn exchange<S: Reception>(
             let refused = match login.has_mechanism() {
                 true => Refused::Unproven(reason.to_owned()),
                 false => Refused::OtherProtocol(format!(
-                    "{reason}: the client does not begin with SASL. Check its security.protocol"
+                    "{reason}: the client did not start a SASL handshake. Check its security.protocol"
                 )),
             };
             return Ok(Exchanged::Refused(None, refused));
@@ -215,7 +217,7 @@ async fn exchange<S: Reception>(
         match step(login, service, &frame)? {
             Step::AskVersions => {
                 let Some(answer) = ask(service, state, &mut frame).await else {
-                    return Err(io::Error::other("the request for versions could not be answered"));
+                    return Err(io::Error::other("cannot respond to the ApiVersions request"));
                 };
                 // After the size and the correlation id.
                 let error = answer.get(8..10);
@@ -304,7 +306,7 @@ impl<S: Reception> Service for Expiring<S> {
             }
             if own.login.is_none() {
                 return match own.session.is_over(now_ms) {
-                    true => RequestOutcome::Close("the session has ended".to_owned()),
+                    true => RequestOutcome::Close("the SASL session has expired".to_owned()),
                     false => self.service.call(&mut own.state, frame, out),
                 };
             }

@@ -325,7 +325,10 @@ fn try_send_file(socket: &TcpStream, range: &mut FileRange) -> io::Result<usize>
     if sent == 0 {
         // The size field is already sent, so the response cannot become complete. The only correct way out
         // is to close the connection.
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a segment file ended inside an answer"));
+        return Err(io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            "a segment file ended in the middle of a response",
+        ));
     }
     range.position += sent as u64;
     range.len -= sent;
@@ -341,7 +344,10 @@ fn encrypt_file(stream: &mut TlsStream, range: &mut FileRange) -> io::Result<usi
             .inspect_err(|error| range.file.failed(error))
     })?;
     if read == 0 {
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "a segment file ended inside an answer"));
+        return Err(io::Error::new(
+            io::ErrorKind::UnexpectedEof,
+            "a segment file ended in the middle of a response",
+        ));
     }
     let taken = stream.encrypt(&bytes[..read])?;
     range.position += taken as u64;

@@ -102,7 +102,7 @@ impl TlsListener {
         let has_all = old.alternative_names.iter().all(|name| identity.alternative_names.contains(name));
         if !has_all && !settings.allows_other_names {
             return Err(
-                "Keystore SubjectAltNames do not match: the new certificate lacks old names".to_owned()
+                "Keystore SubjectAltNames do not match: the new certificate is missing names that the old one has".to_owned()
             );
         }
         Ok(Current { config, identity })

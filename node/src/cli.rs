@@ -11,23 +11,23 @@ use crate::config::properties::Sources;
 use crate::observe::IN_CONTAINER;
 use crate::process::logging::LogOptions;
 
-const START_HELP: &str = "Every key can also come from the environment: KAFKA_LOG_DIRS sets log.dirs. Two underscores \
-                          stand for one, three for a dash. --help lists the keys.\n\nExample: minikafka start \
-                          server.properties --override log.dirs=/var/lib/kafka";
+const START_HELP: &str = "Properties can also be set in the environment: KAFKA_LOG_DIRS sets log.dirs. In a variable \
+                          name, write __ for an underscore and ___ for a dash. --help lists all properties.\n\n\
+                          Example: minikafka start server.properties --override log.dirs=/var/lib/kafka";
 
-const MIGRATE_HELP: &str = "Topics, partitions, configurations, SCRAM users, quotas and ACLs come from ZooKeeper. Records and \
-                            committed offsets stay where they are. Start the nodes when all are converted.\n\nExample: \
-                            minikafka migrate --zookeeper zoo1:2181/kafka --config server.properties";
+const MIGRATE_HELP: &str = "Copies topics, partitions, configurations, SCRAM users, quotas and ACLs from ZooKeeper. Records \
+                            and committed offsets stay in place. Convert every node before you start any of them.\n\n\
+                            Example: minikafka migrate --zookeeper zoo1:2181/kafka --config server.properties";
 
-const ZOOKEEPER_HELP: &str = "A cluster for production uses an ensemble of Apache ZooKeeper. The data can move there: \
-                              the files are the same. --help lists the keys.\n\nExample: minikafka zookeeper \
+const ZOOKEEPER_HELP: &str = "For production, use an Apache ZooKeeper ensemble, which can read this server's data files. \
+                              --help lists all properties.\n\nExample: minikafka zookeeper \
                               --override clientPort=2181 --override dataDir=./zookeeper-data";
 
 /// A small Kafka cluster that works with the clients and tools of Apache Kafka
 #[derive(Debug, Parser)]
 #[command(name = "minikafka", version, args_conflicts_with_subcommands = true)]
 #[command(
-    after_help = "Without a command: dev. Kafka's tools are commands too, such as kafka-topics.\n\nExamples:\n  \
+    after_help = "The default command is dev. Kafka's tools, such as kafka-topics, are also commands.\n\nExamples:\n  \
                   minikafka --port 0\n  minikafka start server.properties\n  minikafka kafka-topics --bootstrap-server \
                   127.0.0.1:9092 --list"
 )]
@@ -43,7 +43,7 @@ pub(crate) struct Cli {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a cluster for development; without --data its data is deleted at the end
+    /// Run a development cluster; its data is deleted on exit unless you pass --data
     #[command(after_help = "Example: minikafka dev --port 9092 --data ./kafka-data")]
     Dev(DevOptions),
     /// Run one node with a server.properties file, like kafka-server-start.sh
@@ -58,48 +58,48 @@ pub(crate) enum Command {
         #[command(subcommand)]
         command: StorageCommand,
     },
-    /// Bring a stopped cluster from ZooKeeper to KRaft mode; run it once for each node
+    /// Migrate a stopped cluster from ZooKeeper to KRaft mode; run once for each node
     #[command(after_help = MIGRATE_HELP)]
     Migrate(MigrateOptions),
-    /// Run a ZooKeeper server for development, like zkServer.sh; without zoo.cfg its data is in memory
+    /// Run a ZooKeeper server for development, like zkServer.sh; without zoo.cfg, data is kept in memory
     #[command(name = "zookeeper", after_help = ZOOKEEPER_HELP)]
     #[command(after_long_help = format!("{ZOOKEEPER_HELP}\n\n{}", help::zookeeper_help()))]
     ZooKeeper(ZooKeeperOptions),
-    /// Ask a node whether clients can use it; the exit code is 0 if they can
+    /// Check whether a node is ready for clients; exits with 0 if it is
     #[command(after_help = "Example: minikafka health http://127.0.0.1:9644")]
     Health {
-        /// An address of its metrics.listener; default: that of the container image
+        /// An address from the node's metrics.listener; default: the health socket of the container image
         #[arg(value_name = "http://HOST:PORT|unix:/PATH", default_value = IN_CONTAINER, hide_default_value = true)]
         address: String,
     },
-    /// Print a script for a shell that completes command lines, also those of Kafka's tools
+    /// Print a shell completion script for minikafka and Kafka's tools
     #[command(after_help = "Example: source <(minikafka completions bash)")]
     Completions {
         /// The shell
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// Print what can come next in a command line
+    /// Print the completions for a partial command line
     #[command(hide = true)]
     Complete {
-        /// The shell that asks
+        /// The calling shell
         #[arg(value_enum)]
         shell: Shell,
         /// The command line up to the cursor
         #[arg(allow_hyphen_values = true)]
         line: String,
     },
-    /// Make links to this program with the names of Kafka's commands
+    /// Create symlinks to this binary, named after Kafka's tools
     #[command(hide = true)]
     Link {
-        /// The folder for the links
+        /// Directory in which to create the symlinks
         #[arg(value_name = "DIR")]
         directory: PathBuf,
-        /// Where they point; default: to this program
+        /// Target of the symlinks; default: this binary
         #[arg(value_name = "PROGRAM")]
         program: Option<PathBuf>,
     },
-    /// What the container image does before a node starts
+    /// Run the startup steps of the container image
     #[command(hide = true)]
     Container {
         /// The log options.
@@ -114,27 +114,27 @@ pub(crate) enum Command {
 /// The steps of a container's start. The scripts of the image call one after the other, and `run` does all of them.
 #[derive(Debug, Subcommand)]
 pub(crate) enum ContainerCommand {
-    /// Translate the environment, and write the properties of the node
+    /// Generate the node's properties file from environment variables
     Configure {
         /// The file to write
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Format the log directories that are new
+    /// Format any unformatted log directories
     Format {
         /// The properties file of the node
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Create the topics of KAFKA_CREATE_TOPICS when the node is ready
+    /// Create the topics listed in KAFKA_CREATE_TOPICS once the node is ready
     CreateTopics {
         /// The properties file of the node
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Print KAFKA_OPTS for the node, with the JAAS file that counts
+    /// Print KAFKA_OPTS for the node, including the effective JAAS file
     JavaOptions,
-    /// Do all steps and run the node, without a shell and without a file
+    /// Run all steps and then the node, without a shell or a properties file
     Run,
 }
 
@@ -152,49 +152,49 @@ pub(crate) enum Shell {
 /// Options of `dev`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DevOptions {
-    /// Listen for clients only on this IP address or name, such as 127.0.0.1; default: all interfaces
+    /// IP address or hostname to listen on, such as 127.0.0.1; default: all interfaces
     #[arg(long)]
     pub(crate) host: Option<String>,
-    /// Port for clients; with 0 a free port is used and printed
+    /// Client port of the first broker; other brokers use the following ports; 0 picks free ports and prints them
     #[arg(long, default_value_t = 9092)]
     pub(crate) port: u16,
-    /// Keep the data in this directory; without it the data is deleted at the end
+    /// Keep data in this directory; default: a temporary directory that is deleted on exit
     #[arg(long, value_name = "DIR")]
     pub(crate) data: Option<PathBuf>,
-    /// Start with the data, the brokers and the mode of a snapshot, as GET /v1/snapshots/NAME.tar gives it
+    /// Start from a snapshot downloaded from /v1/snapshots/NAME.tar; also sets the broker count and mode
     #[arg(long, value_name = "FILE.tar", conflicts_with = "data")]
     pub(crate) from: Option<PathBuf>,
-    /// Number of brokers; default: as many as DIR has, or one
+    /// Number of brokers; default: the number found in the --data directory, or 1
     #[arg(long, value_name = "N")]
     pub(crate) brokers: Option<u32>,
-    /// Number of brokers that are controllers too: 1, or 3 to let the controller's node die
+    /// Number of brokers that are also controllers: 1, or 3 to test controller failover
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) controllers: u32,
-    /// Racks, which the brokers get in turn; consumers then read from a replica in their rack
+    /// Racks to assign to the brokers round-robin; consumers that set client.rack then fetch from their own rack
     #[arg(long, value_name = "A,B,C", value_delimiter = ',')]
     pub(crate) racks: Vec<String>,
-    /// Offer clients only the versions of the APIs that this release of Apache Kafka has: 2.8, 3.5 or 3.9
+    /// Limit clients to the API versions of an older Kafka release: 2.8, 3.5 or 3.9
     #[arg(long, value_name = "RELEASE")]
     pub(crate) apis: Option<broker::refusals::Release>,
-    /// Who may steer the cluster by HTTP; default: loopback, but nobody with TLS, SASL or an authorizer
+    /// Who can use the HTTP control API (fault injection); default: loopback, or off with TLS, SASL or an authorizer
     #[arg(long, value_enum, value_name = "WHO")]
     pub(crate) steer: Option<SteerOption>,
-    /// Protect the listener with new users and a new certificate: SSL, SASL_PLAINTEXT or SASL_SSL; --ready-json tells them
+    /// Use SSL, SASL_PLAINTEXT or SASL_SSL with a generated certificate and users; --ready-json prints the credentials
     #[arg(long, value_name = "PROTOCOL", default_value = "PLAINTEXT", value_parser = security_protocol)]
     pub(crate) security_protocol: SecurityProtocol,
-    /// Print the addresses as one line of JSON when the cluster is ready; the log goes to standard error
+    /// Print the connection details as one line of JSON when the cluster is ready, and log to standard error
     #[arg(long)]
     pub(crate) ready_json: bool,
-    /// End when standard input is closed, as it is when the parent process dies
+    /// Exit when standard input closes, for example because the parent process died
     #[arg(long)]
     pub(crate) until_stdin_closes: bool,
-    /// Keep the metadata in ZooKeeper, as Apache Kafka 3.9 can; without an address, a server starts in this process
+    /// Run in ZooKeeper mode, like Kafka 3.9; without an address, start a built-in server and print its address
     #[arg(long, value_name = "HOST:PORT/PATH", num_args = 0..=1, default_missing_value = "")]
     pub(crate) zookeeper: Option<String>,
-    /// Set a key of the broker configuration; can be repeated
+    /// Set a configuration property on all brokers; can be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub(crate) overrides: Vec<String>,
-    /// Address for /metrics and /health, or off; default: a free port of the loopback interface
+    /// Address for /metrics and /health, or off; default: a free loopback port
     #[arg(long, value_name = "http://HOST:PORT")]
     pub(crate) metrics: Option<String>,
     /// The log options.
@@ -203,17 +203,17 @@ pub(crate) struct DevOptions {
 }
 
 fn security_protocol(name: &str) -> Result<SecurityProtocol, &'static str> {
-    SecurityProtocol::for_name(name).ok_or("give PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
+    SecurityProtocol::for_name(name).ok_or("expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")
 }
 
 /// The values of `--steer`.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 pub(crate) enum SteerOption {
-    /// Programs on this machine
+    /// Only clients on this machine
     Loopback,
-    /// Everybody who reaches a port, as in a container
+    /// Anyone who can reach a broker port; use this in a container
     All,
-    /// Nobody
+    /// Disable the control API
     Off,
 }
 
@@ -223,10 +223,10 @@ pub(crate) struct StartOptions {
     /// The properties file
     #[arg(value_name = "server.properties")]
     pub(crate) file: PathBuf,
-    /// Set a key; this overrides the file and the environment; can be repeated
+    /// Set a property, overriding the file and the environment; can be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub(crate) overrides: Vec<String>,
-    /// Address for /metrics and /health, like the key metrics.listener; default: off
+    /// Address for /metrics and /health; overrides metrics.listener; default: off
     #[arg(long, value_name = "http://HOST:PORT")]
     pub(crate) metrics: Option<String>,
     /// Where the properties come from.
@@ -243,10 +243,10 @@ pub(crate) struct MigrateOptions {
     /// The ZooKeeper servers of the cluster, as in zookeeper.connect
     #[arg(long, value_name = "HOST:PORT/PATH")]
     pub(crate) zookeeper: String,
-    /// The properties file of this node for KRaft mode
+    /// This node's properties file for KRaft mode
     #[arg(long, short, value_name = "FILE")]
     pub(crate) config: PathBuf,
-    /// Go back to ZooKeeper; possible until the first start in KRaft mode
+    /// Roll back to ZooKeeper mode; only possible before the first start in KRaft mode
     #[arg(long)]
     pub(crate) undo: bool,
     /// The options for a dynamic quorum.
@@ -260,7 +260,7 @@ pub(crate) struct ZooKeeperOptions {
     /// The configuration file
     #[arg(value_name = "zoo.cfg")]
     pub(crate) file: Option<PathBuf>,
-    /// Set a key; this overrides the file; can be repeated
+    /// Set a property, overriding the file; can be repeated
     #[arg(long = "override", value_name = "KEY=VALUE")]
     pub(crate) overrides: Vec<String>,
     /// The log options.
@@ -301,13 +301,13 @@ pub(crate) struct FormatOptions {
     /// A SCRAM credential, such as SCRAM-SHA-256=[name=alice,password=alice-secret]; can be repeated
     #[arg(long, short = 'S', value_name = "CREDENTIAL")]
     pub(crate) add_scram: Vec<String>,
-    /// Skip directories that are formatted already
+    /// Skip directories that are already formatted
     #[arg(long, short = 'g')]
     pub(crate) ignore_formatted: bool,
-    /// The release whose features the cluster starts with
+    /// Kafka release that determines the initial feature levels
     #[arg(long, short = 'r', value_name = "RELEASE")]
     pub(crate) release_version: Option<String>,
-    /// The level of one feature, such as kraft.version=1; can be repeated
+    /// Initial level of a feature, such as kraft.version=1; can be repeated
     #[arg(long, short = 'f', value_name = "FEATURE=LEVEL")]
     pub(crate) feature: Vec<String>,
     /// The options for a dynamic quorum.
@@ -321,7 +321,7 @@ pub(crate) struct QuorumOptions {
     /// Start a dynamic quorum with this controller as the only voter
     #[arg(long, short = 's', conflicts_with_all = ["no_initial_controllers", "initial_controllers"])]
     pub(crate) standalone: bool,
-    /// Start without voters; the controller is added to a quorum later
+    /// Format without initial voters, to join an existing quorum later
     #[arg(long, short = 'N', conflicts_with = "initial_controllers")]
     pub(crate) no_initial_controllers: bool,
     /// Start a dynamic quorum with these controllers: id@host:port:directory,...

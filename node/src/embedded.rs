@@ -96,7 +96,10 @@ impl Builder {
             let _ = sender.send(started.map(|cluster| Cluster(Some(cluster))));
         };
         net::process::thread("minikafka-start", start).map_err(|error| StartError(error.to_string()))?;
-        started.await.unwrap_or_else(|_| Err("the start has panicked".to_owned())).map_err(StartError)
+        started
+            .await
+            .unwrap_or_else(|_| Err("the cluster panicked during startup".to_owned()))
+            .map_err(StartError)
     }
 }
 

@@ -57,7 +57,7 @@ impl NodeSecurity {
         let file = jaas::named_file(java_options, crate::config::properties::jaas_text)?;
         if config.properties.is_zookeeper_mode() && file.contains_key("Client") {
             tracing::warn!(
-                "The entry Client of the JAAS file has no effect: this node does not log in to ZooKeeper"
+                "The Client section of the JAAS file has no effect: this node does not authenticate to ZooKeeper"
             );
         }
         let reader = Reader { properties: &config.properties, jaas: file };
@@ -158,7 +158,7 @@ impl Listener<'_> {
     fn number(&self, key: &str, mechanism: Option<Mechanism>) -> Result<i64, String> {
         let own = mechanism.and_then(|mechanism| self.own(mechanism, key));
         match own.or_else(|| self.keys.own(key)) {
-            Some(text) => text.trim().parse().map_err(|_| format!("{key}: {text} is no number")),
+            Some(text) => text.trim().parse().map_err(|_| format!("{key}: {text} is not a number")),
             None => match self.reader.properties.value(key) {
                 Some(Value::Integer(number)) => Ok(number),
                 _ => Ok(0),
@@ -180,7 +180,7 @@ impl Listener<'_> {
         let settings = TlsSettings::read(&|key| self.get(key))?;
         if settings.client_auth != ClientAuth::None && !settings.has_trust_store() {
             tracing::warn!(
-                "Listener {}: without ssl.truststore.location, a certificate of any public authority lets a client in",
+                "Listener {}: without ssl.truststore.location, client certificates from any public CA are accepted",
                 self.name
             );
         }
@@ -223,7 +223,7 @@ impl Listener<'_> {
             }
             Mechanism::OauthBearer => {
                 tracing::warn!(
-                    "Listener {}: OAUTHBEARER takes unsecured tokens, which everybody can make. Use it for tests only",
+                    "Listener {}: OAUTHBEARER accepts unsecured tokens, which anyone can forge. Use it for tests only",
                     self.name
                 );
                 Way::OauthBearer(BearerRules::of(first)?)
@@ -286,8 +286,9 @@ impl Listener<'_> {
         };
         if get("sasl.oauthbearer.expected.issuer").is_none() && !allows("issuer") {
             tracing::warn!(
-                "Tokens of any issuer are accepted, if the keys of {KEYS} fit. Apache Kafka 4.4 would not start: set \
-                 sasl.oauthbearer.expected.issuer, or sasl.oauthbearer.allow.unverified.issuer=true"
+                "Tokens from any issuer are accepted if they are signed with a key from {KEYS}. Apache \
+                 Kafka 4.4 would not start: set sasl.oauthbearer.expected.issuer, or \
+                 sasl.oauthbearer.allow.unverified.issuer=true"
             );
         }
         Ok(BearerRules {
@@ -348,7 +349,10 @@ impl Listener<'_> {
             Login::read(mechanism, &self.entries(mechanism)?[0], &|key| self.of_mechanism(mechanism, key));
         if let Err(reason) = &login {
             // A single node never connects to itself, and many set-ups of one node have no name for it.
-            tracing::warn!("This node cannot log in to others at listener {}: {reason}", self.name);
+            tracing::warn!(
+                "This node cannot authenticate to other nodes on listener {}: {reason}",
+                self.name
+            );
         }
         Ok(ClientSecurity::new(tls, Some(login)))
     }
@@ -385,7 +389,10 @@ fn token_class(class: &str) -> Option<&'static str> {
 
 fn known(name: &str) -> Result<Mechanism, String> {
     Mechanism::from_name(name).ok_or_else(|| {
-        format!("{name} is not supported. There are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER")
+        format!(
+            "{name} is not supported. The supported mechanisms are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and \
+             OAUTHBEARER"
+        )
     })
 }
 

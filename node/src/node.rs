@@ -358,7 +358,7 @@ pub(crate) fn log_signal(stop: Stop) {
 fn controller_failure(ended: Option<&Option<Result<(), String>>>) -> NodeError {
     let reason = match ended {
         Some(Some(Err(reason))) => reason.clone(),
-        _ => "it stopped by itself".to_owned(),
+        _ => "it stopped unexpectedly".to_owned(),
     };
     NodeError::ControllerFailed(reason)
 }

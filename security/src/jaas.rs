@@ -174,7 +174,7 @@ pub fn warnings(text: &str) -> Vec<Warning> {
             Token::End => break,
             Token::Word(word) if word.contains(CURLY_QUOTES) => {
                 let cause =
-                    "curly quotes count as letters of a name or a password. Write \" for them".to_owned();
+                    "curly quotes are treated as part of the name or password. Use \" instead".to_owned();
                 warnings.push(Warning { line: words.line(), cause });
             }
             _ => {}
@@ -217,9 +217,9 @@ struct FileReader<'a> {
 impl FileReader<'_> {
     fn refuse<T>(&self, expected: &str, found: &Token) -> Result<T, JaasError> {
         let cause = match found {
-            Token::Sign('#') => ". A comment begins with //, and not with #",
+            Token::Sign('#') => ". Comments begin with //, not with #",
             Token::Sign('}') => ". A semicolon may be missing before the }",
-            Token::Quoted('\'', _) => ". Single quotes do not count in a file: write double quotes",
+            Token::Quoted('\'', _) => ". Single quotes are not recognized in a JAAS file: use double quotes",
             Token::Number => ". A value that begins with a digit needs double quotes",
             Token::End => ", but the file ends",
             _ => "",

@@ -38,22 +38,22 @@ pub struct Passwords<'a> {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
     /// A password is missing or wrong, or the content was changed.
-    #[error("the password is wrong, or the store is damaged")]
+    #[error("the password is wrong, or the file is corrupt")]
     Password,
     /// The store needs a password.
     #[error("a password is needed")]
     NoPassword,
     /// The store has no private key with a certificate.
-    #[error("there is no private key with a certificate in it")]
+    #[error("it contains no private key with a certificate")]
     NoKey,
     /// The store has no certificate.
-    #[error("there is no certificate in it")]
+    #[error("it contains no certificate")]
     NoCertificate,
     /// A PEM text was taken for a binary store. The caller knows the key that says so.
-    #[error("it is a PEM text")]
+    #[error("it is in PEM format")]
     IsPem,
     /// A binary store was taken for a PEM text.
-    #[error("it is a JKS or PKCS12 store, and no PEM text")]
+    #[error("it is in JKS or PKCS12 format, not PEM")]
     IsNotPem,
     /// The cipher is not known.
     #[error("it is encrypted with a cipher that is not supported, such as RC4. Export it again with AES")]
@@ -67,11 +67,11 @@ impl From<PemError> for StoreError {
     fn from(error: PemError) -> Self {
         // The library's own words quote the text, which can be a private key.
         let why = match error {
-            PemError::MissingSectionEnd { .. } => "a section has no end",
-            PemError::Base64Decode(_) => "a section is not in Base64",
+            PemError::MissingSectionEnd { .. } => "a section has no END line",
+            PemError::Base64Decode(_) => "a section is not valid Base64",
             _ => "a section cannot be read",
         };
-        Self::Malformed(format!("not a valid PEM text: {why}"))
+        Self::Malformed(format!("invalid PEM: {why}"))
     }
 }
 
@@ -93,7 +93,7 @@ fn read(bytes: &[u8], passwords: Passwords<'_>) -> Result<Content, StoreError> {
             Err(StoreError::IsPem)
         }
         Kind::Other if bytes.is_empty() => Err(StoreError::Malformed("it is empty".to_owned())),
-        Kind::Other => Err(StoreError::Malformed("it is neither a JKS nor a PKCS12 store".to_owned())),
+        Kind::Other => Err(StoreError::Malformed("it is in neither JKS nor PKCS12 format".to_owned())),
     }
 }
 
@@ -119,8 +119,8 @@ fn kind_of(bytes: &[u8]) -> Kind {
 }
 
 fn single_der() -> StoreError {
-    let why = "it is one certificate or key in DER, and no store. Make a PEM text of it, as with openssl x509 -inform der, \
-               and give the store the type PEM";
+    let why = "it is a single DER certificate or key, not a keystore. Convert it to PEM, for example with openssl \
+         x509 -inform der, and set the type to PEM";
     StoreError::Malformed(why.to_owned())
 }
 

@@ -104,7 +104,7 @@ pub fn latin1(bytes: &[u8]) -> String {
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Text, String> {
     let damaged = |before: &str| {
         let line = before.matches('\n').count() + 1;
-        format!("line {line}: the text begins as UTF-16, but does not go on so. Save it as UTF-8")
+        format!("line {line}: the file starts as UTF-16, but this line is not valid UTF-16. Save it as UTF-8")
     };
     let (units, rest) = bytes.as_chunks();
     let mut content = String::new();
@@ -148,8 +148,8 @@ pub(crate) mod tests {
     fn an_encoding_that_cannot_be_read_is_named() {
         let error = |bytes| Text::decode(bytes).err().unwrap();
         assert!(error(b"\xff\xfe\0\0a\0\0\0").contains("UTF-32"));
-        assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2: the text begins as UTF-16"));
-        assert!(error(b"\xff\xfea\0\0\xd8b\0").starts_with("line 1: the text begins as UTF-16"));
+        assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2: the file starts as UTF-16"));
+        assert!(error(b"\xff\xfea\0\0\xd8b\0").starts_with("line 1: the file starts as UTF-16"));
     }
 
     #[test]

@@ -74,7 +74,7 @@ async fn complain(servers: String) {
     tokio::time::sleep(SILENCE_TIMEOUT).await;
     for server in servers.split(',').map(str::trim).filter(|server| !server.is_empty()) {
         if let Err(error) = TcpStream::connect(server).await {
-            screen::err(format!("There is no connection to {server}: {error}. The tool tries again."));
+            screen::err(format!("Cannot connect to {server}: {error}. Retrying."));
         }
     }
 }

@@ -48,9 +48,9 @@ pub(crate) fn payloads(path: &str) -> Thrown<String> {
     let text = text.map_err(|error| Exception::file(path, &error))?;
     match text.encoding {
         Encoding::Utf8 => {}
-        Encoding::Utf16 => warn(format!("{path} has the encoding UTF-16. The records are sent as UTF-8")),
+        Encoding::Utf16 => warn(format!("{path} uses UTF-16 encoding. The records are sent as UTF-8")),
         Encoding::Latin1 => {
-            warn(format!("{path} is read in the encoding ISO 8859-1. The records are sent as UTF-8"));
+            warn(format!("{path} is read with ISO 8859-1 encoding. The records are sent as UTF-8"));
         }
     }
     Ok(text.content)

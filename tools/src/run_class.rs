@@ -69,15 +69,15 @@ fn command(arguments: &[String]) -> Result<(&'static str, &[String]), String> {
     match first.as_str() {
         "-name" => command(rest.get(1..).unwrap_or_default()),
         "-loggc" => command(rest),
-        "-daemon" => Err("kafka-run-class has no -daemon. Use nohup and &.".to_owned()),
+        "-daemon" => Err("kafka-run-class does not support -daemon. Use nohup and &.".to_owned()),
         option if option.starts_with("-D") || option.starts_with("-X") => command(rest),
         class => {
             let is_kafkas = PACKAGES.iter().any(|package| class.starts_with(package));
             let found = CLASSES.iter().find(|(name, _)| is_kafkas && class.rsplit('.').next() == Some(name));
             found.map(|(_, command)| (*command, rest)).ok_or_else(|| {
                 format!(
-                    "Error: Could not find or load main class {class}\nminikafka has no JVM. kafka-run-class knows only \
-                     the classes of the tools that minikafka has."
+                    "Error: Could not find or load main class {class}\nminikafka has no JVM. \
+                     kafka-run-class supports only the classes of the built-in tools."
                 )
             })
         }

@@ -66,12 +66,12 @@ async fn listen(first: watch::Sender<Option<u8>>) -> u8 {
     first.send_replace(Some(code));
     sleep(SAME_SIGNAL).await;
     if stderr().is_terminal() {
-        std::thread::spawn(|| screen::err("The tool finishes its work. Ctrl-C ends it at once."));
+        std::thread::spawn(|| screen::err("Finishing pending work. Press Ctrl-C again to exit immediately."));
     }
     let _ = timeout(GRACE - SAME_SIGNAL, next()).await;
     let said = tokio::task::spawn_blocking(|| {
         screen::err(
-            "The tool ends before it has finished. Its last records or offsets may not have reached the broker.",
+            "Exiting with work still pending. The last records or offsets may not have reached the broker.",
         );
     });
     let _ = timeout(LAST_MESSAGE, said).await;

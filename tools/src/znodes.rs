@@ -40,7 +40,7 @@ fn failed(path: &str, error: impl Display) -> Exception {
 pub(crate) fn refuse_tls(options: &Options) -> Thrown<()> {
     match options.has("zk-tls-config-file") {
         true => Err(Exception::illegal_argument(
-            "--zk-tls-config-file: minikafka has no TLS to ZooKeeper. Use --bootstrap-server",
+            "--zk-tls-config-file: minikafka does not support TLS to ZooKeeper. Use --bootstrap-server",
         )),
         false => Ok(()),
     }
@@ -89,8 +89,8 @@ impl Znodes {
         };
         let client = tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(attempts)).await.map_err(|_| {
             let message = format!(
-                "Timed out waiting for a connection to ZooKeeper at {servers}: {last}. A cluster in KRaft mode has none: use \
-                 --bootstrap-server"
+                "Timed out waiting for a connection to ZooKeeper at {servers}: {last}. A cluster in KRaft \
+                 mode has no ZooKeeper: use --bootstrap-server"
             );
             Exception::new("kafka.zookeeper.ZooKeeperClientTimeoutException", message)
         })??;
@@ -200,7 +200,7 @@ impl Znodes {
                 done => return done.map(drop).map_err(|error| failed(&error)),
             }
         }
-        Err(failed(&"others change it all the time"))
+        Err(failed(&"too many concurrent modifications"))
     }
 
     /// The keys of the entity with this path below `/config`.

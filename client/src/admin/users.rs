@@ -133,13 +133,14 @@ impl Admin {
     ) -> Result<()> {
         let (ScramCredential { mechanism, iterations }, (min, max)) = (credential, ITERATIONS);
         if !(min..=max).contains(&iterations) {
-            let reason = format!("{min} to {max} are possible");
+            let reason = format!("must be between {min} and {max}");
             return Err(
                 ConfigError::Value { key: "iterations", value: iterations.to_string(), reason }.into()
             );
         }
         let mut salt = [0; 24];
-        getrandom::fill(&mut salt).map_err(|error| ConfigError::Security(format!("no salt: {error}")))?;
+        getrandom::fill(&mut salt)
+            .map_err(|error| ConfigError::Security(format!("cannot generate a salt: {error}")))?;
         let upsertion = ScramCredentialUpsertion::default()
             .with_name(text(user))
             .with_mechanism(mechanism.code())

@@ -63,12 +63,12 @@ const TABLE: &[Group] = &[
     (
         &[("sasl.oauthbearer.assertion.file", ""), ("sasl.oauthbearer.assertion.private.key.file", "")],
         Refused(&[Scope::Sasl]),
-        "this client gets its tokens with an id and a secret, or from a file",
+        "this client supports only client credentials or a token file",
     ),
     (
         &[("transaction.two.phase.commit.enable", "false")],
         Refused(&[Scope::Producer]),
-        "this client cannot prepare a transaction",
+        "this client does not support two-phase commit",
     ),
     (
         &[
@@ -92,15 +92,15 @@ const TABLE: &[Group] = &[
             ("metrics.sample.window.ms", "30000"),
         ],
         Warned,
-        "this client keeps no metrics",
+        "this client does not collect metrics",
     ),
     (
         // The console producer has a default of its own.
         &[("receive.buffer.bytes", "-1 32768 65536"), ("send.buffer.bytes", "-1 131072 102400")],
         Warned,
-        "the system chooses the sizes of socket buffers",
+        "the operating system sizes the socket buffers",
     ),
-    (&[("ssl.protocol", "TLS TLSv1.3")], Warned, "ssl.enabled.protocols chooses the versions of TLS"),
+    (&[("ssl.protocol", "TLS TLSv1.3")], Warned, "use ssl.enabled.protocols to select TLS versions"),
     (
         &[
             ("bootstrap.resolve.timeout.ms", "0"),
@@ -134,8 +134,12 @@ const TABLE: &[Group] = &[
         Unread,
         "keys and values are bytes",
     ),
-    (&[("share.acknowledgement.mode", "explicit")], Unread, "the program acknowledges each record"),
-    (&[(PROVIDERS, "")], Unread, "this client replaces no placeholders"),
+    (
+        &[("share.acknowledgement.mode", "explicit")],
+        Unread,
+        "the application acknowledges each record explicitly",
+    ),
+    (&[(PROVIDERS, "")], Unread, "this client does not resolve placeholders"),
     (
         &[
             ("sasl.kerberos.kinit.cmd", ""),
@@ -145,7 +149,7 @@ const TABLE: &[Group] = &[
             ("sasl.kerberos.ticket.renew.window.factor", ""),
         ],
         Unread,
-        "this client has no Kerberos",
+        "this client does not support Kerberos",
     ),
     (
         &[
@@ -160,7 +164,7 @@ const TABLE: &[Group] = &[
             ("sasl.oauthbearer.assertion.template.file", ""),
         ],
         Unread,
-        "this client signs no assertions",
+        "this client does not support OAuth assertions",
     ),
     (
         &[
@@ -177,7 +181,7 @@ const TABLE: &[Group] = &[
             ("sasl.oauthbearer.sub.claim.name", ""),
         ],
         Unread,
-        "the brokers check tokens",
+        "only brokers validate tokens",
     ),
 ];
 
@@ -236,7 +240,7 @@ impl Refusals {
         for name in lists.flat_map(|(_, names)| names.split(',')).map(str::trim) {
             let start = format!("${{{name}:");
             if let Some((key, _)) = pairs.iter().find(|(key, value)| value.contains(&start) && is_read(key)) {
-                let reason = format!("this client replaces no placeholders, and {key} has one");
+                let reason = format!("this client does not resolve placeholders, and {key} contains one");
                 self.add(
                     &[Scope::Client],
                     ConfigError::Value { key: PROVIDERS, value: name.to_owned(), reason },

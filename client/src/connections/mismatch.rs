@@ -21,14 +21,14 @@ pub(crate) async fn find(config: &Config, security: &ClientSecurity, node: &Arc<
     {
         let protocol = if has_tls { "SASL_SSL" } else { "SASL_PLAINTEXT" };
         let reason = format!(
-            "the listener at {}:{} has SASL, and this client does not log in. It needs security.protocol={protocol}, \
-             sasl.mechanism ({mechanisms}) and sasl.jaas.config",
+            "the listener at {}:{} requires SASL, but this client is not configured for it. Set \
+             security.protocol={protocol}, sasl.mechanism ({mechanisms}) and sasl.jaas.config",
             node.host, node.port
         );
         return Some(Error::connection(node, ClientError::Authentication(reason)));
     }
     if has_tls && Connections::new(config, ClientSecurity::default()).to(node).await.is_ok() {
-        let reason = "the listener has no TLS. It needs security.protocol=PLAINTEXT or SASL_PLAINTEXT";
+        let reason = "the listener has no TLS. Set security.protocol=PLAINTEXT or SASL_PLAINTEXT";
         return Some(Error::connection(node, ClientError::Tls(reason.to_owned())));
     }
     None

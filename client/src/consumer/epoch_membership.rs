@@ -171,7 +171,7 @@ impl EpochMembership {
         let poll_limit = self.polled_at + self.max_poll_interval;
         let is_member = self.epoch != JOINS;
         if is_member && now >= poll_limit {
-            tracing::warn!("the consumer leaves its group: it has not polled for max.poll.interval.ms");
+            tracing::warn!("the consumer is leaving its group: it has not polled for max.poll.interval.ms");
             self.is_idle = true;
             return EpochStep::Leave(self.leaving);
         }

@@ -235,7 +235,7 @@ impl Consumer {
         if self.positions.return_to_leader(asked) {
             return;
         }
-        let why = format!("the log was cut off at offset {offset}, before offset {}", wanted.offset);
+        let why = format!("the log was truncated at offset {offset}, before offset {}", wanted.offset);
         // Without an election, records are only lost together with their topic.
         let is_elected = wanted.leader_epoch > wanted.last_epoch;
         if !is_elected || self.client.config().auto_offset_reset == OffsetReset::None {

@@ -168,7 +168,7 @@ async fn outlast(error: Error, config: &Config) -> Result<()> {
     if !error.is_retriable() {
         return Err(error);
     }
-    tracing::warn!("the consumer goes on trying to reach its group: {error}");
+    tracing::warn!("cannot reach the group coordinator, retrying: {error}");
     tokio::time::sleep(config.retry_backoff_max).await;
     Ok(())
 }

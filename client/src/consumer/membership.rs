@@ -194,7 +194,7 @@ impl Membership {
         let poll_limit = self.polled_at + self.settings.max_poll_interval;
         let is_member = matches!(self.state, State::Stable | State::Releasing);
         if is_member && now >= poll_limit {
-            tracing::warn!("the consumer leaves its group: it has not polled for max.poll.interval.ms");
+            tracing::warn!("the consumer is leaving its group: it has not polled for max.poll.interval.ms");
             self.state = State::Leaving;
         }
         if self.state == State::Away && !self.topics.is_empty() && now < poll_limit {

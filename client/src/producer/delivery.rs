@@ -78,7 +78,7 @@ pub struct Position {
 /// # }
 /// ```
 #[derive(Debug)]
-#[must_use = "without the result nobody hears of a record that could not be written"]
+#[must_use = "a failed send goes unnoticed unless its result is checked"]
 pub struct Delivery {
     pub(super) outcome: Receiver,
     /// The place of the record in its batch.

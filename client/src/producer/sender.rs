@@ -486,7 +486,7 @@ fn part<'a>(answer: &'a ProduceResponse, taken: &Taken) -> Option<&'a PartitionP
 /// What the part of a response means for a batch.
 fn verdict(node: &Arc<Node>, part: Option<&PartitionProduceResponse>) -> Verdict {
     let Some(part) = part else {
-        let reason = "the answer lacks a partition".to_owned();
+        let reason = "a partition is missing from the response".to_owned();
         let error = Error::connection(node, ClientError::Malformed { key: ApiKey::PRODUCE, reason });
         return Verdict::Refused(error);
     };

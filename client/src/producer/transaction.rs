@@ -113,7 +113,7 @@ impl Transactions {
                 self.state = State::Open;
                 Ok(())
             }
-            State::New => Err(Error::Transaction("init_transactions comes before the first transaction")),
+            State::New => Err(Error::Transaction("call init_transactions before the first transaction")),
             State::Open | State::Ending(_) => {
                 Err(Error::Transaction("the previous transaction is still open"))
             }
@@ -368,7 +368,9 @@ impl Producer {
                     State::Open => {}
                     State::Ending(before) if before == is_commit => {}
                     State::Ending(_) => {
-                        return Err(Error::Transaction("the transaction is ending in another way"));
+                        return Err(Error::Transaction(
+                            "cannot switch between commit and abort once either has started",
+                        ));
                     }
                     State::New | State::Ready => return Err(Error::Transaction("no transaction is open")),
                 }

@@ -77,7 +77,10 @@ impl Member {
             let left =
                 self.client.call(Target::Group(&self.client.config().group_id), &self.request(LEAVES)).await;
             if let Err(error) = left {
-                tracing::debug!("the share group will notice later that a member has left: {error}");
+                tracing::debug!(
+                    "cannot leave the share group; the member will be removed when its session times out: \
+                     {error}"
+                );
             }
         }
     }

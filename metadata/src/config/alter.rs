@@ -531,7 +531,7 @@ fn check_effect(
             Effect::Lacking(_) if name == "metric.reporters" && value.trim().is_empty() => continue,
             Effect::Lacking(why) if parse(key, value).ok() != Layers::of(layers.fixed).value(key.name) => why,
             Effect::ActsAtStart(_) if parse(key, value).ok() != Layers::of(layers.fixed).value(name) => {
-                "the node reads it only at its start, so change it in the node's properties and start it again"
+                "it is read only at startup, so change it in the node's properties and restart the node"
             }
             Effect::Acts(_) | Effect::ActsAtStart(_) | Effect::Idle(_) | Effect::Lacking(_) => continue,
         };

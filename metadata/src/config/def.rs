@@ -178,7 +178,7 @@ impl ConfigDef {
     pub const fn documentation(&self) -> &'static str {
         match self.effect {
             Effect::Acts(documentation) | Effect::ActsAtStart(documentation) => documentation,
-            Effect::Idle(_) | Effect::Lacking(_) => "Stored and shown, but not used by this node.",
+            Effect::Idle(_) | Effect::Lacking(_) => "Accepted, but has no effect in minikafka.",
         }
     }
 

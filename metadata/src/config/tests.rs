@@ -392,7 +392,7 @@ fn validates_resources() {
     let own = |name: &str, pairs: &[(&str, &str)]| alter::broker_change(1, name, &map(pairs), &layers);
     assert_eq!(own("1", &[("listeners", listeners)]), Ok(()), "that is where it listens");
     let refused = own("1", &[("listeners", &format!("{listeners},EXTRA://:1"))]).unwrap_err();
-    assert!(refused.to_string().contains("start it again"), "{refused}");
+    assert!(refused.to_string().contains("restart the node"), "{refused}");
     assert_eq!(broker("1", &[("num.replica.fetchers", "2"), ("metric.reporters", "")]), Ok(()));
     for (name, base) in [
         ("max.connections", "max.connections"),
@@ -612,7 +612,7 @@ fn zookeeper_mode_rules() {
         (
             &[("inter.broker.protocol.version", "2.8")],
             "Invalid value 2.8 for configuration inter.broker.protocol.version: Version must be one of 3.0 to 3.9 in \
-             ZooKeeper mode. Remove the key if no broker is older than 3.0",
+             ZooKeeper mode. Remove the property if no broker is older than 3.0",
         ),
         (
             &[("controller.listener.names", "CONTROLLER")],
@@ -620,7 +620,7 @@ fn zookeeper_mode_rules() {
         ),
         (
             &[("zookeeper.ssl.client.enable", "true")],
-            "zookeeper.ssl.client.enable=true is not possible: TLS to ZooKeeper is not supported yet.",
+            "zookeeper.ssl.client.enable=true is not supported: TLS to ZooKeeper is not supported yet.",
         ),
     ] {
         assert_eq!(refused(node(change)), expected);

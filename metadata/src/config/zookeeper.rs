@@ -96,10 +96,10 @@ fn refuse_unsupported(properties: &StaticConfig) -> Result<(), ConfigError> {
         ("zookeeper.ssl.client.enable", "TLS to ZooKeeper is not supported yet"),
         (
             "zookeeper.metadata.migration.enable",
-            "a cluster moves to KRaft mode while it is stopped. Run `minikafka migrate --help`",
+            "only offline migration to KRaft mode is supported. Run `minikafka migrate --help`",
         ),
     ] {
-        require(!properties.is_true(key), || format!("{key}=true is not possible: {why}."))?;
+        require(!properties.is_true(key), || format!("{key}=true is not supported: {why}."))?;
     }
     Ok(())
 }
@@ -120,7 +120,8 @@ fn broker_id(properties: &StaticConfig) -> Result<Option<i32>, ConfigError> {
 fn protocol_version(properties: &StaticConfig) -> Result<MetadataVersion, ConfigError> {
     let text = properties.text(PROTOCOL_VERSION).unwrap_or_default();
     MetadataVersion::parse(&text).filter(|version| *version <= NEWEST_PROTOCOL).ok_or_else(|| {
-        let why = "Version must be one of 3.0 to 3.9 in ZooKeeper mode. Remove the key if no broker is older than 3.0";
+        let why = "Version must be one of 3.0 to 3.9 in ZooKeeper mode. Remove the property if no broker is older \
+             than 3.0";
         ConfigError::invalid_value(PROTOCOL_VERSION, &text, why)
     })
 }
@@ -157,7 +158,7 @@ pub fn parse_connect(text: &str) -> Result<String, ConfigError> {
     let (servers, path) = text.find('/').map_or((text, ""), |at| text.split_at(at));
     let servers = split_csv(servers);
     if servers.is_empty() {
-        return refuse("A list of host:port must come first");
+        return refuse("The value must start with a list of host:port");
     }
     for server in &servers {
         // An IPv6 address is in brackets, and may have no port.
@@ -172,7 +173,7 @@ pub fn parse_connect(text: &str) -> Result<String, ConfigError> {
     }
     let path = path.trim_end_matches('/');
     if path.split('/').skip(1).any(|part| part.is_empty() || part == "." || part == "..") {
-        return refuse("The path after the servers is not a path in ZooKeeper");
+        return refuse("The chroot after the servers is not a valid ZooKeeper path");
     }
     Ok(servers.join(",") + path)
 }

@@ -58,7 +58,7 @@ pub enum OpError {
     #[error("the znode exists")]
     NodeExists,
     /// The znode has another version.
-    #[error("the znode has another version")]
+    #[error("the znode version does not match")]
     BadVersion,
     /// The znode has children.
     #[error("the znode has children")]

@@ -94,7 +94,7 @@ impl Renewal {
 
 fn number<T: std::str::FromStr>(get: Lookup<'_>, key: &str, default: T) -> Result<T, String> {
     let text = get(key).filter(|text| !text.trim().is_empty());
-    text.map_or(Ok(default), |text| text.trim().parse().map_err(|_| format!("{key}: {text} is no number")))
+    text.map_or(Ok(default), |text| text.trim().parse().map_err(|_| format!("{key}: {text} is not a number")))
 }
 
 fn millis(get: Lookup<'_>, key: &str, default: u64) -> Result<Duration, String> {
@@ -186,7 +186,7 @@ async fn arrived(mut coming: Coming) -> Result<Token, String> {
     // If the task was ended before its response, there is no value.
     let _ = coming.changed().await;
     let fetched = coming.borrow().clone();
-    fetched.unwrap_or_else(|| Err("the request for a token was given up".to_owned()))
+    fetched.unwrap_or_else(|| Err("the token request was cancelled".to_owned()))
 }
 
 impl Supply {
@@ -217,10 +217,12 @@ impl Supply {
         let fetched = self.fetch().await;
         match &fetched {
             Ok(token) => *self.current.lock() = Some(token.clone()),
-            Err(error) if self.valid().is_some() => tracing::warn!("The old token stays in use: {error}"),
+            Err(error) if self.valid().is_some() => {
+                tracing::warn!("Cannot refresh the token, so the previous one stays in use: {error}")
+            }
             // The connections that have waited for it may be gone, and would not tell.
             Err(error) if begun.elapsed() > REFRESH_TIMEOUT => {
-                tracing::warn!("No login is possible: {error}")
+                tracing::warn!("Cannot authenticate: {error}")
             }
             Err(_) => {}
         }
@@ -249,7 +251,7 @@ impl Supply {
     /// Asks the server until it answers. Returns the token, and how long it is valid if the response says so.
     async fn ask(&self) -> Result<(String, Option<i64>), String> {
         let Source::Server { endpoint, authorization, form, backoff } = &self.source else {
-            return Err("there is no server".to_owned());
+            return Err("no token endpoint is configured".to_owned());
         };
         let begun = Instant::now();
         let mut failures = 0;
@@ -260,13 +262,14 @@ impl Supply {
                     failures += 1;
                     let pause = backoff.after(failures);
                     if !error.is_worth_a_try || begun.elapsed() + pause >= backoff.most {
-                        return Err(format!("there is no token: {error}"));
+                        return Err(format!("cannot get a token: {error}"));
                     }
                     tokio::time::sleep(pause).await;
                 }
             }
         };
-        parse_token_answer(&answer).ok_or_else(|| format!("the answer of {endpoint:?} has no access_token"))
+        parse_token_answer(&answer)
+            .ok_or_else(|| format!("the response from {endpoint:?} has no access_token"))
     }
 }
 

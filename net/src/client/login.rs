@@ -133,8 +133,12 @@ impl Login {
 
 fn read_login(get: Lookup<'_>) -> Result<Login, String> {
     let name = get("sasl.mechanism").unwrap_or_else(|| "GSSAPI".to_owned());
-    let mechanism = Mechanism::from_name(name.trim())
-        .ok_or_else(|| format!("sasl.mechanism: {name} is not supported. There are PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER"))?;
+    let mechanism = Mechanism::from_name(name.trim()).ok_or_else(|| {
+        format!(
+            "sasl.mechanism: {name} is not supported. The supported mechanisms are PLAIN, SCRAM-SHA-256, \
+             SCRAM-SHA-512 and OAUTHBEARER"
+        )
+    })?;
     let text = get("sasl.jaas.config").ok_or("sasl.jaas.config is needed for SASL")?;
     let entry = jaas::parse_entry(&text).map_err(|error| format!("sasl.jaas.config: {error}"))?;
     Login::read(mechanism, &entry, get).map_err(|error| format!("sasl.jaas.config: {error}"))
@@ -185,7 +189,7 @@ pub(super) fn lost(error: &io::Error) -> ClientError {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("the listener has TLS, and this side sends plain text. It needs security.protocol=SSL or SASL_SSL")]
+#[error("the listener uses TLS, but this client sends plaintext. Set security.protocol=SSL or SASL_SSL")]
 struct ListenerHasTls;
 
 /// Looks at the first bytes from a peer. A listener with TLS answers plain text with an alert. As the size of a frame, these
@@ -255,13 +259,15 @@ async fn log_in(
         SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(mechanism.name()));
     let answer = request(caller, client_id, HANDSHAKE_VERSION, &handshake).await?;
     if answer.error_code == ErrorCode::ILLEGAL_SASL_STATE.code() {
-        let reason = "the listener has no SASL. It needs security.protocol=PLAINTEXT or SSL";
+        let reason = "the listener has no SASL. Set security.protocol=PLAINTEXT or SSL";
         return Err(ClientError::Authentication(reason.to_owned()));
     }
     if answer.error_code != 0 {
         let there: Vec<&str> = answer.mechanisms.iter().map(|name| &**name).collect();
-        let reason =
-            format!("the server does not enable the SASL mechanism {mechanism}. It has {}", there.join(", "));
+        let reason = format!(
+            "the server does not enable the SASL mechanism {mechanism}. Enabled mechanisms: {}",
+            there.join(", ")
+        );
         return Err(ClientError::Authentication(reason));
     }
     let nonce = nonce().map_err(|error| ClientError::Authentication(error.to_string()))?;

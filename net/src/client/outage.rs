@@ -77,8 +77,8 @@ impl<P: Display> Drop for Attempt<P> {
         let lasted = OUTAGES.lock().failed(address, *began, Instant::now());
         if let Some(seconds) = lasted.map(|lasted| lasted.as_secs()) {
             tracing::warn!(
-                "{peer} at {address} cannot be reached since {seconds} s: {why}. Check that it runs, and that this \
-                 address is right"
+                "{peer} at {address} cannot be reached (for {seconds} s now): {why}. Check that it is \
+                 running and that the address is correct"
             );
         }
     }

@@ -84,9 +84,9 @@ impl Timeouts {
     ) -> Result<(), &'static str> {
         match self.missing.filter(|(before, _)| *before == missing) {
             Some((_, since)) if now - since < self.limit => {}
-            Some((Missing::Memory, _)) => return Err("there is no memory for a request"),
+            Some((Missing::Memory, _)) => return Err("no memory is available for the request"),
             Some((Missing::Bytes, _)) if self.received < PROGRESS_BYTES => {
-                return Err("the rest of a request did not come in time");
+                return Err("timed out waiting for the rest of a request");
             }
             _ => (self.missing, self.received) = (Some((missing, now)), 0),
         }

@@ -60,7 +60,7 @@ impl Location {
             _ => format!("{scheme}//{authority}{}", beside(path, reference)),
         };
         match Self::parse(&url) {
-            None => Err("redirects to something that is no http: or https: URL"),
+            None => Err("redirects to a location that is not an http: or https: URL"),
             Some(next) if self.has_tls && !next.has_tls => {
                 Err("redirects from https: to http:, which is not followed")
             }
@@ -109,7 +109,7 @@ mod tests {
     fn no_redirect_gives_up_tls() {
         let [plain, secure] = ["http://a:1/", "https://a:1/"].map(|url| Location::parse(url).unwrap());
         assert!(secure.redirected("http://a:1/").unwrap_err().contains("from https: to http:"));
-        assert!(secure.redirected("file:/keys").unwrap_err().contains("no http: or https: URL"));
+        assert!(secure.redirected("file:/keys").unwrap_err().contains("not an http: or https: URL"));
         assert!(!plain.redirected("https://a:1/").unwrap().has_origin_of(&plain));
     }
 }

@@ -55,7 +55,7 @@ pub fn alter(
         Err(_) => return invalid(format!("Node id must be an integer, but it is: {name}")),
     }
     let Some(levels) = INSTALLED.get() else {
-        return invalid("The program that embeds this node decides about the levels of its log".to_owned());
+        return invalid("Log levels are controlled by the application that embeds this node".to_owned());
     };
     let loggers: Vec<&str> = resource.configs.iter().map(|config| config.name.as_str()).collect();
     let changes = resource.configs.iter().map(level_of).collect::<Result<Vec<_>, _>>()?;

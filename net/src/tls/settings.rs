@@ -95,7 +95,7 @@ impl TlsSettings {
             Some(other) => return Err(format!("Invalid value {other} for configuration ssl.client.auth")),
         };
         if value("ssl.engine.factory.class").is_some() {
-            return Err("ssl.engine.factory.class: this program loads no Java classes".to_owned());
+            return Err("ssl.engine.factory.class: minikafka loads no Java classes".to_owned());
         }
         Ok(Self {
             key_store: KeyStore::read(&value, trimmed("ssl.keystore.password"))?,
@@ -132,7 +132,7 @@ impl TlsSettings {
         match (self.protocols.len(), versions.len()) {
             (0, _) => Ok(vec![&TLS13, &TLS12]),
             (_, 0) => Err(format!(
-                "ssl.enabled.protocols: none of {} is supported. There are TLSv1.2 and TLSv1.3",
+                "ssl.enabled.protocols: none of {} is supported. Use TLSv1.2 or TLSv1.3",
                 self.protocols.join(", ")
             )),
             (all, some) => {
@@ -177,7 +177,9 @@ impl TlsSettings {
                 let found = rustls_native_certs::load_native_certs();
                 if found.certs.is_empty() {
                     return Err(
-                        "there is no ssl.truststore.location, and this machine has no authorities".to_owned()
+                        "ssl.truststore.location is not set, and this machine has no authorities (CA \
+                         certificates) installed"
+                            .to_owned(),
                     );
                 }
                 found.certs
@@ -185,10 +187,10 @@ impl TlsSettings {
         };
         let (added, ignored) = RootCertStore::empty().add_parsable_certificates(certificates.iter().cloned());
         if added == 0 {
-            return Err("no certificate of the trust store can be used".to_owned());
+            return Err("the truststore contains no usable certificate".to_owned());
         }
         if ignored > 0 {
-            tracing::warn!("{ignored} certificates of the trust store cannot be used");
+            tracing::warn!("{ignored} certificates in the truststore cannot be used");
         }
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().filter(|one| is_authority(one)).cloned());
@@ -207,9 +209,11 @@ fn is_pem(kind: Option<String>) -> bool {
 /// Why a file of `store`, which is `keystore` or `truststore`, cannot be used, with the key that mends it.
 fn refusal(store: &str, path: &str, error: &StoreError) -> String {
     let remedy = match error {
-        StoreError::IsPem => format!(". Set ssl.{store}.type=PEM, in capitals, and no ssl.{store}.password"),
+        StoreError::IsPem => {
+            format!(". Set ssl.{store}.type=PEM (in upper case) and remove ssl.{store}.password")
+        }
         StoreError::IsNotPem => {
-            format!(". Set ssl.{store}.type=PKCS12, which reads both, and ssl.{store}.password")
+            format!(". Set ssl.{store}.type=PKCS12, which reads both formats, and ssl.{store}.password")
         }
         _ => String::new(),
     };
@@ -241,11 +245,11 @@ impl KeyStore {
             (_, _, Some(_)) => {
                 Err("Both SSL key store location and separate private key are specified.".to_owned())
             }
-            _ if !is_pem => Err("SSL private key can be specified only for PEM, but key store type is another. Set \
-                                 ssl.keystore.type=PEM"
+            _ if !is_pem => Err("SSL private key can be specified only for PEM, but the keystore type is not PEM. Set \
+                 ssl.keystore.type=PEM"
                 .to_owned()),
             (Some(key), Some(chain), None) => Ok(Some(Self::Texts { key, chain, key_password })),
-            _ => Err("ssl.keystore.key and ssl.keystore.certificate.chain need each other".to_owned()),
+            _ => Err("ssl.keystore.key and ssl.keystore.certificate.chain must be set together".to_owned()),
         }
     }
 
@@ -376,14 +380,16 @@ pub fn rehearse(from: &TlsSettings, to: &TlsSettings) -> Result<(), String> {
         }
         Ok(())
     };
-    shake().map_err(|error| format!("brokers could not connect to each other with these stores: {error}"))
+    shake().map_err(|error| {
+        format!("brokers could not connect to each other with this keystore and truststore: {error}")
+    })
 }
 
 /// Loads a key, and checks that the certificate is for it.
 fn certified(entry: KeyEntry, provider: &CryptoProvider) -> Result<Arc<SingleCertAndKey>, String> {
-    let unusable = |error: Error| format!("the key of the key store cannot be used: {error}");
-    let unknown = "the key of the key store cannot be used: it has to be RSA with 2048 to 8192 bits (not RSASSA-PSS), \
-                   EC with the curve P-256, P-384 or P-521, or Ed25519";
+    let unusable = |error: Error| format!("the keystore's private key cannot be used: {error}");
+    let unknown = "the keystore's private key cannot be used: it must be RSA with 2048 to 8192 bits (not RSASSA-PSS), \
+         EC with the curve P-256, P-384 or P-521, or Ed25519";
     let key = provider.key_provider.load_private_key(entry.key).map_err(|_| unknown)?;
     let own = CertifiedKey::new(entry.chain, key);
     match own.cert.first().and_then(|certificate| OldCertificate::parse(certificate)) {

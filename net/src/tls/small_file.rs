@@ -17,7 +17,7 @@ pub fn read_small_file(path: &str) -> io::Result<Vec<u8>> {
     // To open a pipe is enough to wait for ever.
     let found = fs::metadata(path)?;
     if !found.is_file() {
-        return Err(io::Error::other("it is no regular file"));
+        return Err(io::Error::other("it is not a regular file"));
     }
     if found.len() > MOST_BYTES {
         return Err(io::Error::other(format!("it is larger than {} MiB", MOST_BYTES >> 20)));
@@ -40,6 +40,6 @@ mod tests {
         assert_eq!(read_small_file(&path).unwrap(), b"key");
         File::create(&path).unwrap().set_len(MOST_BYTES + 1).unwrap();
         assert_eq!(read_small_file(&path).unwrap_err().to_string(), "it is larger than 8 MiB");
-        assert_eq!(read_small_file(folder).unwrap_err().to_string(), "it is no regular file");
+        assert_eq!(read_small_file(folder).unwrap_err().to_string(), "it is not a regular file");
     }
 }

@@ -60,7 +60,7 @@ impl Trusted {
                     )) if chain.vouches_for(certificate, purpose) => true,
                     Err(_) if signers.len() < intermediates.len() => {
                         return Err(refusal(
-                            "the keyUsage of an authority of the certificate lacks keyCertSign",
+                            "the keyUsage of a CA in the certificate chain lacks keyCertSign",
                         ));
                     }
                     checked => return checked,

@@ -32,7 +32,7 @@ pub(crate) fn is_available() -> bool {
         let is_on = system::EXISTS && std::env::var_os(SWITCH).is_none_or(|value| value != "off");
         let is_available = is_on && probe().inspect_err(|e| tracing::debug!("no kernel TLS: {e}")).is_ok();
         if is_available {
-            tracing::info!("The kernel encrypts answers in TLS 1.3. {SWITCH}=off turns that off");
+            tracing::info!("Kernel TLS is enabled for TLS 1.3 responses. Set {SWITCH}=off to disable it");
         }
         is_available
     });

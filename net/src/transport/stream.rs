@@ -74,7 +74,7 @@ impl TlsStream {
         {
             let started = KernelSender::start(&self.socket, secret, kernel::count_records(&last_records));
             self.kernel =
-                started.inspect_err(|e| tracing::debug!("the kernel does not take the key: {e}")).ok();
+                started.inspect_err(|e| tracing::debug!("the kernel rejected the TLS key: {e}")).ok();
         }
         Ok(())
     }

@@ -152,7 +152,7 @@ fn run_node(environment: Environment) -> Result<ExitCode, ContainerError> {
 /// Writes the properties. A file that the user has mounted at this place stays as it is.
 fn configure(file: &Path, environment: &Environment) -> Result<(), ContainerError> {
     if files::of_user()?.is_some_and(|path| path == file) {
-        tracing::info!(target: "minikafka", "{} is your own file. Variables have no effect", file.display());
+        tracing::info!(target: "minikafka", "Using the mounted file {} as it is. Environment variables are ignored", file.display());
         return Ok(());
     }
     let around = surroundings(environment)?;
@@ -173,7 +173,10 @@ pub(crate) fn with_id_on_disk(config: &NodeConfig, options: &FormatOptions) -> F
         if let Ok(Some(id)) = crate::commands::format::id_on_disk(&directories)
             && id != options.cluster_id
         {
-            eprintln!("The cluster id {} has no effect: the directories keep {id}.", options.cluster_id);
+            eprintln!(
+                "The cluster id {} is ignored: the log directories are already formatted with {id}.",
+                options.cluster_id
+            );
             options.cluster_id = id;
         }
     }
@@ -204,7 +207,7 @@ fn surroundings(environment: &Environment) -> Result<Surroundings, ContainerErro
 /// The properties for this container. Logs what has no effect.
 fn translated(environment: &Environment, around: &Surroundings) -> Result<Translation, ContainerError> {
     if let Some(path) = files::of_user()? {
-        tracing::info!(target: "minikafka", "The properties are from {} and the environment", path.display());
+        tracing::info!(target: "minikafka", "Reading properties from {} and the environment", path.display());
     }
     let set_wins = Family::of_tag(&environment.variables) == Some(Family::Wurstmeister);
     let evaluated = variables::evaluate(&environment.variables, set_wins, shell);
@@ -222,13 +225,10 @@ fn translated(environment: &Environment, around: &Surroundings) -> Result<Transl
     };
     for (what, names) in [
         ("Variables that have no effect here", &translation.without_effect),
-        (
-            "Variables that have no effect here, and none in the image that this tag replaces",
-            &environment.of_others,
-        ),
+        ("Variables that have no effect here or in the image that this tag replaces", &environment.of_others),
         ("Variables for Java and its tools, which have no effect here", &named(Meaning::Java)),
         (
-            "Files for Java's logging, which have no effect here",
+            "Java logging configuration files, which have no effect here",
             &data_dir::mounted_log_settings(&data_dir::mounts()),
         ),
     ] {
@@ -238,18 +238,20 @@ fn translated(environment: &Environment, around: &Surroundings) -> Result<Transl
     }
     let of_services = named(Meaning::Foreign);
     if !of_services.is_empty() {
-        tracing::info!(target: "minikafka", "Variables that describe a service, and set no key: {}", of_services.join(", "));
+        tracing::info!(target: "minikafka", "Ignoring service discovery variables, which are not Kafka properties: {}", of_services.join(", "));
     }
     if let Some(path) = &environment.missing_jaas {
-        tracing::warn!(target: "minikafka", "The JAAS file {path} does not exist. Only logins from variables and properties count");
+        tracing::warn!(target: "minikafka", "The JAAS file {path} does not exist. Only credentials from environment variables and \
+             properties are used");
     }
     if environment.java_options().contains("-javaagent") {
-        tracing::warn!(target: "minikafka", "KAFKA_OPTS: -javaagent has no effect. KAFKA_METRICS_LISTENER serves metrics");
+        tracing::warn!(target: "minikafka", "KAFKA_OPTS: -javaagent has no effect. Set KAFKA_METRICS_LISTENER to export Prometheus metrics");
     }
     let has_port =
         ["ADVERTISED_PORT", "LISTENERS", "ADVERTISED_LISTENERS"].map(|name| format!("KAFKA_{name}"));
     if !has_port.iter().any(|name| evaluated.contains_key(name)) && Path::new(ENGINE).exists() {
-        tracing::warn!(target: "minikafka", "{ENGINE} has no effect. If the host has another port than the container, set KAFKA_ADVERTISED_PORT");
+        tracing::warn!(target: "minikafka", "{ENGINE} has no effect. If the host port differs from the container port, set \
+             KAFKA_ADVERTISED_PORT");
     }
     if let Some(advice) = &translation.advice {
         tracing::warn!(target: "minikafka", "{advice}");

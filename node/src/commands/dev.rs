@@ -167,7 +167,7 @@ impl DevCluster {
     /// Starts the nodes, and waits until all are ready. The text says why one has failed.
     pub(crate) async fn start(&self) -> Result<(), String> {
         if !self.has_broker {
-            return Err("process.roles: a cluster that is steered needs a broker".to_owned());
+            return Err("process.roles: the control API requires a node with the broker role".to_owned());
         }
         let (mut first, slots) = (self.first.clone(), self.steering.slots());
         // Each node must know the ports of the controllers before any of them starts.
@@ -211,7 +211,7 @@ fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
     if snapshot.has_zookeeper() {
         plan.zookeeper.get_or_insert_default();
     } else if plan.zookeeper.is_some() {
-        return Err(refuse("it is from a cluster in KRaft mode. Remove --zookeeper"));
+        return Err(refuse("the snapshot is from a cluster in KRaft mode. Remove --zookeeper"));
     }
     plan.brokers.get_or_insert(u32::try_from(snapshot.brokers()).unwrap_or(u32::MAX));
     Ok(Some(snapshot))
@@ -259,7 +259,7 @@ fn setup(
     keep_whole(&mut config, &data);
     if !config.is_broker && first.brokers > 1 {
         return Err(StartError::Unsupported(
-            "process.roles: with --brokers, each node is a broker".to_owned(),
+            "process.roles: with --brokers, every node must be a broker".to_owned(),
         ));
     }
     let id_of = |id: u32| if first.brokers == 1 { config.node_id } else { id.cast_signed() };
@@ -351,7 +351,7 @@ impl Place {
         let Some(known) = text.ok().and_then(|text| MetaProperties::parse(&text).ok()) else { return Ok(()) };
         let remedy = match (known.version, zookeeper) {
             (0, None | Some("")) if !self.of_zookeeper().exists() => {
-                "is from a cluster with its own ZooKeeper. Give its address with --zookeeper HOST:PORT/PATH"
+                "is from a cluster with an external ZooKeeper. Pass its address with --zookeeper HOST:PORT/PATH"
             }
             (0, None) => "is from a cluster with ZooKeeper. Add --zookeeper",
             (1.., Some(_)) => "is from a cluster in KRaft mode. Remove --zookeeper",
@@ -367,9 +367,11 @@ impl Place {
         let why = match plan.controllers {
             1 => return Ok(()),
             3 if plan.zookeeper.is_some() => {
-                "with --zookeeper, each broker can become the controller".to_owned()
+                "cannot be used with --zookeeper, where any broker can become the controller".to_owned()
             }
-            3 if brokers < 3 => "each controller is a broker too. Add --brokers 3".to_owned(),
+            3 if brokers < 3 => {
+                "every controller is also a broker, so three brokers are required. Add --brokers 3".to_owned()
+            }
             // The new voters would be a majority without the log.
             3 if has_metadata() && !old_quorum::had_several_voters(&first) => {
                 format!("the data in {} is from a cluster with one controller", self.data.display())
@@ -403,7 +405,8 @@ impl Place {
         }
         if brokers > 1 && self.is_of_one_node() {
             return refuse(format!(
-                "{data} is the log directory of a single node. To use it for several, move its content to {data}/1"
+                "{data} is the log directory of a single node. To use it with several brokers, move its \
+                 contents to {data}/1"
             ));
         }
         if brokers < known as u32 {
@@ -480,7 +483,8 @@ fn conflict(brokers: u32, port: u16, given: &BTreeMap<String, String>) -> Option
     let is_shared = !advertised.split(',').all(|address| address.trim().ends_with(":0"));
     is_shared.then(|| {
         format!(
-            "advertised.listeners gives all brokers the address {advertised}. With port 0, each advertises its own port"
+            "advertised.listeners would give all brokers the same address, {advertised}. Use port 0 so that \
+             each advertises its own port"
         )
     })
 }
@@ -580,6 +584,18 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
         }
     }
     properties.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+}
+
+/// The defaults of the first node in a cluster of this size, for the table in `docs/configuration.md`.
+#[cfg(test)]
+pub(crate) fn defaults_of(brokers: u32, has_zookeeper: bool) -> BTreeMap<String, String> {
+    let metadata = if has_zookeeper {
+        Metadata::ZooKeeper { connect: String::new(), is_built_in: true }
+    } else {
+        Metadata::Raft { cluster_id: String::new(), ports: vec![0] }
+    };
+    let member = Member { id: 1, brokers, host: String::new(), port: 0, racks: Vec::new(), metadata };
+    defaults(&member, "", &BTreeMap::new())
 }
 
 /// The controllers are the first nodes. `only` is the id of a node that is alone.

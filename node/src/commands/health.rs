@@ -36,7 +36,7 @@ pub(crate) fn run(address: &str, is_for_zookeeper: fn() -> bool) -> ExitCode {
                 return ExitCode::FAILURE;
             }
             println!(
-                "This counts as healthy until the names of these voters resolve: {}",
+                "Reporting healthy until the host names of these voters resolve: {}",
                 unknown.join(", ")
             );
             ExitCode::SUCCESS
@@ -50,7 +50,7 @@ pub(crate) fn run(address: &str, is_for_zookeeper: fn() -> bool) -> ExitCode {
                 println!("{why}");
                 return ExitCode::SUCCESS;
             }
-            eprintln!("No node answers at {address}: {e}");
+            eprintln!("No response from a node at {address}: {e}");
             ExitCode::FAILURE
         }
     }

@@ -50,12 +50,12 @@ enum MigrateError {
     #[error(transparent)]
     ZooKeeper(#[from] MigrationError),
     /// Some files may be written already.
-    #[error("{0}. Run the command again to complete the conversion, or with --undo to take it back")]
+    #[error("{0}. Run the command again to complete the conversion, or with --undo to roll it back")]
     Prepare(DirError),
     /// Some files may be written already.
-    #[error("{0}. Run the command again to complete the conversion, or with --undo to take it back")]
+    #[error("{0}. Run the command again to complete the conversion, or with --undo to roll it back")]
     Write(FormatError),
-    #[error("{0}. Run the command again to complete the way back")]
+    #[error("{0}. Run the command again to complete the rollback")]
     WriteBack(DirError),
     #[error("the runtime cannot be started: {0}")]
     Runtime(#[from] std::io::Error),
@@ -135,7 +135,8 @@ fn migrate(options: &MigrateOptions) -> Result<(), MigrateError> {
     prepared.map_err(MigrateError::Prepare)?;
     format::write(&config, &dirs.paths(), &plan).map_err(MigrateError::Write)?;
     println!(
-        "Node {} is ready for KRaft mode. Convert all other nodes before you start one. Until then, --undo takes this back.",
+        "Node {} is ready for KRaft mode. Convert all other nodes before you start any of them. Until then, \
+         you can roll back with --undo.",
         config.node_id
     );
     Ok(())
@@ -150,14 +151,14 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
     let id = config.node_id;
     if !config.is_broker {
         let why = format!(
-            "node.id={id} is the id of a broker with data. A node that is only a controller needs another id."
+            "node.id={id} belongs to a broker with data. A controller-only node needs a different id."
         );
         return Err(MigrateError::Refused(why));
     }
     if let Some(path) = config.log_dirs.iter().find(|path| !dirs.is_known(path)) {
         return Err(MigrateError::Refused(format!(
-            "Broker {id} has data, but not in {path}. Check log.dirs. If the disk of the directory is not mounted, mount it. \
-             If the directory is new, add it after the migration."
+            "Broker {id} has data, but not in {path}. Check log.dirs. If the directory's disk is not \
+             mounted, mount it. If the directory is new, add it after the migration."
         )));
     }
     let missing =
@@ -166,8 +167,9 @@ fn check(config: &NodeConfig, dirs: &Dirs<'_>, departure: &Departure) -> Result<
         return Ok(());
     }
     Err(MigrateError::Refused(format!(
-        "Broker {id} has partitions that are in none of its directories: {}. log.dirs must have all directories that it has \
-         in ZooKeeper mode. If one is lost for ever, start the broker without it in ZooKeeper mode before the migration.",
+        "Broker {id} has partitions that are in none of its directories: {}. log.dirs must list every \
+         directory that the broker used in ZooKeeper mode. If one is permanently lost, start the broker \
+         without it in ZooKeeper mode before the migration.",
         replicas::name_some(&missing)
     )))
 }
@@ -186,14 +188,17 @@ fn tell(ensemble: &Ensemble, departure: &Departure) {
         image.acls.len(),
     );
     for topic in &migrated.deleted {
-        println!("Topic {topic} is left out, because somebody has deleted it.");
+        println!("Topic {topic} is not migrated, because it is marked for deletion.");
     }
     for (key, count) in &migrated.retired {
-        println!("{key} is left out of {count} configuration(s), because KRaft mode does not have it.");
+        println!("{key} is dropped from {count} configuration(s), because it does not exist in KRaft mode.");
     }
     migrated.adapted.iter().for_each(|sentence| println!("{sentence}"));
     for key in &migrated.encrypted {
-        println!("{key} is left out, because it is encrypted for ZooKeeper. Set it again after the start.");
+        println!(
+            "{key} is not migrated, because it is encrypted for ZooKeeper. Set it again after the cluster \
+             has started."
+        );
     }
 }
 
@@ -233,8 +238,8 @@ fn needs_kraft(config: &NodeConfig) -> String {
 fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
     let config = read_config(&options.config)?;
     if config.mode != Mode::KRaft {
-        let why = "The properties file is for ZooKeeper mode. Use the one for KRaft mode, which names the controllers: the way \
-                   back is possible only if none of them runs.";
+        let why = "The properties file is for ZooKeeper mode. Use the one for KRaft mode, which names the \
+             controllers: a rollback is possible only if none of them is running.";
         return Err(MigrateError::Refused(why.to_owned()));
     }
     let dirs = Dirs::open(&config)?;

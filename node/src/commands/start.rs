@@ -162,7 +162,7 @@ fn without_effect(properties: &StaticConfig) -> Option<String> {
     let (mut unknown, stray): (Vec<&str>, Vec<&str>) = properties
         .unknown()
         .partition(|name| may_be_shown(name, properties.original(name).unwrap_or_default()));
-    let counted = format!("{} lines that may be the rest of a value", stray.len());
+    let counted = format!("{} lines that may belong to a multi-line value", stray.len());
     if !stray.is_empty() {
         unknown.push(&counted);
     }
@@ -175,7 +175,7 @@ fn without_effect(properties: &StaticConfig) -> Option<String> {
         old => format!(". Use listeners and advertised.listeners in place of {}", old.join(", ")),
     };
     (!named.is_empty())
-        .then(|| format!("Configuration keys that have no effect here: {}{remedy}", named.join("; ")))
+        .then(|| format!("Configuration properties that have no effect here: {}{remedy}", named.join("; ")))
 }
 
 /// Refuses properties that ask for more safety or more functions than this node has.
@@ -185,8 +185,8 @@ fn refuse_unsupported(config: &NodeConfig) -> Result<(), StartError> {
         config.properties.originals().find(|(name, class)| is_foreign_class(&config.properties, name, class))
     {
         let why = format!(
-            "Invalid value {class} for configuration {name}: Class {class} could not be found. minikafka is not a \
-             JVM and loads no classes. Remove the key to start without this class."
+            "Invalid value {class} for configuration {name}: Class {class} could not be found. minikafka is \
+             not a JVM and loads no classes. Remove the property to start without this class."
         );
         return Err(ConfigError::Invalid(why).into());
     }

@@ -28,7 +28,7 @@ enum ServerError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// The data cannot be written.
-    #[error("The server ends, as it cannot write its log: {0}")]
+    #[error("Shutting down because the transaction log cannot be written: {0}")]
     Data(#[from] DataError),
     /// The user has to change something outside of the container.
     #[error("{0}")]
@@ -58,17 +58,17 @@ fn end(served: Result<Stop, ServerError>) -> ExitCode {
 fn serve(properties: BTreeMap<String, String>, admin_port: Option<u16>) -> Result<Stop, ServerError> {
     let config = Config::new(properties)?;
     if !config.unused.is_empty() {
-        tracing::warn!("Configuration keys that have no effect here: {}", config.unused.join(", "));
+        tracing::warn!("Configuration properties that have no effect here: {}", config.unused.join(", "));
     }
     if config.is_in_memory() {
-        tracing::warn!("There is no dataDir. The data is in memory, and is gone at the end");
+        tracing::warn!("dataDir is not set. Data is kept in memory and will be lost on exit");
     }
     Builder::new_current_thread().enable_all().build()?.block_on(async {
         let mut signals = Signals::new()?;
         let mut service = Service::start(config).await?;
         tokio::select! {
             stop = signals.next() => {
-                tracing::info!("Ending after {}", stop.name());
+                tracing::info!("Shutting down after {}", stop.name());
                 service.stop().await;
                 Ok(stop)
             }

@@ -125,8 +125,8 @@ fn where_the_data_is(folder: &str) -> String {
         return folder.to_owned();
     }
     warn(format!(
-        "The data of {folder} is in {misread}, which is that name in the encoding ISO 8859-1. It is used there. To end \
-         this warning, stop the server and rename the folder"
+        "Using {misread} instead of {folder}, because the data is there. It is the same name decoded as ISO \
+         8859-1. To silence this warning, stop the server and rename the directory"
     ));
     misread
 }

@@ -41,13 +41,15 @@ impl Provider {
     fn get(self, place: &str) -> Result<String, String> {
         let (path, key) = place.split_once(':').unwrap_or(("", place));
         match self {
-            Self::File => {
-                read_file(Path::new(path))?.remove(key).ok_or_else(|| "the file has no such key".to_owned())
-            }
+            Self::File => read_file(Path::new(path))?
+                .remove(key)
+                .ok_or_else(|| "the file has no such property".to_owned()),
             Self::Directory => {
                 text_of(&Path::new(path).join(key).to_string_lossy()).map_err(|e| e.to_string())
             }
-            Self::Environment => std::env::var(key).map_err(|_| "there is no such variable".to_owned()),
+            Self::Environment => {
+                std::env::var(key).map_err(|_| "the environment variable is not set".to_owned())
+            }
         }
     }
 }
@@ -72,7 +74,7 @@ pub(crate) fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), S
     for (key, value) in properties {
         if names_another(value, &providers) {
             tracing::warn!(
-                "{key} has a placeholder whose provider is not in {KEY}. The placeholder itself is the value"
+                "{key} has a placeholder whose provider is not in {KEY}. The placeholder is used literally"
             );
         }
         *value = resolved(value, &providers).map_err(|why| format!("{key}: {why}"))?;
@@ -103,11 +105,12 @@ fn resolved(mut rest: &str, providers: &BTreeMap<&str, Option<Provider>>) -> Res
         };
         let provider = provider.ok_or_else(|| {
             format!(
-                "{KEY}.{name}.class has to be FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider, with \
-                 {PACKAGE} before it. minikafka loads no other classes"
+                "{KEY}.{name}.class must be FileConfigProvider, DirectoryConfigProvider or \
+                 EnvVarConfigProvider, prefixed with {PACKAGE}. minikafka loads no other classes"
             )
         })?;
-        value += &provider.get(place).map_err(|why| format!("${{{name}:{place}}} has no value: {why}"))?;
+        value +=
+            &provider.get(place).map_err(|why| format!("${{{name}:{place}}} cannot be resolved: {why}"))?;
         rest = behind;
     }
     Ok(value + rest)
@@ -142,7 +145,9 @@ mod tests {
         assert_eq!(value("${env:PATH}").unwrap(), std::env::var("PATH").unwrap());
         assert_eq!(value("$1${unit}${other:x}${").unwrap(), "$1${unit}${other:x}${");
         assert!(
-            value(&format!("${{file:{path}/pairs:none}}")).unwrap_err().ends_with("the file has no such key")
+            value(&format!("${{file:{path}/pairs:none}}"))
+                .unwrap_err()
+                .ends_with("the file has no such property")
         );
     }
 
@@ -152,8 +157,8 @@ mod tests {
         assert!(names_another("a ${envv:S}", &listed) && !names_another("${env:S} ${unit} a:b}", &listed));
         assert_eq!(
             value("${env:NO_SUCH}").unwrap_err(),
-            "a: ${env:NO_SUCH} has no value: there is no such variable"
+            "a: ${env:NO_SUCH} cannot be resolved: the environment variable is not set"
         );
-        assert!(value("${vault:a:b}").unwrap_err().starts_with("a: config.providers.vault.class has to be"));
+        assert!(value("${vault:a:b}").unwrap_err().starts_with("a: config.providers.vault.class must be"));
     }
 }

@@ -51,7 +51,7 @@ pub(crate) fn check(config: &NodeConfig) -> Result<Vec<String>, String> {
             listeners.iter().filter(|_| !is_right).find_map(|listener| misspelt(listener, name, value));
         let reason = reason.or_else(|| lost_client_auth(config, &listeners, name, value));
         if let Some(reason) = reason.or_else(|| not_here(config, &listeners, name, value)) {
-            return Err(format!("{name} asks for a protection that this node would not have: {reason}"));
+            return Err(format!("{name} is a security setting that this node would not enforce: {reason}"));
         }
     }
     Ok(warnings(config, &listeners))
@@ -79,7 +79,7 @@ fn misspelt(listener: &ListenerKeys<'_>, name: &str, value: &str) -> Option<Stri
         of_mechanisms.chain([key.to_owned()]).filter(|own| listener.own(own).map(str::trim) != Some(value));
     let mut names = own.map(|own| listener.name_of(&own)).chain([key.to_owned()]);
     let right = names.find(|right| right != name && squeezed(right) == written)?;
-    Some(format!("its name has to be {right}. In a variable, __ stands for _ and ___ for -"))
+    Some(format!("the correct name is {right}. In an environment variable, write __ for _ and ___ for -"))
 }
 
 /// Why a key that asks for certificates of clients reaches no listener.
@@ -97,7 +97,7 @@ fn lost_client_auth(
     }
     if let Some(named) = listeners.iter().find(|listener| listener.name_of(CLIENT_AUTH) == name) {
         return (!named.has_tls())
-            .then(|| "this listener has no TLS. See listener.security.protocol.map".to_owned());
+            .then(|| "this listener does not use TLS. See listener.security.protocol.map".to_owned());
     }
     let is_of_others = config
         .protocols
@@ -109,7 +109,10 @@ fn lost_client_auth(
         Some(_) => with_tls.all(|listener| listener.get(CLIENT_AUTH).map(str::trim) == Some("required")),
     };
     (!is_of_others && !is_harmless).then(|| {
-        format!("it reaches no listener. Set listener.name.<listener>.{CLIENT_AUTH}, with the name of a listener in lower case")
+        format!(
+            "it does not apply to any listener. Set listener.name.<listener>.{CLIENT_AUTH}, with the \
+             listener name in lower case"
+        )
     })
 }
 
@@ -117,9 +120,9 @@ fn lost_client_auth(
 fn not_here(config: &NodeConfig, listeners: &[ListenerKeys<'_>], name: &str, value: &str) -> Option<String> {
     let is_open = config.authorizer.is_none();
     let reason = match name {
-        "security.providers" => "this program loads no Java classes. Remove the key",
+        "security.providers" => "minikafka loads no Java classes. Remove the property",
         "ssl.provider" if value != "SunJSSE" && listeners.iter().any(ListenerKeys::has_tls) => {
-            "this program has only its own TLS. Remove the key"
+            "minikafka supports only its built-in TLS implementation. Remove the property"
         }
         // Bitnami's KAFKA_ZOOKEEPER_PROTOCOL.
         "zookeeper.protocol"
@@ -128,10 +131,10 @@ fn not_here(config: &NodeConfig, listeners: &[ListenerKeys<'_>], name: &str, val
             "SASL and TLS to ZooKeeper are not supported yet. Set KAFKA_ZOOKEEPER_PROTOCOL=PLAINTEXT"
         }
         "allow.everyone.if.no.acl.found" if is_open && !value.eq_ignore_ascii_case("true") => {
-            return Some(format!("without {AUTHORIZER}, everybody may do everything"));
+            return Some(format!("without {AUTHORIZER}, all operations are allowed"));
         }
         _ if is_open && squeezed(name).starts_with("authorizerclass") => {
-            return Some(format!("its name has to be {AUTHORIZER}"));
+            return Some(format!("the correct name is {AUTHORIZER}"));
         }
         _ => return None,
     };
@@ -142,18 +145,20 @@ fn warnings(config: &NodeConfig, listeners: &[ListenerKeys<'_>]) -> Vec<String> 
     let set = |key: &str| config.properties.original(key).map(str::trim).filter(|value| !value.is_empty());
     let mut warnings = Vec::new();
     if config.authorizer.is_none() && set("super.users").is_some() {
-        warnings
-            .push(format!("super.users has no effect: without {AUTHORIZER}, everybody may do everything"));
+        warnings.push(format!("super.users has no effect: without {AUTHORIZER}, all operations are allowed"));
     }
     if set(CLIENT_AUTH).is_some_and(|wanted| wanted != "none") {
         let left_out =
             listeners.iter().filter(|listener| listener.has_tls() && listener.get(CLIENT_AUTH).is_none());
         warnings.extend(left_out.map(|listener| {
             let own = listener.name_of(CLIENT_AUTH);
-            format!("{CLIENT_AUTH} does not count for SASL_SSL: clients log in without a certificate. Set {own} to ask for one")
+            format!(
+                "{CLIENT_AUTH} is ignored for SASL_SSL, so clients can authenticate without a certificate. \
+                 Set {own} to request one"
+            )
         }));
         if !listeners.iter().any(ListenerKeys::has_tls) {
-            warnings.push(format!("{CLIENT_AUTH} has no effect: no listener of this node has TLS"));
+            warnings.push(format!("{CLIENT_AUTH} has no effect: no listener of this node uses TLS"));
         }
     }
     warnings
@@ -182,7 +187,7 @@ pub(super) fn check_java_options(config: &NodeConfig, options: &str) -> Result<(
         let is_on = value.eq_ignore_ascii_case("true");
         let reason = match name {
             "com.sun.net.ssl.checkRevocation" if is_on && !with_tls.is_empty() => {
-                "no revocation of certificates is checked"
+                "certificate revocation is not checked"
             }
             "javax.net.ssl.trustStore" if trusts_machine => "set ssl.truststore.location",
             "zookeeper.client.secure" if is_on && config.properties.is_zookeeper_mode() => {
@@ -190,7 +195,7 @@ pub(super) fn check_java_options(config: &NodeConfig, options: &str) -> Result<(
             }
             _ => continue,
         };
-        return Err(format!("-D{name} asks for a protection that this node would not have: {reason}"));
+        return Err(format!("-D{name} is a security setting that this node would not enforce: {reason}"));
     }
     Ok(())
 }
@@ -223,15 +228,18 @@ mod tests {
                 "listener.name.sasl_ssl.scram.sha.256.connections.max.reauth.ms=1",
                 "sasl_ssl.scram-sha-256.connections",
             ),
-            ("ssl.enabledProtocols=TLSv1.3", "has to be ssl.enabled.protocols."),
-            ("listener.name.plaintext.ssl.client.auth=required", "this listener has no TLS"),
-            ("listener.name.tsl.ssl.client.auth=requested", "it reaches no listener"),
-            ("ssl.client.authentication=REQUIRED", "it reaches no listener"),
-            ("authorizer.class=kafka.security.authorizer.AclAuthorizer", "has to be authorizer.class.name"),
-            ("allow.everyone.if.no.acl.found=false", "everybody may do everything"),
+            ("ssl.enabledProtocols=TLSv1.3", "correct name is ssl.enabled.protocols."),
+            ("listener.name.plaintext.ssl.client.auth=required", "this listener does not use TLS"),
+            ("listener.name.tsl.ssl.client.auth=requested", "does not apply to any listener"),
+            ("ssl.client.authentication=REQUIRED", "does not apply to any listener"),
+            (
+                "authorizer.class=kafka.security.authorizer.AclAuthorizer",
+                "correct name is authorizer.class.name",
+            ),
+            ("allow.everyone.if.no.acl.found=false", "all operations are allowed"),
             ("security.providers=a.Fips", "no Java classes"),
             ("zookeeper.protocol=SASL_SSL", "not supported yet. Set KAFKA_ZOOKEEPER_PROTOCOL=PLAINTEXT"),
-            ("ssl.provider=BCJSSE", "only its own TLS"),
+            ("ssl.provider=BCJSSE", "only its built-in TLS"),
         ] {
             let refusal = check(&config(line)).unwrap_err();
             assert!(
@@ -280,6 +288,6 @@ mod tests {
         let with =
             |key: &str| check(&config(&format!("{lines} listener.name.{key}.sasl.enabled.mechanisms=PLAIN")));
         assert_eq!(with("sasl_plain"), Ok(Vec::new()));
-        assert!(with("SASL_PLAIN").unwrap_err().contains("its name has to be"));
+        assert!(with("SASL_PLAIN").unwrap_err().contains("the correct name is"));
     }
 }

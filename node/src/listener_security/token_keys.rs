@@ -19,7 +19,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 const PAUSE: Duration = Duration::from_secs(10);
 
 /// A node that nobody could log in to does not start.
-const NO_KEY: &str = "there is no key that can be used";
+const NO_KEY: &str = "the JWKS contains no usable key";
 
 /// A file with the keys of those who issue tokens. It is read again when it has changed. While it cannot be read, no key counts.
 pub(super) struct KeyFile {
@@ -131,7 +131,7 @@ impl KeyServer {
             }
         });
         started.map_err(|error| error.to_string())?;
-        begun.recv().map_err(|_| "there is no thread to ask for the keys".to_owned())??;
+        begun.recv().map_err(|_| "cannot start the thread that fetches the JWKS".to_owned())??;
         Ok(Self { shared, _running: running.drop_guard() })
     }
 }
@@ -164,7 +164,7 @@ impl Asking {
                 return Err(error);
             }
             if failures == 1 && patience.is_none() {
-                tracing::warn!("The old keys for tokens stay in use: {error}");
+                tracing::warn!("Cannot refresh the JWKS, so the previous keys stay in use: {error}");
             }
             tokio::time::sleep(pause).await;
         }

@@ -140,7 +140,7 @@ fn out_of_place(frame: &[u8], out: &mut Outbox) -> RequestOutcome {
             push_frame(out, &answer);
             RequestOutcome::Answered
         }
-        None => RequestOutcome::Close("a SASL request that cannot be answered".to_owned()),
+        None => RequestOutcome::Close("cannot respond to a SASL request".to_owned()),
     }
 }
 

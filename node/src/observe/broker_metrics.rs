@@ -43,7 +43,7 @@ fn write_requests(text: &mut Text, probe: &Probe) {
     let mut family = text.family(
         "kafka_network_requestmetrics_requests_total",
         Kind::Counter,
-        "Requests that were answered, or needed no answer.",
+        "Completed requests, including those that need no response.",
     );
     for api in &apis {
         for (version, count) in &api.versions {
@@ -53,7 +53,7 @@ fn write_requests(text: &mut Text, probe: &Probe) {
     let mut family = text.family(
         "kafka_network_requestmetrics_errors_total",
         Kind::Counter,
-        "Error codes in answers. Each field with an error code counts. NONE means success.",
+        "Error codes in responses, counted once for each error code field. NONE means success.",
     );
     for api in apis.iter().filter(|api| api.succeeded > 0) {
         family.sample(&[("request", api.name), ("error", ErrorCode::NONE.name())], api.succeeded);
@@ -65,7 +65,7 @@ fn write_requests(text: &mut Text, probe: &Probe) {
     let mut family = text.family(
         "kafka_network_requestmetrics_totaltimems",
         Kind::Histogram,
-        "Time from the start of handling a request until its answer is ready to be sent, in ms.",
+        "Time from the start of handling a request until its response is ready to be sent, in ms.",
     );
     for api in &apis {
         let sum = (api.local + api.remote).as_secs_f64() * 1e3;
@@ -88,7 +88,7 @@ fn write_requests(text: &mut Text, probe: &Probe) {
     let mut family = text.family(
         "kafka_network_requestmetrics_responsesendtimems",
         Kind::Summary,
-        "Time from when an answer is ready until the socket has taken all of it, in ms.",
+        "Time from when a response is ready until it is fully written to the socket, in ms.",
     );
     for api in apis.iter().filter(|api| api.sent > 0) {
         family.summary(&[("request", api.name)], api.sending.as_secs_f64() * 1e3, api.sent);
@@ -157,7 +157,11 @@ fn write_topics(text: &mut Text, snapshot: &Snapshot) {
         }
     }
     let beyond = snapshot.topics.len().saturating_sub(TOPICS_MAX);
-    text.gauge("minikafka_topics_without_metrics", "Topics that have no samples of their own.", beyond);
+    text.gauge(
+        "minikafka_topics_without_metrics",
+        "Topics that are omitted from the per-topic metrics.",
+        beyond,
+    );
 }
 
 fn write_replicas(text: &mut Text, snapshot: &Snapshot) {
@@ -196,18 +200,18 @@ fn write_replicas(text: &mut Text, snapshot: &Snapshot) {
     }
     text.gauge(
         "kafka_server_replicafetchermanager_maxlag",
-        "The largest number of committed records that a follower on this broker lacked at its last fetch.",
+        "Largest lag of a follower on this broker at its last fetch, in committed records.",
         replicas.iter().map(|p| p.lag).max().unwrap_or(0),
     );
     for (name, help, value) in [
         (
             "isrshrinks",
-            "How often the in-sync set of a partition that this broker leads lost members.",
+            "ISR shrinks of partitions that this broker leads.",
             snapshot.traffic.get(Flow::IsrShrinks),
         ),
         (
             "isrexpands",
-            "How often the in-sync set of a partition that this broker leads gained members.",
+            "ISR expansions of partitions that this broker leads.",
             snapshot.traffic.get(Flow::IsrExpands),
         ),
     ] {
@@ -243,7 +247,7 @@ fn write_partitions(text: &mut Text, partitions: &[PartitionSnapshot]) {
         ),
         (
             "kafka_server_fetcherlagmetrics_consumerlag",
-            "Committed records that a follower on this broker lacked at its last fetch.",
+            "Lag of a follower on this broker at its last fetch, in committed records.",
             |p| p.lag,
         ),
         ("kafka_cluster_partition_insyncreplicascount", "In-sync replicas of a partition.", |p| {
@@ -261,15 +265,19 @@ fn write_partitions(text: &mut Text, partitions: &[PartitionSnapshot]) {
     let beyond = partitions.len().saturating_sub(PARTITIONS_MAX);
     text.gauge(
         "minikafka_partitions_without_metrics",
-        "Partitions that have no samples of their own.",
+        "Partitions that are omitted from the per-partition metrics.",
         beyond,
     );
 }
 
 fn write_dirs(text: &mut Text, snapshot: &Snapshot) {
     let flush_ms = snapshot.traffic.get(Flow::FlushNanoseconds) as f64 / 1e6;
-    text.family("kafka_log_logflushstats_logflushrateandtimems", Kind::Summary, "Syncs of logs, in ms.")
-        .summary(&[], flush_ms, snapshot.traffic.get(Flow::Flushes));
+    text.family(
+        "kafka_log_logflushstats_logflushrateandtimems",
+        Kind::Summary,
+        "Time taken to flush logs to disk, in ms.",
+    )
+    .summary(&[], flush_ms, snapshot.traffic.get(Flow::Flushes));
     text.gauge(
         "kafka_log_logmanager_offlinelogdirectorycount",
         "Log directories that failed.",
@@ -286,11 +294,7 @@ fn write_dirs(text: &mut Text, snapshot: &Snapshot) {
 }
 
 fn write_cleaner(text: &mut Text, cleaning: &CleaningCounts) {
-    text.counter(
-        "minikafka_cleaned_logs_total",
-        "Logs that were compacted. A log counts each time.",
-        cleaning.logs,
-    );
+    text.counter("minikafka_cleaned_logs_total", "Completed log compactions.", cleaning.logs);
     text.gauge(
         "kafka_log_logcleaner_max_clean_time_secs",
         "The longest time for the compaction of one log, in seconds.",

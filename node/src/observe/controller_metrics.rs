@@ -52,12 +52,12 @@ fn write_controller(text: &mut Text, controller: &ControllerSnapshot, image: &Me
     );
     text.counter(
         "kafka_controller_kafkacontroller_timedoutbrokerheartbeatcount",
-        "Brokers that were fenced because they were silent.",
+        "Brokers that were fenced because their heartbeats stopped.",
         controller.expired_sessions,
     );
     text.counter(
         "kafka_controller_controllerstats_uncleanleaderelections_total",
-        "Partitions that got a leader which may lack committed records, while this node was the active controller.",
+        "Unclean leader elections while this node was the active controller.",
         controller.unclean_elections,
     );
     let mut family = text.family(

@@ -36,35 +36,36 @@ fn write_states(text: &mut Text, groups: &BTreeMap<(&'static str, &'static str),
 fn write_transactions(text: &mut Text, transactions: &TransactionSnapshot) {
     text.gauge(
         "kafka_server_replicamanager_produceridcount",
-        "Producers that the replicas on this broker know.",
+        "Producer IDs tracked by the replicas on this broker.",
         transactions.producers,
     );
     text.gauge(
         "kafka_server_replicamanager_partitionswithlatetransactionscount",
-        "Partitions that this broker leads, with a transaction that is open for 5 minutes longer than any may be.",
+        "Partitions that this broker leads, with a transaction that has been open 5 minutes longer than \
+         transaction.max.timeout.ms.",
         transactions.late,
     );
     let (markers, ends) = transactions.backlog;
     text.gauge(
         "kafka_coordinator_transaction_transactionmarkerchannelmanager_unknowndestinationqueuesize",
-        "Markers of transactions that wait for a leader of their partition, or for another attempt.",
+        "Transaction markers that are waiting for a partition leader or a retry.",
         markers,
     );
     text.gauge(
         "kafka_coordinator_transaction_transactionmarkerchannelmanager_logappendretryqueuesize",
-        "Transactions with all markers, whose end could not be written yet.",
+        "Transactions whose markers are all written, but whose completion is not yet in the transaction log.",
         ends,
     );
     let verifications = transactions.verifications;
     text.counter(
         "kafka_server_addpartitionstotxnmanager_verificationfailurerate_total",
-        "Checks with a transaction coordinator that ended with an error.",
+        "Transaction verifications that failed.",
         verifications.refused,
     );
     text.family(
         "kafka_server_addpartitionstotxnmanager_verificationtimems",
         Kind::Summary,
-        "Time of the checks whether a partition belongs to a transaction, in ms.",
+        "Time taken to verify that a partition belongs to a transaction, in ms.",
     )
     .summary(&[], verifications.time.as_secs_f64() * 1e3, verifications.answered);
 }
@@ -80,7 +81,7 @@ fn write_shares(text: &mut Text, shares: &ShareSnapshot) {
     let mut family = text.family(
         "kafka_server_sharegroupmetrics_recordacknowledgements_total",
         Kind::Counter,
-        "Records that members of share groups have finished, or keep for longer. Reject includes offsets without a record.",
+        "Records that members of share groups have acknowledged or renewed. Reject includes offsets without a record.",
     );
     for (kind, count) in ["Accept", "Release", "Reject", "Renew"].into_iter().zip(shares.acknowledged) {
         family.sample(&[("ackType", kind)], count);
@@ -88,9 +89,9 @@ fn write_shares(text: &mut Text, shares: &ShareSnapshot) {
     for (name, help) in [
         (
             "inflightmessagecount",
-            "Records from the first unfinished one to the last one that a member has had.",
+            "In-flight records, from the first unacknowledged one to the last one delivered.",
         ),
-        ("inflightbatchcount", "Ranges of such records in the same state."),
+        ("inflightbatchcount", "Ranges of in-flight records that have the same state."),
     ] {
         let name = format!("kafka_server_sharepartitionmetrics_{name}");
         let mut family = text.family(&name, Kind::Gauge, help);

@@ -82,7 +82,7 @@ fn turn(name: &'static str, runtime: &Handle) -> impl Future<Output = Option<Str
 }
 
 fn stuck(name: &str) -> String {
-    format!("{name} has not answered for {} s", LOOP_TIME.as_secs())
+    format!("{name} has not responded for {} s", LOOP_TIME.as_secs())
 }
 
 /// Checks that clients can use the node.
@@ -153,7 +153,7 @@ mod tests {
         held_now.recv().unwrap();
         // Only the stuck runtime is named. The test waits for the real time limit, because another thread is involved.
         let verdict = live(&observed).await;
-        assert_eq!(verdict.reasons, ["the clients' runtime has not answered for 5 s"]);
+        assert_eq!(verdict.reasons, ["the clients' runtime has not responded for 5 s"]);
         assert!(verdict.to_json().contains("\"status\":\"not live\""));
         drop(release);
         assert!(live(&observed).await.reasons.is_empty());

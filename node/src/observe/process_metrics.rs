@@ -18,7 +18,7 @@ pub(super) fn write(text: &mut Text, started: SystemTime) {
     .sample(&[("version", version), ("kafka_version", "4.4")], 1);
     let cpu = clock_gettime(ClockId::ProcessCPUTime);
     let cpu = cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9;
-    text.counter("process_cpu_seconds_total", "Processor time in user and system mode, in seconds.", cpu);
+    text.counter("process_cpu_seconds_total", "CPU time in user and system mode, in seconds.", cpu);
     let started = started.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
     text.gauge("process_start_time_seconds", "Start time of the process, in seconds since 1970.", started);
     if let Some((size, resident)) = platform::memory_in_use() {

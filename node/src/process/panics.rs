@@ -19,12 +19,12 @@ pub(crate) fn end_the_process() {
         }
         print(info);
         let place = info.location().map(ToString::to_string).unwrap_or_default();
-        let reason = info.payload_as_str().unwrap_or("it has no message");
+        let reason = info.payload_as_str().unwrap_or("no panic message");
         if net::tasks::is_contained() {
             tracing::error!("A connection failed at {place}: {reason}");
             return;
         }
-        tracing::error!("The node failed at {place}. The process ends: {reason}");
+        tracing::error!("The node failed at {place}. Exiting: {reason}");
         std::process::exit(STATUS);
     }));
 }

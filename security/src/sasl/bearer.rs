@@ -44,7 +44,7 @@ impl BearerRules {
             user_claim: option("PrincipalClaimName").unwrap_or("sub").to_owned(),
             scope_claim: option("ScopeClaimName").unwrap_or("scope").to_owned(),
             required_scope: words(option("RequiredScope").unwrap_or_default()),
-            clock_skew_ms: skew.ok_or("unsecuredValidatorAllowableClockSkewMs needs a number")?,
+            clock_skew_ms: skew.ok_or("unsecuredValidatorAllowableClockSkewMs must be a number")?,
             signed: None,
         })
     }
@@ -79,7 +79,10 @@ pub(super) fn check(
     if !rules.required_scope.iter().all(|required| scope.contains(required)) {
         let required = rules.required_scope.join(" ");
         let status = format!(r#"{{"status":"insufficient_scope", "scope":"{required}"}}"#);
-        return Ok(Err(BadToken { status, reason: format!("its scope lacks a part of \"{required}\"") }));
+        return Ok(Err(BadToken {
+            status,
+            reason: format!("its scope does not include all of \"{required}\""),
+        }));
     }
     if !authorization_id.is_empty() && authorization_id != user {
         return Err(super::other_authorization_id());
@@ -104,12 +107,12 @@ fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<St
     let (header, claims) = (parts.next().and_then(json), parts.next().and_then(json));
     let signature = parts.next().unwrap_or_default();
     let (Some(header), Some(claims), None) = (header, claims, parts.next()) else {
-        return Err("it is no JSON Web Token".to_owned());
+        return Err("it is not a JSON Web Token".to_owned());
     };
     match &rules.signed {
         Some(signed) => signed.check(token, signature, &header, &claims)?,
         None if signature.is_empty() && header["alg"] == "none" => {}
-        None => return Err("it is signed, and this listener takes only unsecured tokens".to_owned()),
+        None => return Err("it is signed, but this listener accepts only unsecured tokens".to_owned()),
     }
     let expires_ms = lifetime_end(rules, &claims, now_ms)?;
     let scope = match &claims[&rules.scope_claim] {
@@ -117,13 +120,16 @@ fn read(rules: &BearerRules, token: &str, now_ms: i64) -> Result<(String, Vec<St
         other => words(other.as_str().unwrap_or_default()),
     };
     let user = claims[&rules.user_claim].as_str().filter(|user| !user.trim().is_empty());
-    let user = user.ok_or_else(|| format!("its claim {} has no name of a user", rules.user_claim))?;
+    let user =
+        user.ok_or_else(|| format!("its claim {} does not contain a principal name", rules.user_claim))?;
     Ok((user.to_owned(), scope, expires_ms))
 }
 
 /// The end of a token whose time has begun and is not over.
 fn lifetime_end(rules: &BearerRules, claims: &Value, now_ms: i64) -> Result<i64, String> {
-    let time = |claim: &str| time_ms(claims, claim).ok_or_else(|| format!("its claim {claim} has no time"));
+    let time = |claim: &str| {
+        time_ms(claims, claim).ok_or_else(|| format!("its claim {claim} does not contain a timestamp"))
+    };
     let expires_ms = time("exp")?;
     if expires_ms <= now_ms.saturating_sub(rules.clock_skew_ms) {
         return Err(format!("it expired {} s ago", now_ms.saturating_sub(expires_ms) / 1000));
@@ -249,15 +255,15 @@ mod tests {
     fn the_log_hears_why_a_token_is_refused() {
         let rules = BearerRules::of(&crate::jaas::parse_entry("a.B required;").unwrap()).unwrap();
         let reason = |token: &str| read(&rules, token, 100_000).unwrap_err();
-        assert_eq!(reason("opaque"), "it is no JSON Web Token");
+        assert_eq!(reason("opaque"), "it is not a JSON Web Token");
         for (claims, expected) in [
             (json!({ "sub": "ann", "exp": 40 }), "it expired 60 s ago"),
-            (json!({ "sub": "ann" }), "its claim exp has no time"),
+            (json!({ "sub": "ann" }), "its claim exp does not contain a timestamp"),
             (
                 json!({ "sub": "ann", "exp": 200, "iat": 101 }),
                 "it is not valid yet: its claim iat is in the future",
             ),
-            (json!({ "exp": 101 }), "its claim sub has no name of a user"),
+            (json!({ "exp": 101 }), "its claim sub does not contain a principal name"),
         ] {
             assert_eq!(reason(&unsecured_token(&claims)), expected);
         }

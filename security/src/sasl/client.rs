@@ -74,7 +74,7 @@ impl ClientLogin {
                 let items: Vec<&str> = value.split(separator).skip(1).collect();
                 claims.insert(claim.to_owned(), items.into());
             } else if name == "unsecuredLoginLifetimeSeconds" {
-                seconds = value.parse().map_err(|_| format!("{name} needs a number"))?;
+                seconds = value.parse().map_err(|_| format!("{name} must be a number"))?;
             } else if name.starts_with("unsecuredLogin") {
                 // Other options are no mistake: a node has one login module for both sides, and Java has `debug`.
                 return Err(format!(

@@ -183,7 +183,8 @@ impl ClientExchange {
 
     /// Answers a message of the server. `None` if the exchange is complete.
     pub(super) fn answer(&mut self, password: &str, message: &[u8]) -> Result<Option<Vec<u8>>, String> {
-        let text = str::from_utf8(message).map_err(|_| "the server's SCRAM message is no text".to_owned())?;
+        let text = str::from_utf8(message)
+            .map_err(|_| "the server's SCRAM message is not valid UTF-8".to_owned())?;
         if let Some(expected) = &self.expected {
             return match text == expected {
                 true => Ok(None),

@@ -212,8 +212,8 @@ impl Login {
             (State::First, ApiKey::API_VERSIONS) if self.before.is_none() => Step::AskVersions,
             (State::First | State::Versions, ApiKey::SASL_HANDSHAKE) => self.handshake(&header, body),
             (State::First | State::Versions, key) => Step::Closed(format!(
-                "Unexpected Kafka request with API key {key} during SASL handshake. The client sends plain requests to a \
-                 listener with SASL, and may lack security.protocol"
+                "Unexpected Kafka request with API key {key} during SASL handshake. The client sent an \
+                 unauthenticated request to a SASL listener. Check its security.protocol"
             )),
             (State::Exchange(_), ApiKey::SASL_AUTHENTICATE) => self.authenticate(&header, body, at),
             (State::Exchange(_), key) => {
@@ -221,7 +221,7 @@ impl Login {
                 Step::Refused(out_of_place(&header), reason)
             }
             (State::OtherMechanism, _) => {
-                Step::Refused(None, "another SASL mechanism at re-authentication".to_owned())
+                Step::Refused(None, "the SASL mechanism changed during re-authentication".to_owned())
             }
         }
     }
@@ -429,7 +429,7 @@ fn encoded(header: &HeaderView, answer: &impl Encodable) -> Option<Bytes> {
 }
 
 fn unanswerable() -> Step {
-    Step::Closed("the answer cannot be encoded".to_owned())
+    Step::Closed("the response cannot be encoded".to_owned())
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ const WHITENER: &[u8] = b"Mighty Aphrodite";
 
 impl From<DecodeError> for StoreError {
     fn from(_: DecodeError) -> Self {
-        Self::Malformed("the store ends early".to_owned())
+        Self::Malformed("the file is truncated".to_owned())
     }
 }
 
@@ -36,7 +36,7 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
     let mut input = Reader::new(signed);
     let [_magic, version, count] = [(); 3].map(|()| input.array().map(u32::from_be_bytes));
     if version? != 2 {
-        return Err(StoreError::Malformed("only version 2 of JKS is known".to_owned()));
+        return Err(StoreError::Malformed("only JKS version 2 is supported".to_owned()));
     }
     let mut content = Content::default();
     for _ in 0..count? {
@@ -57,7 +57,8 @@ pub(super) fn read(store: &[u8], passwords: Passwords<'_>) -> Result<Content, St
             }
             2 => content.certificates.push(certificate(&mut input)?),
             3 => {
-                let why = "it has a secret key in Java's own form. Convert it with keytool -importkeystore -deststoretype PKCS12";
+                let why = "it contains a Java-serialized secret key. Convert it with keytool -importkeystore \
+                     -deststoretype PKCS12";
                 return Err(StoreError::Malformed(why.to_owned()));
             }
             kind => return Err(StoreError::Malformed(format!("an entry has the unknown kind {kind}"))),

@@ -73,13 +73,13 @@ fn a_file_of_another_kind_is_named_with_the_remedy() {
     let as_pem = |name| certificates_of_pem(&file(name)).unwrap_err().to_string();
     let as_key = |name| key_of_pem(&file(name), &file("certificate.pem"), BOTH.key).unwrap_err().to_string();
     for (error, remedy) in [
-        (as_store("bag-attributes.pem"), "PEM text"),
+        (as_store("bag-attributes.pem"), "PEM format"),
         (as_store("certificate.der"), "openssl x509 -inform der"),
         (as_store("rc4.p12"), "AES"),
         (as_pem("certificate.der"), "openssl x509 -inform der"),
-        (as_pem("openssl-3.p12"), "PKCS12 store"),
+        (as_pem("openssl-3.p12"), "PKCS12 format"),
         (as_pem("pkcs7.pem"), "openssl pkcs7"),
-        (as_key("store.jceks"), "PKCS12 store"),
+        (as_key("store.jceks"), "PKCS12 format"),
         (as_key("sec1-encrypted.pem"), "openssl pkcs8 -topk8"),
     ] {
         assert!(error.contains(remedy), "{error}");

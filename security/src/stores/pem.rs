@@ -18,7 +18,7 @@ pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>,
         sections.map(|section| section.map(|section| first(section).into())).collect::<Result<_, _>>()?;
     match certificates.is_empty() {
         true if text.contains("BEGIN PKCS7") => Err(StoreError::Malformed(
-            "its certificates are in the form PKCS#7. Convert it with openssl pkcs7 -print_certs".to_owned(),
+            "its certificates are in PKCS#7 format. Convert it with openssl pkcs7 -print_certs".to_owned(),
         )),
         true => Err(StoreError::NoCertificate),
         false => Ok(certificates),
@@ -32,8 +32,8 @@ pub(super) fn key(text: &[u8], password: Option<&str>) -> Result<PrivateKeyDer<'
         return pkcs12::decrypted_key(&encrypted, password.ok_or(StoreError::NoPassword)?).map(pkcs8);
     }
     if text.contains("Proc-Type:4,ENCRYPTED") {
-        let why = "the key is encrypted in OpenSSL's old form, which Java does not read either. Convert it with openssl \
-                   pkcs8 -topk8";
+        let why = "the key is encrypted in OpenSSL's legacy format, which Java does not read either. Convert it \
+             with openssl pkcs8 -topk8";
         return Err(StoreError::Malformed(why.to_owned()));
     }
     PrivateKeyDer::pem_slice_iter(text.as_bytes()).next().ok_or(StoreError::NoKey)?.map_err(StoreError::from)

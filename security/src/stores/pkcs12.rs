@@ -78,12 +78,12 @@ fn refusal(error: Error) -> StoreError {
             StoreError::Password
         }
         Error::UnsupportedEncryptionScheme => StoreError::Cipher,
-        other => StoreError::Malformed(format!("the PKCS12 store cannot be read: {other}")),
+        other => StoreError::Malformed(format!("the PKCS12 file cannot be read: {other}")),
     }
 }
 
 fn damaged() -> StoreError {
-    StoreError::Malformed("the PKCS12 store is damaged, or was copied as text".to_owned())
+    StoreError::Malformed("the PKCS12 file is corrupt, or was copied as text".to_owned())
 }
 
 /// As in Java, a store without a password is not checked, and gives the certificates that are not encrypted.

@@ -65,7 +65,7 @@ pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), String> {
         let mut causes = mistakes::of(&entry, text.encoding);
         if let Some(earlier) = seen.insert(key.clone(), line).filter(|_| pairs.get(&key) != Some(&value)) {
             let name = mistakes::name(entry.key);
-            causes.push(format!("{name} stands twice. This value counts, and not that of line {earlier}"));
+            causes.push(format!("{name} is set twice. This value overrides the one on line {earlier}"));
         }
         warnings.extend(causes.into_iter().map(|cause| Warning { line, cause }));
         pairs.insert(key, value);
@@ -194,8 +194,8 @@ mod tests {
             (b"a=M required p=\x93swordfish\x94;", "curly quotes"),
             (b"a=/x, ~/swordfish", "~"),
             (b"a=C:\\temp\\swordfish", "backslash"),
-            (b"a=swordfish \\ ", "space behind"),
-            (b"first=swordfish", "first stands twice. This value counts, and not that of line 1"),
+            (b"a=swordfish \\ ", "space after"),
+            (b"first=swordfish", "first is set twice. This value overrides the one on line 1"),
             ("a\u{a0}=swordfish".as_bytes(), "U+00A0"),
             (b"a\0=\0swordfish", "UTF-16"),
             ("ssl.key.password=swordfishü".as_bytes(), "UTF-8"),

@@ -86,8 +86,8 @@ fn a_tool_names_the_keys_that_it_leaves_out_or_refuses() {
     let node = Node::fresh(Target::Ours, &[]);
     let text = "client.di=me\nsasl.password=swordfish\ninterceptor.classes=a.Mine\nkey.serializer=a.Mine\n";
     let listed = run("kafka-topics", &node.bootstrap(), "--list --command-config", text);
-    let warnings = "WARNING: The key client.di is unknown, and is ignored. Did you mean client.id?\n\
-        WARNING: The key sasl.password is unknown, and is ignored. It is a key of librdkafka. Use sasl.jaas.config.";
+    let warnings = "WARNING: The property client.di is unknown and is ignored. Did you mean client.id?\n\
+        WARNING: The property sasl.password is unknown and is ignored. It is a librdkafka property. Use sasl.jaas.config.";
     assert_eq!((listed.code, listed.text.trim()), (0, warnings));
     let sent = run("kafka-console-producer", &node.bootstrap(), "--topic orders --producer.config", text);
     assert!(sent.code == 1 && sent.text.contains("interceptor.classes=a.Mine"), "{sent:?}");
@@ -140,6 +140,6 @@ fn a_tool_names_the_protocol_that_a_listener_needs() {
     for address in [&tls, &sasl] {
         let ran =
             run("kafka-console-consumer", address, "--topic orders --timeout-ms 10000 --consumer.config", "");
-        assert!(ran.text.contains("It needs security.protocol="), "{ran:?}");
+        assert!(ran.text.contains("Set security.protocol="), "{ran:?}");
     }
 }

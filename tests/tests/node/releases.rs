@@ -222,7 +222,9 @@ fn the_user_chooses_between_two_histories() {
         let before = files(&folder.path);
         let dev = folder.dev(&[]);
         dev.output
-            .wait(0, WAIT_TIMEOUT, |line| line.contains("Choose one of the two").then_some(()))
+            .wait(0, WAIT_TIMEOUT, |line| {
+                line.contains("Choose the node whose metadata to keep").then_some(())
+            })
             .expect("a refusal");
         drop(dev);
         assert!(files(&folder.path) == before);

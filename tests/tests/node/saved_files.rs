@@ -26,7 +26,7 @@ fn a_node_and_its_tools_read_what_windows_writes() {
     let node = node.started();
     let configs = run(&node, "kafka-configs", "--describe --all --entity-type brokers --entity-name 1");
     assert!(configs.contains(" log.retention.hours=-1 ") && configs.contains(" broker.rack=east # zone a "));
-    assert!(node.output().text(0).contains("line 2: the value of broker.rack includes the comment"));
+    assert!(node.output().text(0).contains("line 2: the value of broker.rack includes the trailing comment"));
 
     let dir = tempfile::tempdir().expect("a folder can be made");
     let file = |name: &str, bytes: &[u8]| {
@@ -70,6 +70,6 @@ fn data_stays_in_the_folder_that_java_makes_of_a_name_in_utf8() {
     node.format();
     fs::rename(&meant, &made).expect("the folder has the name that was meant");
     let node = node.started();
-    assert!(node.output().text(0).contains("rename the folder"));
+    assert!(node.output().text(0).contains("rename the directory"));
     assert!(!meant.exists());
 }

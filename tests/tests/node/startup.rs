@@ -229,7 +229,7 @@ fn a_node_stops_in_order_and_nobody_else_gets_its_directory() {
     assert_eq!(format(&place, "s.properties", CLUSTER, "").0, 0);
     let mut node = place.start("start s.properties");
     for words in [
-        "Configuration keys that have no effect here: unknown to Kafka: no.such.key",
+        "Configuration properties that have no effect here: unknown to Kafka: no.such.key",
         "Transitioning from RECOVERY to RUNNING",
         "[KafkaServer id=1] started",
     ] {
@@ -338,7 +338,7 @@ fn dev_takes_the_directory_of_a_node() {
     assert_eq!(node.signal(Signal::TERM), Some(0));
     assert!(!place.path("good/1").exists());
     let (code, output) = place.run("dev --port 0 --data good --brokers 2");
-    assert!(code == 1 && output.contains("move its content to good/1"), "{output}");
+    assert!(code == 1 && output.contains("move its contents to good/1"), "{output}");
 }
 
 #[test]

@@ -103,7 +103,7 @@ fn only_an_administrator_has_stores_opened(mode: Mode) {
     assert!(Command::new("mkfifo").arg(path("pipe")).status().expect("mkfifo runs").success());
     admin.set_limit(Duration::from_secs(30)).expect("a limit");
     for (file, reason) in
-        [("missing", "No such file"), ("large", "larger than 8 MiB"), ("pipe", "no regular file")]
+        [("missing", "No such file"), ("large", "larger than 8 MiB"), ("pipe", "not a regular file")]
     {
         for (code, message) in set_store(&mut stranger, &path(file)) {
             assert!(code == 31 && !message.contains(file), "{file}: {code}: {message}");

@@ -68,7 +68,7 @@ fn only_the_log_hears_why_a_token_is_refused() {
     wait_for(&node, "The token is refused: it expired");
     // This client leaves at once.
     drop(show(&sasl, &json!({ "exp": u32::MAX })));
-    wait_for(&node, "The token is refused: its claim sub has no name");
+    wait_for(&node, "The token is refused: its claim sub does not contain a principal name");
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn each_listener_warns_rarely_of_plain_text() {
     wait_for(&node, "WARN Failed authentication with /127.0.0.1 (listener=SASL) (Unexpected Kafka request");
     wait_for(
         &node,
-        "WARN Failed authentication with /127.0.0.1 (listener=TLS) (SSL handshake failed: the client sends plain",
+        "WARN Failed authentication with /127.0.0.1 (listener=TLS) (SSL handshake failed: the client sent plain",
     );
     let log = node.output().text(0);
     // On a slow machine, a pause may be over in between.

@@ -67,9 +67,7 @@ fn warnings_show_no_piece_of_a_secret() {
                 \"swordfish.4\";\nswordfish5 # mine\nschema.registry.url=http://registry\ngroup.id=büro\n";
     let ran = list(&node.bootstrap(), text);
     assert!(ran.code == 0 && !ran.text.contains("swordfish"), "{ran:?}");
-    for said in
-        ["rest of a value", "schema.registry.url is unknown", "group.id is read in the encoding UTF-8"]
-    {
+    for said in ["multi-line secret", "schema.registry.url is unknown", "group.id is read as UTF-8"] {
         assert!(ran.text.contains(said), "{said}: {ran:?}");
     }
 }

@@ -217,7 +217,10 @@ fn is_confirmed(question: &str) -> Thrown<bool> {
 fn is_yes(input: impl BufRead) -> Thrown<bool> {
     match input.lines().next() {
         Some(Ok(answer)) => Ok(answer.trim_end().eq_ignore_ascii_case("y")),
-        _ => Err(Exception::new("java.lang.NullPointerException", "There is no answer. --force needs none.")),
+        _ => Err(Exception::new(
+            "java.lang.NullPointerException",
+            "No confirmation was received. Use --force to skip the prompt.",
+        )),
     }
 }
 

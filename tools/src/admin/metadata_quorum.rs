@@ -87,7 +87,7 @@ impl Quorum {
         Exception::check(partition.error_code, partition.error_message.as_deref())?;
         let leader = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);
         let leader = leader.cloned().ok_or_else(|| {
-            let message = format!("The leader {} is no voter", partition.leader_id.0);
+            let message = format!("The leader {} is not a voter", partition.leader_id.0);
             Exception::new("java.util.NoSuchElementException", message)
         })?;
         Ok(Self { partition, leader, nodes: answer.nodes })
@@ -216,7 +216,7 @@ async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<
         return terse(format!("Invalid negative --controller-id: {id}"));
     }
     let Some(directory_id) = parse_base64_id(directory) else {
-        return terse(format!("Failed to parse --controller-directory-id: {directory} is no id"));
+        return terse(format!("Failed to parse --controller-directory-id: {directory} is not a valid UUID"));
     };
     let unregisters = given.has("--unregister");
     if given.has("--dry-run") {

@@ -24,8 +24,8 @@ const fn renamed(old: &'static str, form: &'static str, about: &'static str) -> 
     Newer { command: "", form, old: Some(old), about }
 }
 
-const CONFIG: &str = "A properties file for the client.";
-const PROPERTY: &str = "A property of the client. It wins over the file.";
+const CONFIG: &str = "Client properties file.";
+const PROPERTY: &str = "A client property. Overrides the properties file.";
 
 /// The file of the client, in a tool with a table of options.
 const fn config(old: &'static str) -> Newer {
@@ -39,8 +39,11 @@ const fn command_config(old: &'static str) -> Newer {
 
 const COMMAND_PROPERTY: &str = "--command-property <String: key=value>";
 const CONSUMER_PROPERTY: Newer = renamed("--consumer-property", COMMAND_PROPERTY, PROPERTY);
-const FORMATTER_PROPERTY: Newer =
-    renamed("--property", "--formatter-property <String: key=value>", "A property of the formatter.");
+const FORMATTER_PROPERTY: Newer = renamed(
+    "--property",
+    "--formatter-property <String: key=value>",
+    "A property for the message formatter.",
+);
 
 pub(crate) const CLUSTER: &[Newer] = &[command_config("--config")];
 pub(crate) const CONSOLE_CONSUMER: &[Newer] =
@@ -48,53 +51,55 @@ pub(crate) const CONSOLE_CONSUMER: &[Newer] =
 pub(crate) const CONSOLE_PRODUCER: &[Newer] = &[
     config("--producer.config"),
     renamed("--producer-property", COMMAND_PROPERTY, PROPERTY),
-    renamed("--property", "--reader-property <String: key=value>", "A property of the reader of lines."),
+    renamed("--property", "--reader-property <String: key=value>", "A property for the line reader."),
 ];
 pub(crate) const CONSOLE_SHARE_CONSUMER: &[Newer] =
     &[config("--consumer-config"), CONSUMER_PROPERTY, FORMATTER_PROPERTY];
 pub(crate) const CONSUMER_PERF: &[Newer] = &[
     config("--consumer.config"),
     added(COMMAND_PROPERTY, PROPERTY),
-    added("--include <String: regex>", "Read all topics whose names fit, in place of --topic."),
+    added("--include <String: regex>", "Consume all topics that match this pattern, instead of --topic."),
     renamed("--messages", "--num-records <Long: count>", "How many records to read."),
 ];
-pub(crate) const FEATURES: &[Newer] =
-    &[Newer { command: "describe", ..added("--node-id ID", "Ask this node, and not just any.") }];
+pub(crate) const FEATURES: &[Newer] = &[Newer {
+    command: "describe",
+    ..added("--node-id ID", "Send the request to this node instead of an arbitrary one.")
+}];
 pub(crate) const LEADER_ELECTION: &[Newer] = &[config("--admin.config")];
 pub(crate) const PRODUCER_PERF: &[Newer] = &[
-    added("--bootstrap-server HOST:PORT", "The brokers. They win over those in the properties."),
+    added("--bootstrap-server HOST:PORT", "The brokers to connect to. Overrides bootstrap.servers."),
     command_config("--producer.config"),
     renamed(
         "--producer-props",
         "--command-property KEY=VALUE [KEY=VALUE ...]",
-        "Properties of the client. They win over the file.",
+        "Client properties. They override the properties file.",
     ),
     added(
         "--key-distribution {none,range,random}",
-        "No keys (the default), keys in turn, or keys by chance.",
+        "No keys (the default), sequential keys, or random keys.",
     ),
-    added("--random-seed SEED", "Chooses other random keys and values. The default is 0."),
+    added("--random-seed SEED", "Seed for random keys and values. The default is 0."),
     added("--record-key-range COUNT", "The keys are the numbers from 0 to COUNT - 1."),
-    added("--reporting-interval MS", "The time between two reports. The default is 5000."),
-    added("--warmup-records COUNT", "Print a second summary, without so many first records."),
+    added("--reporting-interval MS", "Interval between progress reports. The default is 5000."),
+    added("--warmup-records COUNT", "Print a second summary that excludes this many initial records."),
 ];
 pub(crate) const QUORUM: &[Newer] = &[Newer {
     command: "remove-controller",
-    ..added("--unregister", "Afterwards, remove the registration of the controller too.")
+    ..added("--unregister", "Also unregister the controller after removing it.")
 }];
 pub(crate) const SHARE_GROUPS: &[Newer] = &[
     added("--export", "Print the new offsets as CSV, which --from-file reads."),
     added("--from-file <String: file>", "Reset to the offsets in a CSV file: topic,partition,offset."),
-    added("--to-current", "Reset to the offsets at which the group is."),
+    added("--to-current", "Reset to the group's current offsets."),
     added("--to-offset <Long: offset>", "Reset to this offset, or to the nearest one that exists."),
 ];
 pub(crate) const STREAMS_GROUPS: &[Newer] =
-    &[added("--topology", "With --describe: print the graph of the application, if the broker stores it.")];
+    &[added("--topology", "With --describe: print the application's topology, if the broker stores it.")];
 pub(crate) const STREAMS_RESET: &[Newer] = &[config("--config-file")];
 pub(crate) const VERIFIABLE_CONSUMER: &[Newer] = &[
     added(
         "--close-timeout MS",
-        "The longest time to commit and leave the group at the end. The default is 30000.",
+        "Timeout for committing and leaving the group on exit. The default is 30000.",
     ),
     command_config("--consumer.config"),
 ];

@@ -61,7 +61,8 @@ impl Task {
         options.require(&["topic"])?;
         connect::check_servers(options.value("bootstrap-server")?.unwrap_or_default())?;
         if !matches!(options.value("line-reader")?, Some(LINE_READER | OLD_LINE_READER)) {
-            let message = format!("--line-reader: minikafka has no Java classes, only {LINE_READER}");
+            let message =
+                format!("--line-reader: minikafka loads no Java classes and supports only {LINE_READER}");
             return Err(Exception::new("java.lang.ClassNotFoundException", message).into());
         }
         let mut format =

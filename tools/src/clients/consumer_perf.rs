@@ -50,7 +50,7 @@ async fn measure(arguments: &[String]) -> Result<(), Refusal> {
     options.require(&["messages"])?;
     if let Some(option) = NOT_YET.into_iter().find(|option| options.has(option)) {
         return Err(Refusal::Terse(format!(
-            "minikafka's kafka-consumer-perf-test does not have --{option} yet."
+            "minikafka's kafka-consumer-perf-test does not support --{option} yet."
         )));
     }
     let milliseconds =

@@ -95,7 +95,8 @@ async fn measure(arguments: &[String]) -> Result<(), Refusal> {
         screen::out(steady.total(since.elapsed()).replacen(" records", " steady state records", 1));
     }
     if given.has("--print-metrics") {
-        let message = "The client of minikafka's kafka-producer-perf-test has no metrics that --print-metrics could print.";
+        let message = "minikafka's kafka-producer-perf-test does not support --print-metrics, because its client \
+             collects no metrics.";
         return Err(Refusal::Terse(message.to_owned()));
     }
     Ok(())

@@ -69,14 +69,14 @@ pub(super) fn print(left_out: &ConfigError) {
 
 fn warning(left_out: &ConfigError) -> Option<String> {
     let ConfigError::UnknownKey(key) = left_out else {
-        return Some(format!("{left_out}. The key is ignored."));
+        return Some(format!("{left_out}. The property is ignored."));
     };
     if is_of_nodes(key) {
         return None;
     }
     if key.is_empty() {
-        let text = "Lines without a known key are ignored. They are not shown, because they may be the rest of a value. \
-                    A value goes on in the next line only after a backslash.";
+        let text = "Lines without a known property name are ignored. They are not shown, because they may belong \
+             to a multi-line secret. To continue a value on the next line, end the line with a backslash.";
         return Some(text.to_owned());
     }
     let usual = key.to_lowercase().replace(['_', '-'], ".");
@@ -85,13 +85,13 @@ fn warning(left_out: &ConfigError) -> Option<String> {
     let behind = |known: &&str| usual.strip_suffix(*known).is_some_and(|prefix| prefix.ends_with('.'));
     let near = Config::names().find(|known| *known == usual).or_else(|| nearest(usual, Config::names()));
     let hint = match (OF_LIBRDKAFKA.iter().find(|(theirs, _)| *theirs == usual), near) {
-        (Some((_, ours)), _) => format!(" It is a key of librdkafka. Use {ours}."),
+        (Some((_, ours)), _) => format!(" It is a librdkafka property. Use {ours}."),
         (None, near) => {
             let near = near.or_else(|| Config::names().filter(behind).max_by_key(|known| known.len()));
             near.map(|near| format!(" Did you mean {near}?")).unwrap_or_default()
         }
     };
-    Some(format!("The key {} is unknown, and is ignored.{hint}", key.escape_debug()))
+    Some(format!("The property {} is unknown and is ignored.{hint}", key.escape_debug()))
 }
 
 /// Some tools take the file of a node, such as `kafka-metadata-quorum add-controller`.

@@ -71,7 +71,9 @@ pub(crate) fn read(text: &str, path: &str, only: Option<&str>) -> Result<Plan, S
         if let Some((group, partition, offset)) = found {
             let earlier = plan.entry(group).or_default().insert(partition.clone(), offset);
             if earlier.is_some_and(|earlier| earlier != offset) {
-                super::warn(format!("{path}, line {number}: {partition} stands twice. This offset counts"));
+                super::warn(format!(
+                    "{path}, line {number}: {partition} is listed twice. The offset on this line is used"
+                ));
             }
         } else if let Some(columns) = Columns::of_header(line) {
             (header, wrong) = (Some(columns), None);

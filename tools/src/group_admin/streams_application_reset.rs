@@ -286,7 +286,9 @@ fn check_plan(plan: &Offsets, input: &[TopicPartition]) -> Thrown<()> {
         return Err(Exception::illegal_argument(format!("The reset plan has no offset for {missing}")));
     }
     match plan.keys().find(|partition| !input.contains(*partition)) {
-        Some(other) => Err(Exception::illegal_argument(format!("{other} is no partition of an input topic"))),
+        Some(other) => {
+            Err(Exception::illegal_argument(format!("{other} is not a partition of an input topic")))
+        }
         None => Ok(()),
     }
 }

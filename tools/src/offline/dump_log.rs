@@ -38,7 +38,7 @@ fn dump(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["files"])?;
     if let Some(option) = NOT_YET.into_iter().find(|option| options.has(option)) {
-        return Err(Refusal::Terse(format!("minikafka's kafka-dump-log does not have --{option} yet.")));
+        return Err(Refusal::Terse(format!("minikafka's kafka-dump-log does not support --{option} yet.")));
     }
     let decoder = Decoder::new(&options);
     let with_content = options.has("print-data-log") || decoder != Decoder::Text;

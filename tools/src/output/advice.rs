@@ -15,9 +15,9 @@ static NOTED: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Exceptions with their remedies.
 const REMEDIES: &[(&str, &str)] = &[
-    ("ClusterAuthorizationException", "kafka-acls --list shows who may do what."),
+    ("ClusterAuthorizationException", "kafka-acls --list shows the current permissions."),
     ("DisconnectException", NO_NODE),
-    ("GroupAuthorizationException", "kafka-acls --list shows who may do what."),
+    ("GroupAuthorizationException", "kafka-acls --list shows the current permissions."),
     ("GroupIdNotFoundException", "kafka-groups --list shows the groups."),
     (
         "GroupNotEmptyException",
@@ -26,18 +26,22 @@ const REMEDIES: &[(&str, &str)] = &[
     ("InvalidReplicationFactorException", "kafka-cluster list-endpoints shows the brokers."),
     (
         "SaslAuthenticationException",
-        "The properties file of the client needs security.protocol, sasl.mechanism and sasl.jaas.config.",
+        "The client's properties file needs security.protocol, sasl.mechanism and sasl.jaas.config.",
     ),
     (
         "SslAuthenticationException",
-        "The properties file of the client needs security.protocol and ssl.truststore.location.",
+        "The client's properties file needs security.protocol and ssl.truststore.location.",
     ),
     ("TimeoutException", NO_NODE),
-    ("TopicAuthorizationException", "kafka-acls --list shows who may do what."),
-    ("TopicExistsException", "With --if-not-exists, that is no error."),
-    ("UnsupportedVersionException", "kafka-broker-api-versions shows what the brokers know."),
+    ("TopicAuthorizationException", "kafka-acls --list shows the current permissions."),
+    ("TopicExistsException", "Use --if-not-exists to ignore this error."),
+    (
+        "UnsupportedVersionException",
+        "kafka-broker-api-versions shows which API versions the brokers support.",
+    ),
 ];
-const NO_NODE: &str = "Is this the right address, and does a node run there? `minikafka` alone starts one.";
+const NO_NODE: &str =
+    "Check the address, and that a broker is running there. `minikafka dev` starts a local one.";
 
 /// Notes what to do about an error that is printed.
 pub(crate) fn on(exception: &Exception) {

@@ -36,7 +36,7 @@ fn read<T: DeserializeOwned>(text: &str, path: &str) -> Thrown<T> {
     serde_json::from_str(text).or_else(|error| {
         let read =
             serde_json::from_value(json).map_err(|_| Exception::operation(format!("{path}: {error}")))?;
-        files::warn(format!("{path}: {error}. The last one counts"));
+        files::warn(format!("{path}: {error}. The last one is used"));
         Ok(read)
     })
 }
@@ -45,10 +45,10 @@ fn read<T: DeserializeOwned>(text: &str, path: &str) -> Thrown<T> {
 fn habit(text: &str, error: &serde_json::Error) -> &'static str {
     let line = text.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     match line.as_bytes().get(error.column().saturating_sub(1)) {
-        Some(b'/' | b'#') => ". JSON has no comments",
-        Some(b'\'') => ". JSON has no single quotes",
+        Some(b'/' | b'#') => ". JSON does not allow comments",
+        Some(b'\'') => ". JSON does not allow single quotes",
         Some(0x80..) => {
-            ". There is a character that JSON does not know, such as curly quotes or a no-break space"
+            ". The file contains a character that is invalid in JSON, such as curly quotes or a no-break space"
         }
         _ => "",
     }

@@ -284,7 +284,9 @@ impl Task {
         };
         let left = self.client.call_as(Target::Group(&self.client.config().group_id), request).await;
         if let Err(error) = left {
-            tracing::debug!("the group learns at the end of the session that this member has left: {error}");
+            tracing::debug!(
+                "cannot leave the group; the member will be removed when its session times out: {error}"
+            );
         }
     }
 }

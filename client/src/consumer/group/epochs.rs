@@ -115,7 +115,7 @@ impl Task {
         if !error.is_retriable() {
             return Err(error);
         }
-        tracing::debug!("another heartbeat follows: {error}");
+        tracing::debug!("retrying the heartbeat: {error}");
         self.client.doubt(Target::Group(&self.client.config().group_id));
         self.membership.failed(Instant::now() + self.backoff.pause(random()));
         Ok(())
@@ -197,7 +197,9 @@ impl Task {
         let request = self.named(epoch);
         let left = self.client.call(Target::Group(&self.client.config().group_id), &request).await;
         if let Err(error) = left {
-            tracing::debug!("the group learns at the end of the session that this member has left: {error}");
+            tracing::debug!(
+                "cannot leave the group; the member will be removed when its session times out: {error}"
+            );
         }
     }
 }

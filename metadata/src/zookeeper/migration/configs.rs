@@ -67,9 +67,9 @@ impl Converted {
         let (new, fate) = match (key.check, value.trim().parse::<i64>()) {
             (Check::AtLeast(least), Ok(old)) if old < least => (
                 Some(least.to_string()),
-                format!("raised from {old} to {least}, the least that KRaft mode allows"),
+                format!("raised from {old} to {least}, the minimum that KRaft mode allows"),
             ),
-            _ => (None, format!("left out, because KRaft mode does not allow it: {error}")),
+            _ => (None, format!("dropped, because KRaft mode does not allow it: {error}")),
         };
         self.set(resource, name, new);
         self.adapted.push(format!("{name} of {owner} is {fate}."));

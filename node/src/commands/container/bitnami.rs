@@ -103,7 +103,7 @@ pub(super) fn mounted(variables: Pairs, read: impl Fn(&str) -> io::Result<String
         let remedy = match name.as_str() {
             // The start script of the tag copies the files, and removes the variable.
             "KAFKA_MOUNTED_CONF_DIR" if value.trim_end_matches('/') != "/bitnami/kafka/config" => {
-                "mount the files in /bitnami/kafka/config, or use minikafka:bitnami with a root that is writable"
+                "mount the files in /bitnami/kafka/config, or use minikafka:bitnami with a writable root file system"
             }
             "KAFKA_TLS_INTER_BROKER_AUTH" | "KAFKA_TLS_CONTROLLER_AUTH"
                 if value == "required" && of_all != value =>
@@ -112,9 +112,7 @@ pub(super) fn mounted(variables: Pairs, read: impl Fn(&str) -> io::Result<String
             }
             _ => continue,
         };
-        return Err(format!(
-            "{name} is not supported, and a protection could be missing without it: {remedy}"
-        ));
+        return Err(format!("{name} is not supported, and ignoring it could weaken security: {remedy}"));
     }
     stores::add(&mut variables, &read)?;
     Ok(variables)
@@ -300,8 +298,8 @@ fn check_trust(properties: &Pairs) -> Result<(), String> {
             && get("ssl.truststore.location").or(get("ssl.truststore.certificates")).is_none()
         {
             return Err(format!(
-                "Listener {name} asks for certificates of clients, and has no trust store. Mount kafka.truststore.pem or \
-                 kafka.truststore.jks, or set KAFKA_TLS_CLIENT_AUTH=none"
+                "Listener {name} requests client certificates but has no truststore. Mount \
+                 kafka.truststore.pem or kafka.truststore.jks, or set KAFKA_TLS_CLIENT_AUTH=none"
             ));
         }
     }
@@ -353,8 +351,9 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Result<(), String> {
     let is_nobody = users.clients.is_empty() && users.broker.is_none() && users.controller.is_none();
     if is_nobody && !properties.keys().any(|key| key.ends_with(".sasl.jaas.config")) {
         return Err(format!(
-            "Listener {first} has SASL and no user. Set KAFKA_CLIENT_USERS and KAFKA_CLIENT_PASSWORDS, or a JAAS text. \
-             Bitnami's default login is only for a container that has nothing but Bitnami's variables"
+            "Listener {first} uses SASL but has no users. Set KAFKA_CLIENT_USERS and \
+             KAFKA_CLIENT_PASSWORDS, or provide a JAAS configuration. Bitnami's default credentials apply \
+             only to a container that is configured entirely with Bitnami's variables"
         ));
     }
     let mechanisms = properties.get("sasl.enabled.mechanisms").cloned().unwrap_or_default();
@@ -381,7 +380,7 @@ fn add_users(users: &Users, properties: &mut Pairs) -> Result<(), String> {
                 .any(|key| key.starts_with(&format!("{prefix}.")) && key.ends_with(".sasl.jaas.config"));
         if is_of_controllers && has_peers && own.is_none() && !has_text {
             return Err(format!(
-                "Listener {name} has SASL, and the controllers have no login. Set KAFKA_CONTROLLER_PASSWORD"
+                "Listener {name} uses SASL, but the controllers have no credentials. Set KAFKA_CONTROLLER_PASSWORD"
             ));
         }
         for mechanism in mechanisms.split(',').map(str::trim) {

@@ -100,21 +100,21 @@ pub(super) fn make_writable(folder: &Path) -> Result<(), String> {
         Ok(()) => return made.map_err(|e| format!("{}: {e}", folder.display())),
         Err(Errno::ROFS) => {
             let folder = folder.display();
-            return Err(format!("The folder {folder} is read-only. Mount a volume there, or a tmpfs."));
+            return Err(format!("The directory {folder} is read-only. Mount a volume or a tmpfs there."));
         }
         Err(_) => {}
     }
     let owner = fs::metadata(existing).map(|metadata| metadata.uid()).unwrap_or_default();
     let own = rustix::process::geteuid().as_raw();
     let tag = match owner {
-        1001 if folder.starts_with("/bitnami") => " The tag minikafka:bitnami runs as this owner.",
-        0 if folder.starts_with("/kafka") => " The tag minikafka:wurstmeister runs as this owner.",
+        1001 if folder.starts_with("/bitnami") => " The tag minikafka:bitnami runs as that user.",
+        0 if folder.starts_with("/kafka") => " The tag minikafka:wurstmeister runs as that user.",
         _ => "",
     };
     Err(format!(
-        "The folder {} is not writable: it belongs to user {owner}, and this container runs as user {own}. Give the \
-         volume to this user (chown -R {own}), or run the container as its owner (--user {owner}, in a compose file \
-         `user: \"{owner}\"`).{tag}",
+        "The directory {} is not writable: it belongs to user {owner}, and this container runs as user \
+         {own}. Change the volume's owner (chown -R {own}), or run the container as its owner (--user \
+         {owner}, in a compose file `user: \"{owner}\"`).{tag}",
         folder.display()
     ))
 }

@@ -148,7 +148,9 @@ impl Family {
 pub(super) fn remove_foreign(variables: &mut Pairs) -> Result<Vec<String>, String> {
     let Some(family) = Family::of_tag(variables) else {
         return match variables.get(TAG).filter(|tag| !tag.is_empty()) {
-            Some(tag) => Err(format!("{TAG}: {tag} is none of apache, bitnami, confluent and wurstmeister")),
+            Some(tag) => {
+                Err(format!("{TAG}: {tag} is not one of apache, bitnami, confluent or wurstmeister"))
+            }
             None => Ok(Vec::new()),
         };
     };
@@ -160,7 +162,7 @@ pub(super) fn remove_foreign(variables: &mut Pairs) -> Result<Vec<String>, Strin
 pub(super) fn advice(guess: Family, is_zookeeper_mode: bool) -> Option<String> {
     let (image, result, tags) = match guess {
         Family::Debezium => return None,
-        Family::Bitnami => ("bitnami/kafka", "it has Bitnami's defaults", "minikafka:bitnami"),
+        Family::Bitnami => ("bitnami/kafka", "Bitnami's defaults apply", "minikafka:bitnami"),
         Family::Wurstmeister => {
             ("wurstmeister/kafka", "internal topics get one replica", "minikafka:wurstmeister")
         }
@@ -176,7 +178,8 @@ pub(super) fn advice(guess: Family, is_zookeeper_mode: bool) -> Option<String> {
         ),
     };
     Some(format!(
-        "This tag guesses that the variables are for {image}, so {result}. The tag for your old image guesses nothing: {tags}"
+        "The environment variables look like those of {image}, so {result}. To avoid this auto-detection, \
+         use the tag that matches your previous image: {tags}"
     ))
 }
 

@@ -57,8 +57,7 @@ pub(super) fn of_user() -> Result<Option<PathBuf>, ContainerError> {
             Ok(_) => return Ok(Some(path)),
             Err(e) if e.kind() == io::ErrorKind::NotFound => {}
             Err(e) => {
-                let remedy =
-                    "Mount a file that exists on the host, and that the user of the container can read";
+                let remedy = "Mount a file that exists on the host and is readable by the container's user";
                 return Err(ContainerError::file(&path, &format!("{e}. {remedy}")));
             }
         }
@@ -115,7 +114,7 @@ pub(super) fn write_for_clients(keys: &Pairs) {
     }
     for (path, text) in files {
         if let Err(e) = fs::write(&path, text) {
-            tracing::warn!(target: "minikafka", "{} has no login for tools: {e}", path.display());
+            tracing::warn!(target: "minikafka", "Cannot write client credentials for the tools to {}: {e}", path.display());
         }
     }
 }

@@ -42,7 +42,8 @@ pub(super) fn if_new(
     }
     let mounts = data_dir::mounts();
     if directories.iter().any(|directory| data_dir::is_covered(&mounts, directory)) {
-        tracing::warn!(target: "minikafka", "The data is not in your volume: that of the image covers {}. Mount yours there", data_dir::DEFAULT);
+        tracing::warn!(target: "minikafka", "The data is not in your volume: the image's anonymous volume at {} hides it. Mount your volume \
+             at that path", data_dir::DEFAULT);
     }
     if let Some(place) = data_dir::unused_volume(&mounts, &directories) {
         tracing::warn!(target: "minikafka", "The data is not in your volume. Set KAFKA_LOG_DIRS={place} to keep it there");

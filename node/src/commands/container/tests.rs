@@ -193,7 +193,7 @@ fn bitnamis_variables_work_or_are_named() {
     let variables: Vec<_> = sasl.split_whitespace().filter_map(|word| word.split_once('=')).collect();
     let forgotten = Surroundings { lacks_jaas_file: true, ..Surroundings::default() };
     let refusal = translate(&pairs(&variables), &forgotten).unwrap_err().to_string();
-    assert!(refusal.contains("has SASL and no user"), "{refusal}");
+    assert!(refusal.contains("uses SASL but has no users"), "{refusal}");
 }
 
 #[test]
@@ -255,12 +255,12 @@ fn variables_about_certificates_of_clients_count_or_end_the_start() {
         "KAFKA_TLS_CLIENTAUTH=required",
         "KAFKA_ZOOKEEPER_PROTOCOL=SSL",
     ] {
-        assert!(with(lost).unwrap_err().contains("asks for a protection"), "{lost}");
+        assert!(with(lost).unwrap_err().contains("is a security setting"), "{lost}");
     }
     let both = with("KAFKA_TLS_CLIENT_AUTH=required KAFKA_CFG_SSL_CLIENT_AUTH=none");
     assert!(both.unwrap_err().contains("contradict each other"));
     let trusts_all = judged(&format!("{base} KAFKA_TLS_CLIENT_AUTH=required"), None);
-    assert!(trusts_all.unwrap_err().contains("has no trust store"));
+    assert!(trusts_all.unwrap_err().contains("has no truststore"));
 }
 
 #[test]
@@ -276,7 +276,10 @@ fn only_what_is_clearly_bitnamis_gets_the_default_login() {
         (format!("KAFKA_CFG_{listeners} KAFKA_CLIENTS_PASSWORD=secret"), None),
         (format!("KAFKA_CFG_{listeners}"), Some(Pairs::new())),
     ] {
-        assert!(with(lines.clone(), file.clone()).unwrap_err().contains("has SASL and no user"), "{lines}");
+        assert!(
+            with(lines.clone(), file.clone()).unwrap_err().contains("uses SASL but has no users"),
+            "{lines}"
+        );
         let named = format!(
             "{lines} KAFKA_CLIENT_USERS=a KAFKA_CLIENT_PASSWORDS=b KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SASL_PLAINTEXT"
         );

@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(super) fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerError> {
     let (mut topics, wrong) = topics(variables);
     for entry in wrong {
-        tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {entry} is not name:partitions:replicas[:cleanup.policy]");
+        tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {entry} is not in the form name:partitions:replicas[:cleanup.policy]");
     }
     if topics.is_empty() {
         return Ok(());
@@ -32,7 +32,7 @@ pub(super) fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), Conta
         config.broker_listeners().find(|listener| listener.protocol == SecurityProtocol::Plaintext)
     else {
         let why =
-            "KAFKA_CREATE_TOPICS needs a listener without TLS and SASL. Use kafka-topics --command-config";
+            "KAFKA_CREATE_TOPICS needs a listener without TLS or SASL. Use kafka-topics --command-config";
         return Err(ContainerError::Refused(why.to_owned()));
     };
     let host = if matches!(&*listener.host, "" | "0.0.0.0" | "::") { "localhost" } else { &listener.host };
@@ -44,7 +44,7 @@ pub(super) fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), Conta
     let created = wait::block_on(async {
         loop {
             match ask(host, listener.port, &mut topics).await {
-                Err(e) if Instant::now() < end => tracing::debug!("the topics have to wait: {e}"),
+                Err(e) if Instant::now() < end => tracing::debug!("cannot create the topics yet: {e}"),
                 done => return done,
             }
             tokio::time::sleep(PAUSE).await;

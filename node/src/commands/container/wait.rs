@@ -24,7 +24,7 @@ pub(crate) fn getent(words: Vec<OsString>) -> ExitCode {
     let (database, name) = match &words[..] {
         [database, name] if ["hosts", "ahosts", "ahostsv4"].contains(&&**database) => (database, name),
         _ => {
-            eprintln!("getent {}: this image has only `getent hosts NAME`", words.join(" "));
+            eprintln!("getent {}: this image supports only `getent hosts NAME`", words.join(" "));
             return ExitCode::FAILURE;
         }
     };
@@ -50,7 +50,7 @@ pub(crate) fn connect(host: &str, port: u16, patience: Duration) -> io::Result<T
 fn seconds(text: &str) -> Result<Duration, String> {
     let number = text.strip_suffix('s').unwrap_or(text).parse().ok();
     let time = number.and_then(|number| Duration::try_from_secs_f64(number).ok());
-    time.ok_or_else(|| "this is not a number of seconds".to_owned())
+    time.ok_or_else(|| "expected a number of seconds".to_owned())
 }
 
 /// Runs a task on a runtime of its own. `None` if the system has no room for one.

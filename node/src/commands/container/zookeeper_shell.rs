@@ -39,7 +39,7 @@ fn run_line(connect: &str, line: &str) -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Some(Err(reason)) => eprintln!("{reason}"),
-        None => eprintln!("The system has no room for a connection"),
+        None => eprintln!("Not enough system resources to open a connection"),
     }
     ExitCode::FAILURE
 }
@@ -64,7 +64,7 @@ async fn execute(client: &Client, line: &str) -> Result<Vec<String>, String> {
         ("set", "") => client.set_data(path, data.as_bytes(), None).await.map(|_| Vec::new()),
         ("delete", "") => client.delete(path, None).await.map(|()| Vec::new()),
         ("deleteall", "") => delete_all(client, path).await.map(|()| Vec::new()),
-        _ => return Err(format!("minikafka's zookeeper-shell does not know `{line}`.\n{USAGE}")),
+        _ => return Err(format!("minikafka's zookeeper-shell does not support `{line}`.\n{USAGE}")),
     };
     done.map_err(|error| match error {
         Error::NoNode => format!("Node does not exist: {path}"),

@@ -21,7 +21,8 @@ pub(super) fn add(config: &NodeConfig, variables: &Pairs, users: &[ScramUser]) -
         return Ok(());
     }
     if Family::of_tag(variables).is_none() {
-        tracing::warn!(target: "minikafka", "In ZooKeeper mode, KAFKA_CLIENT_USERS is for PLAIN only. Add users of SCRAM with kafka-configs, or use minikafka:bitnami");
+        tracing::warn!(target: "minikafka", "In ZooKeeper mode, KAFKA_CLIENT_USERS applies only to PLAIN. Add SCRAM users with \
+             kafka-configs, or use minikafka:bitnami");
         return Ok(());
     }
     // No credential goes to a ZooKeeper for which the settings ask for TLS or a login.
@@ -46,6 +47,6 @@ fn set_password(address: &str, user: &ScramUser) -> io::Result<()> {
         tool.stdin.take().map_or(Ok(()), |mut input| input.write_all(properties::write(&keys).as_bytes()));
     match tool.wait()? {
         status if status.success() => written,
-        status => Err(io::Error::other(format!("kafka-configs ended with {status}"))),
+        status => Err(io::Error::other(format!("kafka-configs failed with {status}"))),
     }
 }

@@ -29,7 +29,8 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     let is_steered = matches!(options.steer, Some(SteerOption::Loopback | SteerOption::All));
     let has_secrets = options.security_protocol != SecurityProtocol::Plaintext;
     if has_secrets && !options.ready_json && !is_steered {
-        let why = "--security-protocol: nothing would tell clients the new secrets. Add --ready-json or --steer loopback";
+        let why = "--security-protocol: clients would have no way to get the generated credentials. Add \
+             --ready-json or --steer loopback";
         return Err(StartError::Unsupported(why.to_owned()));
     }
     let mut cluster = DevCluster::new(plan(options)?)?;

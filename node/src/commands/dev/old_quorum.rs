@@ -43,10 +43,11 @@ pub(super) enum MigrationError {
     Unreadable(#[from] controller::Unreadable),
     /// Whichever log is chosen, changes of clients are lost.
     #[error(
-        "{first} and {other} have different metadata, and clients have made changes in both. An earlier release ran \
-         the first node as the only controller, although it lacked committed records. Nothing was changed. Choose \
-         one of the two, and move the folder {CLUSTER_METADATA_DIR} out of the directories of all other nodes. \
-         Topics that only the other one knows stay on the disk, in folders that end with -stray"
+        "The metadata in {first} and {other} has diverged, and both contain changes made by clients. An \
+         earlier release ran the first node as the only controller although it was missing committed \
+         records. Nothing was changed. Choose the node whose metadata to keep, and move \
+         {CLUSTER_METADATA_DIR} out of the directories of all other nodes. Topics that exist only in the \
+         discarded metadata stay on disk, in directories ending in -stray"
     )]
     Conflict { first: PathBuf, other: PathBuf },
 }
@@ -84,7 +85,7 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf]) -> Result<(), MigrationErr
     rename(&ready.join(CLUSTER_METADATA_DIR), &nodes[0].join(CLUSTER_METADATA_DIR))?;
     remove_dir(&ready)?;
     tracing::info!(
-        "The first node is the only controller now. The earlier metadata logs are in {}",
+        "The first node is now the only controller. The previous metadata logs are in {}",
         old.display()
     );
     Ok(())
@@ -134,7 +135,7 @@ fn stage(dirs: &[LogDir], staged: &Path) -> Result<bool, MigrationError> {
     };
     let from = logs[node].folder();
     tracing::info!(
-        "This cluster had several controllers. It goes on with the metadata in {}",
+        "This cluster had several controllers. Continuing with the metadata in {}",
         from.display()
     );
     let leader_epoch = histories.iter().map(History::epoch).max().unwrap_or(0);

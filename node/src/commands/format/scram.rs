@@ -64,7 +64,7 @@ impl Parts {
         let mut unknown = Vec::new();
         for part in text.split(',') {
             let (key, value) = part.split_once('=').ok_or_else(|| {
-                refuse("No equals sign found in SCRAM component. A value cannot have a comma".to_owned())
+                refuse("No equals sign found in SCRAM component. A value cannot contain a comma".to_owned())
             })?;
             let value =
                 value.strip_prefix('"').and_then(|value| value.strip_suffix('"')).unwrap_or(value).to_owned();
@@ -155,7 +155,7 @@ mod tests {
             ("x", "Failed to find equals sign in SCRAM argument"),
             (
                 "SCRAM-SHA-256=[name=a,password=sword,fish]",
-                "No equals sign found in SCRAM component. A value cannot have a comma",
+                "No equals sign found in SCRAM component. A value cannot contain a comma",
             ),
             ("SCRAM-SHA-256=[name=a,saltedpassword=swordfish!]", "Failed to decode given saltedPassword"),
             ("MD5=[name=a]", "The add-scram mechanism MD5 is not supported."),

@@ -95,7 +95,7 @@ impl Container {
                 self.listens.then_some("The server accepts connections")
             }
             None if is_young && has_starter => None,
-            None => Some("No server runs in this container"),
+            None => Some("No server is running in this container"),
         }
     }
 }

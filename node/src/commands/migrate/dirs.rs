@@ -32,8 +32,8 @@ impl<'a> Dirs<'a> {
             let dir = LogDir::open(Path::new(path))?;
             if has_started(Path::new(path)).map_err(DirError::from)? {
                 return refuse(format!(
-                    "{path} has a metadata log. The node has started in KRaft mode, and its records may have changed since \
-                     then: `migrate` is not possible any more, and neither is `migrate --undo`."
+                    "{path} has a metadata log. The node has started in KRaft mode, and its records may \
+                     have changed since then: neither `migrate` nor `migrate --undo` is possible now."
                 ));
             }
             let properties = dir.meta_properties()?;
@@ -48,8 +48,8 @@ impl<'a> Dirs<'a> {
             let Some((_, properties)) = found else { continue };
             if let Some(read) = properties.cluster_id.as_ref().filter(|read| *read != cluster_id) {
                 return refuse(format!(
-                    "{path} belongs to the cluster {read}, but --zookeeper is the address of the cluster {cluster_id}. Check \
-                     its path."
+                    "{path} belongs to the cluster {read}, but --zookeeper points to the cluster \
+                     {cluster_id}. Check the chroot path."
                 ));
             }
             let node_id = node_id.or(properties.node_id).unwrap_or(-1);

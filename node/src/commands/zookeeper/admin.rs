@@ -29,7 +29,7 @@ pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
     let port = get("admin.serverPort", "8080");
     port.parse()
         .map(Some)
-        .map_err(|_| format!("Invalid value {port:?} for admin.serverPort: this is not a port"))
+        .map_err(|_| format!("Invalid value {port:?} for admin.serverPort: expected a port number"))
 }
 
 /// Answers until it is dropped. Clients do not need this port, so the server goes on without it.
@@ -38,7 +38,7 @@ pub(super) async fn serve(port: Option<u16>) -> Infallible {
     let listener = match TcpListener::bind(("0.0.0.0", port)).await {
         Ok(listener) => listener,
         Err(e) => {
-            tracing::warn!("There is no AdminServer at port {port}: {e}");
+            tracing::warn!("Cannot start the AdminServer on port {port}: {e}");
             return std::future::pending().await;
         }
     };

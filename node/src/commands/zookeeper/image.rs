@@ -22,12 +22,12 @@ use crate::process::{logging, platform};
 /// The longest time for an answer, and for a start in the background.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Run a ZooKeeper server with the variables of a container, or ask for its status
+/// Run a ZooKeeper server configured by the container's environment, or check its status
 #[derive(Debug, Parser)]
 #[command(name = "zkServer.sh")]
 struct ZkServer {
     action: Action,
-    /// The configuration file; default: the one that is mounted, or the variables
+    /// The configuration file; default: the mounted file, or environment variables
     #[arg(value_name = "zoo.cfg")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -40,9 +40,9 @@ enum Action {
     StartForeground,
     /// Run the server in the background
     Start,
-    /// Exit with 0 if the server answers
+    /// Exit with 0 if the server responds
     Status,
-    /// Exit with 0 if this container is meant for ZooKeeper, and not for a broker
+    /// Exit with 0 if this container is configured as ZooKeeper rather than as a broker
     IsWanted,
 }
 
@@ -126,8 +126,8 @@ fn check_writable(folder: &Path) -> Result<(), ServerError> {
     access(existing, Access::WRITE_OK).map_err(|e| {
         let user = rustix::process::geteuid().as_raw();
         ServerError::Refused(format!(
-            "The folder {} is not writable: {e}. Give the volume to the user of this container (chown -R {user}), or run the \
-             container as root (in a compose file `user: root`)",
+            "The directory {} is not writable: {e}. Make the container's user the owner of the volume \
+             (chown -R {user}), or run the container as root (in a compose file `user: root`)",
             existing.display()
         ))
     })

@@ -168,8 +168,8 @@ fn refuse_protection(name: &str, value: &str) -> Result<(), String> {
         || (name.starts_with("ZOO_CFG_") && name.to_uppercase().contains("AUTH"));
     if protects && !["no", "false", "0"].contains(&value.to_lowercase().as_str()) {
         return Err(format!(
-            "{name}: this ZooKeeper server has no logins and no TLS. Remove the variable if everybody may connect, or keep \
-             your old image for this service"
+            "{name}: this ZooKeeper server supports neither SASL nor TLS. Remove the variable to allow \
+             unauthenticated connections, or keep your old image for this service"
         ));
     }
     Ok(())

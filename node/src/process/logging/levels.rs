@@ -73,9 +73,9 @@ impl LogLevels for Running {
                 .with_default(root.unwrap_or(LevelFilter::INFO))
                 .with_targets(others.chain(own));
         });
-        let level =
-            level.map_or_else(|| "that of its parent".to_owned(), |level| level.to_string().to_uppercase());
-        tracing::warn!(target: TARGET, "The level of the logger {logger} is {level} now");
+        let level = level
+            .map_or_else(|| "inherited from its parent".to_owned(), |level| level.to_string().to_uppercase());
+        tracing::warn!(target: TARGET, "The level of the logger {logger} is now {level}");
     }
 }
 

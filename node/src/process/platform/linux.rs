@@ -86,7 +86,7 @@ pub(crate) fn unload_code() {
         #[expect(unsafe_code, reason = "the standard library has no call for this")]
         let unloaded = unsafe { madvise(start, len, Advice::LinuxDontNeed) };
         if let Err(error) = unloaded {
-            tracing::debug!("the code stays in memory: {error}");
+            tracing::debug!("cannot release the memory of the startup code: {error}");
         }
     }
 }

@@ -69,8 +69,8 @@ impl KeySet {
     /// The text is no key set.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
         let text = crate::text::Text::decode(text)?.content;
-        let set: Value = serde_json::from_str(&text).map_err(|error| format!("no valid JSON: {error}"))?;
-        let keys = set["keys"].as_array().ok_or("there is no list of keys")?;
+        let set: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
+        let keys = set["keys"].as_array().ok_or("the JWKS has no list of keys")?;
         Ok(Self(keys.iter().filter_map(Key::parse).collect()))
     }
 
@@ -174,12 +174,12 @@ impl SignedTokens {
         if !is_for_us {
             let (found, expected) = (shown(&claims["aud"]), &self.audience);
             return Err(format!(
-                "its audience is {found}, and sasl.oauthbearer.expected.audience is {expected:?}"
+                "its audience is {found}, but sasl.oauthbearer.expected.audience is {expected:?}"
             ));
         }
         match self.issuer.as_deref().filter(|issuer| claims["iss"] != *issuer) {
             Some(expected) => Err(format!(
-                "its issuer is {}, and sasl.oauthbearer.expected.issuer is {expected:?}",
+                "its issuer is {}, but sasl.oauthbearer.expected.issuer is {expected:?}",
                 shown(&claims["iss"])
             )),
             None => Ok(()),

@@ -16,11 +16,11 @@ pub(super) fn of(entry: &Entry<'_>, encoding: Encoding) -> Vec<String> {
     // `>>` of Windows PowerShell appends UTF-16 to any file.
     if entry.key.contains('\0') {
         return vec![
-            "the line has zero bytes, as if it were UTF-16. Save the whole file as UTF-8".to_owned(),
+            "the line contains NUL bytes, as if it were UTF-16. Save the whole file as UTF-8".to_owned(),
         ];
     }
     if let Some(odd) = entry.key.chars().find(|c| !c.is_ascii()) {
-        return vec![format!("the key has the character U+{:04X}, which no known key has", u32::from(odd))];
+        return vec![format!("the property name contains the unexpected character U+{:04X}", u32::from(odd))];
     }
     let causes = [comment(entry), quotes(entry), tilde(entry), backslash(entry), accents(entry, encoding)];
     // A password on a line of its own, with a comment behind it, looks like a key whose value is that comment.
@@ -41,13 +41,16 @@ fn comment(entry: &Entry<'_>) -> Option<&'static str> {
         part.match_indices(SPACES).any(|(at, _)| signs.iter().any(|sign| part[at + 1..].starts_with(sign)))
     };
     (entry.has_comment_line || entry.value.starts_with("# ") || unquoted(entry.value).any(has_comment))
-        .then_some("includes the comment behind it. Give the comment a line of its own")
+        .then_some("includes the trailing comment. Move the comment to its own line")
 }
 
 fn quotes(entry: &Entry<'_>) -> Option<&'static str> {
     let value = entry.value.trim_end();
     if unquoted(value).any(|part| part.contains(CURLY_QUOTES)) {
-        return Some("has curly quotes, which count as letters. Remove them, or write \" in a JAAS text");
+        return Some(
+            "contains curly quotes, which are treated as ordinary characters. Remove them, or use \" in a \
+             JAAS configuration",
+        );
     }
     let is_around = |quote| value.strip_prefix(quote).is_some_and(|rest| rest.ends_with(quote));
     (is_around('"') || is_around('\'')).then_some("includes the quotes around it. Remove them")
@@ -57,18 +60,18 @@ fn tilde(entry: &Entry<'_>) -> Option<&'static str> {
     let mut paths = entry.value.split(',').map(str::trim);
     paths
         .any(|path| path == "~" || path.starts_with("~/"))
-        .then_some("has ~, which is a folder of that name, and not the home folder. Write the whole path")
+        .then_some("contains ~, which is not expanded to the home directory. Use the full path")
 }
 
 fn backslash(entry: &Entry<'_>) -> Option<&'static str> {
     if is_continued(entry.value.trim_end_matches(SPACES)) {
-        return Some("does not go on in the next line, because there is a space behind the backslash");
+        return Some("does not continue on the next line, because there is a space after the backslash");
     }
     let single = entry.value.replace("\\\\", "/");
     let is_lost = |after: &str| after.starts_with(|c: char| c.is_alphanumeric() && !"tnrfu".contains(c));
     (matches!(single.as_bytes(), [b'A'..=b'Z' | b'a'..=b'z', b':', b'\\', ..])
         || single.split('\\').skip(1).any(is_lost))
-    .then_some("loses a backslash, which begins an escape. Write \\\\ for it, or / in a path")
+    .then_some("loses a backslash, because it starts an escape sequence. Write \\\\ instead, or / in a path")
 }
 
 fn accents(entry: &Entry<'_>, encoding: Encoding) -> Option<&'static str> {
@@ -80,21 +83,22 @@ fn accents(entry: &Entry<'_>, encoding: Encoding) -> Option<&'static str> {
     let is_name = entry.key.ends_with(".id") || ["zookeeper.connect", "super.users"].contains(&entry.key);
     match encoding {
         _ if value.contains(['\u{a0}', '\u{200b}', '\u{feff}']) && encoding != Encoding::Latin1 => {
-            Some("has an invisible character, such as a no-break space from a web page")
+            Some("contains an invisible character, such as a no-break space from a web page")
         }
         Encoding::Latin1 if String::from_utf8(value.chars().map(|c| c as u8).collect()).is_ok() => Some(
-            "looks like UTF-8, but is read in the encoding ISO 8859-1, because another line is no UTF-8. Save the \
-             whole file as UTF-8",
+            "looks like UTF-8, but is read with ISO 8859-1 encoding, because another line is not valid \
+             UTF-8. Save the whole file as UTF-8",
         ),
         // Both sides of a login must agree, and a refused login does not tell why.
         Encoding::Utf8 if is_secret => Some(
-            "is read in the encoding UTF-8. Java reads it as ISO 8859-1, and gets another secret. An escape such as \
-             \\u00fc means the same to both",
+            "is read as UTF-8. Java uses the encoding ISO 8859-1, so its password will not match. An escape \
+             such as \\u00fc means the same to both",
         ),
         // A group under another name begins without its offsets, and nothing else tells of that.
         Encoding::Utf8 if is_name => Some(
-            "is read in the encoding UTF-8. Java and earlier releases read it as ISO 8859-1. That is another name, with its \
-             own offsets, rights or data. Escapes mean the same to all: \\u00fc is ü, and \\u00c3\\u00bc is what they make of it",
+            "is read as UTF-8. Java and earlier releases use the encoding ISO 8859-1, which gives a \
+             different name with its own offsets, permissions or data. Escapes are read the same \
+             everywhere: write \\u00fc for ü, or \\u00c3\\u00bc to keep the name that Java reads",
         ),
         _ => None,
     }

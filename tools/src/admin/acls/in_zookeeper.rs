@@ -23,7 +23,10 @@ const AUTHORIZERS: [&str; 2] =
 pub(super) async fn connect(options: &Options) -> Thrown<Znodes> {
     znodes::refuse_tls(options)?;
     if let Some(class) = options.value("authorizer")?.filter(|class| !AUTHORIZERS.contains(class)) {
-        let message = format!("--authorizer {class}: minikafka has no Java classes, only {}", AUTHORIZERS[0]);
+        let message = format!(
+            "--authorizer {class}: minikafka loads no Java classes and supports only {}",
+            AUTHORIZERS[0]
+        );
         return Err(Exception::new("java.lang.ClassNotFoundException", message));
     }
     let properties: Properties =
@@ -61,7 +64,7 @@ async fn change(
     let pattern = pattern_of(resource);
     let path = pattern.path().filter(|_| !resource.name.is_empty() && !resource.name.contains('/'));
     let path =
-        path.ok_or_else(|| Exception::illegal_argument(format!("ZooKeeper has no place for {resource}")))?;
+        path.ok_or_else(|| Exception::illegal_argument(format!("{resource} cannot be stored in ZooKeeper")))?;
     let notification = AclChange(pattern);
     let changed = |old: Option<AclsZnode>| {
         let mut entries: BTreeSet<AclEntry> = old.unwrap_or_default().0.into_iter().collect();

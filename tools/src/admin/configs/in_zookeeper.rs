@@ -100,7 +100,8 @@ fn stored(entities: &Entities, key: &str, value: &str) -> Thrown<String> {
         Kind::Broker => match key_of_broker(key) {
             Some(known) if known.is_sensitive() => {
                 return Err(Exception::illegal_argument(format!(
-                    "{key} is a secret, and minikafka does not encrypt secrets for ZooKeeper. Set it in the file of the broker"
+                    "{key} is a secret, and minikafka does not encrypt secrets for ZooKeeper. Set it in the \
+                     broker's properties file"
                 )));
             }
             Some(known) => drop(parse_dynamic(known, value).map_err(invalid_config)?),

@@ -17,7 +17,7 @@ pub(super) fn request(config: &Properties) -> Result<AddRaftVoterRequest, String
     let id = match id.trim().parse::<i32>() {
         Ok(id @ 0..) => id,
         Ok(_) => return Err(invalid("node.id was negative in configuration file")),
-        Err(_) => return Err(invalid("node.id is no number")),
+        Err(_) => return Err(invalid("node.id is not a number")),
     };
     if !entries(config, "process.roles").any(|role| role == "controller") {
         return Err(invalid("process.roles did not contain 'controller' in configuration file"));

@@ -194,7 +194,7 @@ async fn alter(options: &Options, znodes: &Znodes, name: &str) -> Thrown<()> {
     let brokers = in_turn(&znodes.brokers().await?, options)?;
     let grow = |topic: Option<TopicZnode>| {
         let Some(topic) = topic else {
-            return refuse("UnknownTopicOrPartitionException", format!("Topic {name} is gone."));
+            return refuse("UnknownTopicOrPartitionException", format!("Topic {name} no longer exists."));
         };
         grown(topic, count, &given, &brokers).map(|topic| Some(topic.encode()))
     };
@@ -227,9 +227,8 @@ fn grown(
     {
         given[old..].to_vec()
     } else {
-        let message = format!(
-            "The assignment must have {count} partitions, each new one on {factor} brokers that run."
-        );
+        let message =
+            format!("The assignment must have {count} partitions, each new one on {factor} live brokers.");
         return refuse("InvalidReplicaAssignmentException", message);
     };
     topic.partitions.extend((0..).skip(old).zip(new.into_iter().map(settled)));

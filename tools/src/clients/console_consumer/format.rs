@@ -260,7 +260,8 @@ impl Deserializer {
                 .map(|id| id.to_string()),
         };
         let failed = || {
-            let message = format!("{} bytes are no value for the {self:?} deserializer", bytes.len());
+            let message =
+                format!("{} bytes are not a valid value for the {self:?} deserializer", bytes.len());
             Exception::new("org.apache.kafka.common.errors.SerializationException", message)
         };
         output.extend(text.ok_or_else(failed)?.into_bytes());

@@ -82,7 +82,9 @@ pub(crate) async fn reset(
     if let To::Plan(plan) = &reset.to {
         let named: Vec<&str> = groups.iter().map(|group| &*group.id).collect();
         for (written, meant) in files::offsets::misspelled(plan, &named) {
-            files::warn(format!("The rows of the group {written:?} do not count for the group {meant:?}"));
+            files::warn(format!(
+                "The rows for the group {written:?} do not apply to the group {meant:?}. Check the spelling"
+            ));
         }
     }
     let mut moved: Vec<(String, Offsets)> = Vec::new();

@@ -28,23 +28,23 @@ type Checked = Result<(), String>;
 enum Cub {
     /// Wait until the cluster has this many brokers
     KafkaReady(Kafka),
-    /// Wait until ZooKeeper gives a session
+    /// Wait until ZooKeeper accepts a session
     ZkReady {
         #[arg(value_name = "HOST:PORT")]
         connect: String,
         #[arg(value_parser = seconds)]
         seconds: Duration,
     },
-    /// Wait until the schema registry answers
+    /// Wait until Schema Registry responds
     SrReady(Service),
-    /// Wait until the REST proxy answers
+    /// Wait until the REST proxy responds
     KrReady(Service),
-    /// Wait until Kafka Connect or Control Center answers
+    /// Wait until Kafka Connect or Control Center responds
     #[command(visible_alias = "control-center-ready")]
     ConnectReady(Service),
-    /// Wait until ksqlDB answers
+    /// Wait until ksqlDB responds
     KsqlServerReady(Service),
-    /// Wait until a URL answers with success
+    /// Wait until a URL returns a success status
     HttpReady {
         #[arg(value_parser = Url::parse)]
         url: Url,
@@ -64,15 +64,15 @@ enum Cub {
         #[arg(value_parser = seconds)]
         seconds: Duration,
     },
-    /// Check the rights to a file
+    /// Check the permissions of a file
     Path { path: PathBuf, right: Right },
-    /// Check that a variable, or one of several, has a value
+    /// Check that at least one of the environment variables is set
     #[command(visible_alias = "ensure-atleast-one")]
     Ensure {
         #[arg(required = true)]
         names: Vec<String>,
     },
-    /// Print advertised listeners with the host 0.0.0.0
+    /// Print the advertised listeners with each host replaced by 0.0.0.0
     Listeners { advertised: String },
     #[command(external_subcommand)]
     Other(Vec<String>),
@@ -85,17 +85,17 @@ struct Kafka {
     /// How long to wait
     #[arg(value_parser = seconds)]
     seconds: Duration,
-    /// Brokers
+    /// Bootstrap servers
     #[arg(short, long, aliases = ["bootstrap_broker_list", "bootstrap-servers"], value_name = "HOST:PORT")]
     #[arg(required_unless_present_any = ["zookeeper_connect", "config"])]
     bootstrap_broker_list: Option<String>,
-    /// ZooKeeper, if there is no -b
+    /// ZooKeeper connection string, used if -b is not given
     #[arg(short, long, alias = "zookeeper_connect", value_name = "HOST:PORT")]
     zookeeper_connect: Option<String>,
-    /// The properties of a client, for TLS and SASL
+    /// Client properties file, for TLS and SASL
     #[arg(short, long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Accepted, and changes nothing: with -z, no broker is asked
+    /// Ignored, because -z does not connect to any broker
     #[arg(short, long, alias = "security")]
     security_protocol: Option<String>,
 }
@@ -152,7 +152,7 @@ pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
             Ok(())
         }
         Cub::Other(words) => Err(format!(
-            "the command {} is not in this image. `{name} --help` lists the others",
+            "the command {} is not in this image. `{name} --help` lists the available commands",
             words.first().map_or("", String::as_str)
         )),
     };
@@ -178,7 +178,7 @@ impl Kafka {
         let in_file = file.remove("bootstrap.servers").filter(|_| self.zookeeper_connect.is_none());
         let list = self.bootstrap_broker_list.or(in_file);
         let Some(place) = list.as_ref().or(self.zookeeper_connect.as_ref()) else {
-            return Err("give -b or -z, or bootstrap.servers in the file of -c".to_owned());
+            return Err("specify -b or -z, or set bootstrap.servers in the file passed with -c".to_owned());
         };
         let protocol = file.get("security.protocol").map_or("PLAINTEXT", |protocol| protocol.trim());
         let protected = self.config.filter(|_| !protocol.eq_ignore_ascii_case("PLAINTEXT"));
@@ -205,7 +205,7 @@ fn addresses(list: &str) -> impl Iterator<Item = &str> {
 fn brokers(list: &str) -> Result<usize, String> {
     let limits = Arc::new(ClientLimits { request_timeout: ATTEMPT_TIMEOUT, ..ClientLimits::default() });
     let ask = async {
-        let mut why = format!("{list} has no HOST:PORT");
+        let mut why = format!("{list} contains no HOST:PORT");
         for (host, port) in addresses(list).filter_map(|address| address.rsplit_once(':')) {
             let Ok(port) = port.parse() else { continue };
             let asked = async {
@@ -219,7 +219,7 @@ fn brokers(list: &str) -> Result<usize, String> {
         }
         Err(why)
     };
-    block_on(ask).ok_or("the system has no room for a connection")?
+    block_on(ask).ok_or("not enough system resources to open a connection")?
 }
 
 /// The number of brokers behind TLS or SASL. A tool asks, so the file means the same as for all tools.
@@ -242,7 +242,7 @@ fn children(servers: &str, path: &str, limit: Duration) -> Result<usize, String>
     match block_on(async { tokio::time::timeout(limit.clamp(PAUSE * 10, ATTEMPT_TIMEOUT), ask).await }) {
         Some(Ok(Ok(names))) => Ok(names.len()),
         Some(Ok(Err(e))) => Err(format!("{servers}: {e}")),
-        Some(Err(_)) | None => Err(format!("{servers} does not answer")),
+        Some(Err(_)) | None => Err(format!("{servers} does not respond")),
     }
 }
 

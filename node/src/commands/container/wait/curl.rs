@@ -24,59 +24,59 @@ const NOT_SUPPORTED: u8 = 2;
 /// An exit code with its reason.
 type Failure = (u8, String);
 
-/// Send one request of plain HTTP. Nothing else of curl is in this image
+/// Send one plain HTTP request. This image supports only the curl options below
 #[derive(Debug, Parser)]
 #[command(name = "curl", args_override_self = true)]
 struct Curl {
-    /// Print no errors
+    /// Do not print errors
     #[arg(short, long)]
     silent: bool,
-    /// Print errors in spite of -s
+    /// Print errors even with -s
     #[arg(short = 'S', long)]
     show_error: bool,
     /// Fail if the status is 400 or more
     #[arg(short, long)]
     fail: bool,
-    /// Print the headers too
+    /// Include the response headers in the output
     #[arg(short, long)]
     include: bool,
-    /// Ask only for the headers
+    /// Fetch only the headers
     #[arg(short = 'I', long)]
     head: bool,
     /// Follow redirects
     #[arg(short = 'L', long)]
     location: bool,
-    /// Accepted, like -k, and changes nothing
+    /// Ignored, as is -k
     #[arg(short, long, short_alias = 'k', alias = "insecure")]
     verbose: bool,
-    /// The method
+    /// Request method
     #[arg(short = 'X', long)]
     request: Option<String>,
-    /// A header; can be repeated
+    /// Request header; can be repeated
     #[arg(short = 'H', long)]
     header: Vec<String>,
-    /// The body, or @FILE without its line ends, or @- for the input; can be repeated
+    /// Request body, @FILE (newlines removed) or @- for standard input; can be repeated
     #[arg(short, long, allow_hyphen_values = true)]
     data: Vec<String>,
-    /// The body, or @FILE as it is
+    /// Request body, or @FILE to send a file unchanged
     #[arg(long, conflicts_with = "data")]
     data_binary: Option<String>,
-    /// The body as it is
+    /// Request body, in which @ has no special meaning
     #[arg(long, conflicts_with_all = ["data", "data_binary"])]
     data_raw: Option<String>,
-    /// The login
+    /// Credentials for basic authentication
     #[arg(short, long, value_name = "USER:PASSWORD")]
     user: Option<String>,
-    /// Write the answer to this file
+    /// Write the response to this file
     #[arg(short, long)]
     output: Option<PathBuf>,
-    /// Print this at the end, with the status for %{http_code}
+    /// Print this text afterwards, replacing %{http_code} with the status
     #[arg(short, long)]
     write_out: Option<String>,
-    /// The longest time for the connection, and for a silence of the server
+    /// Timeout for connecting and for each read
     #[arg(short, long, value_parser = seconds)]
     max_time: Option<Duration>,
-    /// The longest time for the connection
+    /// Timeout for connecting
     #[arg(long, value_parser = seconds)]
     connect_timeout: Option<Duration>,
     /// http://HOST:PORT/PATH
@@ -90,7 +90,7 @@ pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
     let format = curl.write_out.as_deref().unwrap_or_default().replace("%{response_code}", "%{http_code}");
     if let Some(at) = format.replace("%{http_code}", "").find("%{") {
         let rest = &format.replace("%{http_code}", "")[at..];
-        eprintln!("curl: -w {rest}: this image has only %{{http_code}}");
+        eprintln!("curl: -w {rest}: this image supports only %{{http_code}}");
         return ExitCode::from(NOT_SUPPORTED);
     }
     let response = curl.body().and_then(|body| curl.follow(body.as_deref()));
@@ -177,6 +177,6 @@ impl Curl {
             Some(path) => fs::write(path, text),
             None => io::stdout().write_all(&text),
         };
-        written.map_err(|e| (CANNOT_WRITE, format!("The answer cannot be written: {e}")))
+        written.map_err(|e| (CANNOT_WRITE, format!("Cannot write the response: {e}")))
     }
 }

@@ -26,7 +26,7 @@ impl Url {
         }
         let (address, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if address.contains('@') {
-            return Err("give the user and the password as options".to_owned());
+            return Err("pass the user and password as options, not in the URL".to_owned());
         }
         let (host, port) =
             address.rsplit_once(':').filter(|_| !address.ends_with(']')).unwrap_or((address, "80"));
@@ -85,7 +85,7 @@ pub(super) fn header<'a>(lines: &'a str, name: &str) -> Option<&'a str> {
 }
 
 fn read_response(mut from: impl BufRead, has_body: bool) -> io::Result<Response> {
-    let broken = || io::Error::other("the answer is not complete, too large, or not HTTP");
+    let broken = || io::Error::other("the response is incomplete, too large, or not HTTP");
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         if from.read_line(&mut head)? == 0 {

@@ -16,23 +16,23 @@ use super::{connect, seconds};
 /// How long a connection may take without `-w`.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Connect to a TCP port, send the input, and print the answer. Nothing else of nc is in this image
+/// Connect to a TCP port, send standard input and print the response. This image supports only the nc options below
 #[derive(Debug, Parser)]
 #[command(name = "nc", args_override_self = true)]
 struct Nc {
     /// Only connect, and send nothing
     #[arg(short)]
     zero: bool,
-    /// Say what happens
+    /// Print verbose output
     #[arg(short, long, action = ArgAction::Count)]
     verbose: u8,
-    /// End if the connection or an answer takes longer than this
+    /// Timeout for connecting and for each read
     #[arg(short, long, short_alias = 'i', value_name = "SECONDS", value_parser = seconds)]
     wait: Option<Duration>,
-    /// End if the server is silent for this time after the end of the input
+    /// After the input ends, exit once the server has been idle this long
     #[arg(short, value_name = "SECONDS", value_parser = seconds)]
     quit: Option<Duration>,
-    /// Accepted, like -N, -4 and -6, and changes nothing
+    /// Ignored, as are -N, -4 and -6
     #[arg(short, short_aliases = ['N', '4', '6'])]
     numeric: bool,
     /// The host
