@@ -187,8 +187,14 @@ async fn a_silent_broker_is_fenced() {
     let epoch = register(&controller, &node).await;
     unfence(&controller, epoch).await;
     assert!(!controller.image().cluster.broker(1).unwrap().fenced);
-    tokio::time::sleep(Duration::from_millis(800)).await;
-    assert!(controller.image().cluster.broker(1).unwrap().fenced);
+    let mut changes = controller.subscribe();
+    let fenced = async {
+        while !controller.image().cluster.broker(1).unwrap().fenced {
+            changes.next().await.expect("the controller is running");
+        }
+    };
+    // Shorter than the default session timeout, so the test fails if the configured one is ignored.
+    tokio::time::timeout(Duration::from_secs(8), fenced).await.expect("the session expires");
     controller.stop().await.unwrap();
 }
 

@@ -135,11 +135,11 @@ impl Service for Echo {
 }
 
 async fn start(limits: ConnectionLimits) -> (TcpStream, Tasks) {
-    let (stream, tasks, _) = start_seen(limits).await;
+    let (stream, tasks, ..) = start_seen(limits).await;
     (stream, tasks)
 }
 
-async fn start_seen(limits: ConnectionLimits) -> (TcpStream, Tasks, Arc<Echo>) {
+async fn start_seen(limits: ConnectionLimits) -> (TcpStream, Tasks, Arc<Echo>, Arc<Bounds>) {
     let mut file = tempfile::tempfile().unwrap();
     let file_len = 3_000_000;
     file.write_all(&vec![7; file_len]).unwrap();
@@ -151,12 +151,18 @@ async fn start_seen(limits: ConnectionLimits) -> (TcpStream, Tasks, Arc<Echo>) {
         Arc::new(Echo { count, go: watch::Sender::new(false), written, file: Arc::new(file), file_len });
     let quotas = ConnectionQuotas::new(QuotaSettings::default());
     let bounds = Arc::new(Bounds { limits, quotas, memory: MemoryBudget::new(256 << 20) });
-    tasks.spawn(listener.serve("TEST".into(), service.clone(), bounds, tasks.clone()));
-    (TcpStream::connect(address).await.unwrap(), tasks, service)
+    tasks.spawn(listener.serve("TEST".into(), service.clone(), bounds.clone(), tasks.clone()));
+    (TcpStream::connect(address).await.unwrap(), tasks, service, bounds)
 }
 
 fn frame(bytes: &[u8]) -> Vec<u8> {
     [&(bytes.len() as i32).to_be_bytes()[..], bytes].concat()
+}
+
+/// Waits until the server has started to respond, without consuming anything.
+async fn wait_for_first_byte(stream: &TcpStream) {
+    let peeked = tokio::time::timeout(Duration::from_secs(10), stream.peek(&mut [0])).await;
+    assert_eq!(peeked.expect("the server responds").unwrap(), 1);
 }
 
 async fn read_frame(stream: &mut TcpStream) -> Option<Vec<u8>> {
@@ -182,7 +188,7 @@ async fn answers_keep_the_order_of_requests() {
 
 #[tokio::test]
 async fn answers_that_become_ready_together_leave_in_one_write() {
-    let (mut stream, tasks, service) = start_seen(ConnectionLimits::default()).await;
+    let (mut stream, tasks, service, _) = start_seen(ConnectionLimits::default()).await;
     let requests: [&[u8]; 5] = [b"p1", b"p2", b"e3", b"p4", b"g"];
     stream.write_all(&requests.map(frame).concat()).await.unwrap();
     for request in requests {
@@ -279,7 +285,7 @@ async fn nothing_overtakes_an_exclusive_request() {
 
 #[tokio::test]
 async fn a_request_that_is_too_early_is_handled_later_and_holds_the_others() {
-    let (mut stream, _tasks, service) = start_seen(ConnectionLimits::default()).await;
+    let (mut stream, _tasks, service, _) = start_seen(ConnectionLimits::default()).await;
     stream.write_all(&[frame(b"w0"), frame(b"l1"), frame(b"e2"), frame(b"l3")].concat()).await.unwrap();
     assert_eq!(read_frame(&mut stream).await.unwrap(), b"w0");
     assert_eq!(service.count.load(Ordering::Relaxed), 2, "the next one waits");
@@ -292,9 +298,15 @@ async fn a_request_that_is_too_early_is_handled_later_and_holds_the_others() {
 #[tokio::test]
 async fn a_peer_that_takes_no_answers_is_given_up() {
     let limits = ConnectionLimits { idle: Duration::from_millis(200), ..ConnectionLimits::default() };
-    let (mut stream, tasks) = start(limits).await;
+    let (mut stream, tasks, _, bounds) = start_seen(limits).await;
     stream.write_all(&frame(b"f").repeat(10)).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    wait_for_first_byte(&stream).await;
+    let closed = async {
+        while bounds.quotas.connections() > 0 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(10), closed).await.expect("the server closes the connection");
     let mut got = Vec::new();
     let _ = stream.read_to_end(&mut got).await;
     assert!(got.len() < 30_000_000, "all {} bytes were sent", got.len());
@@ -305,6 +317,6 @@ async fn a_peer_that_takes_no_answers_is_given_up() {
 async fn a_stop_does_not_wait_for_a_peer_that_takes_nothing() {
     let (mut stream, tasks) = start(ConnectionLimits::default()).await;
     stream.write_all(&frame(b"f").repeat(10)).await.unwrap();
-    tokio::time::sleep(Duration::from_millis(100)).await;
+    wait_for_first_byte(&stream).await;
     assert_eq!(tasks.stop(Duration::from_secs(5)).await, 0);
 }
