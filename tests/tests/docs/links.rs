@@ -42,7 +42,8 @@ fn anchor(line: &str) -> Option<String> {
 
 #[test]
 fn a_wrong_file_or_heading_is_noticed() {
-    let line = "[a](../CONTRIBUTING.md#style), `[b](code)`, [c](http://localhost/), [`d`](#nowhere), [e](none.md)";
+    let line =
+        "[a](../CONTRIBUTING.md#style), `[b](code)`, [c](http://localhost/), [`d`](#nowhere), [e](none.md)";
     let found: Vec<_> = targets(line).map(|target| exists("tests/README.md", target)).collect();
     assert_eq!(found, [true, false, false]);
 }

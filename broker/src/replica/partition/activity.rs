@@ -10,8 +10,8 @@
 //!
 //! Invariants of an idle replica:
 //! - The checkpoints contain its offsets.
-//! - If it is the leader, all records are committed and every follower in the ISR has them, so none of them can lag.
-//! - No record is waiting for `flush.ms`.
+//! - If it leads, all records are committed, and every follower in the ISR has them. So none of these can lag.
+//! - No record waits for `flush.ms`.
 
 use std::sync::{Arc, Weak};
 
