@@ -29,7 +29,8 @@ fn dev(options: &DevOptions) -> Result<(), StartError> {
     let is_steered = matches!(options.steer, Some(SteerOption::Loopback | SteerOption::All));
     let has_secrets = options.security_protocol != SecurityProtocol::Plaintext;
     if has_secrets && !options.ready_json && !is_steered {
-        let why = "--security-protocol: nothing would tell clients the new secrets. Add --ready-json or --steer loopback";
+        let why = "--security-protocol: clients would have no way to get the generated credentials. Add \
+             --ready-json or --steer loopback";
         return Err(StartError::Unsupported(why.to_owned()));
     }
     let mut cluster = DevCluster::new(plan(options)?)?;
@@ -92,16 +93,21 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
 fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
     let view = cluster.steering().view();
     let url = format!("http://{}", view.bootstrap.split(',').next().unwrap_or_default());
+    let zookeeper = cluster.steering().zookeeper().ok().map(|server| server.address);
     if as_json {
         let line = json!({
             "bootstrap": view.bootstrap, "url": url, "brokers": view.nodes,
-            "version": view.version, "client": view.client, "admin": view.admin,
+            "version": view.version, "client": view.client, "admin": view.admin, "zookeeper": zookeeper,
         });
         // A parent that has gone does not read it.
         let _ = writeln!(io::stdout(), "{line}");
     }
     if let Some(notice) = cluster.notice {
         tracing::info!(target: "minikafka", "{notice}");
+    }
+    // Scripts wait for the bootstrap address, so this line has to be in the log before it.
+    if let Some(address) = zookeeper {
+        tracing::info!(target: "minikafka", "ZooKeeper address: {address}");
     }
     node::tell_addresses(&view.bootstrap);
     if has_page {
