@@ -5,6 +5,10 @@
 //! fetch from it, and each fetch shows where the follower's log ends. The leader serves no client until all
 //! followers have sent a fetch. Then it leads, or it gives the leadership to the replica that has more records.
 //!
+//! The handover uses only Kafka's protocol, so the controller and the followers can be Apache Kafka's. The cost is time: usually
+//! a fraction of a second, and at most the timeouts below. After them, records that only an absent replica has are lost. In
+//! KRaft mode below metadata version 3.7, a replica cannot be reported as lost, so the leader serves at once.
+//!
 //! The code is pure: the positions of the followers and the waiting time are arguments.
 //!
 //! Source: the state "recovering" is from KIP-704, which does not define what such a leader does.

@@ -2,7 +2,8 @@
 //!
 //! It serves no client until then. It begins to lead when the metadata shows that its
 //! recovery has ended. If another replica has more records, this replica first adds it to the
-//! in-sync set. Then it leaves the set itself: it reports its own log as lost for a moment.
+//! in-sync set. Then it leaves the set itself: it reports its own log as lost for a moment. ZooKeeper mode has no such
+//! report, so there the broker registers again, and the controller removes it from all ISRs.
 //!
 //! Invariant: if another replica has reported records that this replica lacks, this replica does not serve clients.
 
