@@ -97,10 +97,8 @@ impl Round {
         let mut disks: Vec<_> =
             cluster.nodes.iter().map(|node| mounts.disk(plan.file_system, &node.data())).collect();
         if cluster.has_zookeeper() {
-            let data_dir =
-                data_dir_of(&cluster.zookeeper().address()).expect("ZooKeeper reports its dataDir");
             cluster.zookeeper().kill_all();
-            disks.push(mounts.disk(plan.file_system, &data_dir));
+            disks.push(mounts.disk(plan.file_system, &cluster.zookeeper().data()));
         }
         cluster.format();
         let run = Run::on(Box::new(Breaker::of_processes(cluster, roles)), seed, " --faults power");
@@ -269,14 +267,6 @@ impl Round {
         copy(&self.saved_disks(), &dir.join("disks"));
         dir
     }
-}
-
-/// Asks a ZooKeeper server for its `dataDir`.
-fn data_dir_of(address: &str) -> Option<PathBuf> {
-    let mut stream = std::net::TcpStream::connect(address).ok()?;
-    io::Write::write_all(&mut stream, b"conf").ok()?;
-    let text = io::read_to_string(stream).ok()?;
-    text.lines().find_map(|line| Some(line.strip_prefix("dataDir=")?.trim_end_matches("/version-2").into()))
 }
 
 /// Replaces `to` with a copy of a directory. The copy is only for diagnosis, so a failure is ignored.

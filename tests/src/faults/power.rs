@@ -102,7 +102,11 @@ impl LoopDisk {
             // xfs_io has no quoting, and the path of the mount point may contain spaces.
             let relative = file.strip_prefix(&self.path).expect("the file is on this disk");
             command.args(["-C", &format!("open -r {}", relative.display())]);
-            command.args(["-C", &format!("sync_range -b -w -a {offset} {length}"), "-C", "close"]);
+            // Starts the write, then waits for it. xfs_io uses only the last flag of a command.
+            for flag in ["-w", "-a"] {
+                command.args(["-C", &format!("sync_range {flag} {offset} {length}")]);
+            }
+            command.args(["-C", "close"]);
         }
         if command.get_args().len() > 0 {
             must(command.args(["-r", "."]).current_dir(&self.path));
