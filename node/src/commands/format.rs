@@ -122,15 +122,21 @@ pub(crate) fn id_on_disk(directories: &[PathBuf]) -> Result<Option<String>, Form
     Ok(None)
 }
 
-/// Formats a node that has no formatted directory. `sync` is false for a temporary directory: its files need not be durable,
-/// and no older release will open them, so it gets the newest level of every feature.
+/// Formats a node that has no formatted directory, or whose formatting was interrupted. `sync` is false for a temporary directory:
+/// its files need not be durable, and no older release will open them, so it gets the newest level of every feature.
 ///
 /// # Errors
 ///
 /// A file cannot be written.
 pub(crate) fn if_new(config: &NodeConfig, cluster_id: &str, sync: bool) -> Result<(), FormatError> {
     let all = directories(config);
-    if all.iter().any(|directory| Path::new(directory).join("meta.properties").exists()) {
+    let count = |file: &str| all.iter().filter(|directory| Path::new(directory).join(file).exists()).count();
+    let formatted = count("meta.properties");
+    // Formatting writes the bootstrap file into all directories first. Without a metadata log, the node has never run.
+    let was_interrupted = formatted < all.len()
+        && count(controller::kraft::format::BOOTSTRAP_FILE) == all.len()
+        && count(storage::dirs::CLUSTER_METADATA_DIR) == 0;
+    if formatted > 0 && !was_interrupted {
         return Ok(());
     }
     let bootstrap = match sync {

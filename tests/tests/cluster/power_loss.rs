@@ -2,11 +2,15 @@
 //! A copy of a running node has files of different ages too.
 
 use std::fs;
+use std::process::Stdio;
 use std::time::Instant;
 
 use minikafka_tests::chaos::power;
 use minikafka_tests::cluster::{Cluster, Mode, Role};
-use minikafka_tests::node::Target;
+use minikafka_tests::node::output::Output;
+use minikafka_tests::node::process::dying_with_the_test;
+use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT, is_ready};
+use minikafka_tests::setup;
 use minikafka_tests::wait::wait_for;
 
 /// The short form: one round for each kind of durability. The first also loses power at the first start.
@@ -68,4 +72,24 @@ fn controllers_start_from_copies_of_their_running_metadata_logs() {
         assert!(cluster.node(1).output().text(0).contains("but was synced up to offset"));
         assert_eq!((has(&cluster, "before"), has(&cluster, "after")), (true, restored < nodes));
     }
+}
+
+#[test]
+fn dev_completes_an_interrupted_format() {
+    let node = Node::prepared(Target::Ours, &[]);
+    let dirs = format!("{0}/a,{0}/b", node.data().display());
+    node.set("log.dirs", Some(&dirs));
+    node.format_as(&["--no-initial-controllers"]);
+    fs::remove_file(node.data().join("b/meta.properties")).unwrap();
+    let mut command = dying_with_the_test(setup::minikafka());
+    command
+        .args(["dev", "--port", "0", "--override", &format!("log.dirs={dirs}")])
+        .env("TMPDIR", node.data());
+    let mut dev = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let output = Output::default();
+    output.follow(dev.stdout.take().unwrap());
+    output.follow(dev.stderr.take().unwrap());
+    let ready = output.wait(0, WAIT_TIMEOUT, |line| is_ready(line).then_some(()));
+    dev.kill().and_then(|()| dev.wait()).unwrap();
+    ready.unwrap();
 }
