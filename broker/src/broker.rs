@@ -115,7 +115,7 @@ pub enum StartError {
         paths: [PathBuf; 2],
     },
     /// The node is already stopping.
-    #[error("the metadata ended before the broker was ready")]
+    #[error("metadata updates stopped before the broker was ready")]
     NoMetadata,
     /// The start was cancelled.
     #[error("the start was cancelled")]
@@ -383,7 +383,7 @@ impl Broker {
         let has_left = self.hand_over().await || self.lifecycle.is_leaving();
         let running = self.serving.stop(STOP_GRACE).await;
         if running > 0 {
-            tracing::warn!("{running} connections did not end in time");
+            tracing::warn!("{running} connections did not close in time");
         }
         if !has_left {
             self.lifecycle.shut_down().await;

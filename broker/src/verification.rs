@@ -342,7 +342,7 @@ impl Peer {
             () = metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
         };
         if let Err(error) = &answered {
-            tracing::warn!("cannot ask broker {broker} about transactions: {error}");
+            tracing::warn!("cannot verify transactions with broker {broker}: {error}");
         }
         let results = match answered {
             Ok(response) if response.error_code == 0 => Ok(response.results_by_transaction),

@@ -124,7 +124,7 @@ macro_rules! apis {
         refused($header, $body, &$error, |request: $request| Asked::by_nobody(request).into())
     };
     (@refuse ($header:ident, $body:ident, $error:ident) handler($($answer:tt)+)) => {
-        Err(invalid($header, "no controller answered"))
+        Err(invalid($header, "no controller responded"))
     };
     (@is_enveloped enveloped) => { true };
     (@is_enveloped direct) => { false };
@@ -170,7 +170,7 @@ macro_rules! apis {
             let error = ApiError::of(code);
             match header.api_key {
                 $(ApiKey::$key => apis!(@refuse (header, body, error) $how($($who)+)),)+
-                _ => Err(invalid(header, "no controller answered")),
+                _ => Err(invalid(header, "no controller responded")),
             }
         }
     };
@@ -322,7 +322,8 @@ where
     Q::Response: TryFrom<Response>,
 {
     let response = refuse(header.api_version, &event(decode(header, body)?), error);
-    let response = Q::Response::try_from(response).map_err(|_| invalid(header, "answered by another API"))?;
+    let response = Q::Response::try_from(response)
+        .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     encode(header, &response)
 }
 
@@ -376,8 +377,8 @@ where
     if let Some(charged) = charged {
         controller.shared().mutations.settle(charged, &mut response);
     }
-    let mut response =
-        Q::Response::try_from(response).map_err(|_| invalid(header, "answered by another API"))?;
+    let mut response = Q::Response::try_from(response)
+        .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     if let Some(complete) = complete {
         complete(&mut response);
     }

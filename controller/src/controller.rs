@@ -247,7 +247,7 @@ impl<S: MetadataStore> Controller<S> {
         if let Some(active) = self.active.as_mut().filter(|_| late_ms > OVERSLEPT_MS) {
             tracing::warn!(
                 late_ms,
-                "The process was stopped for a while: all broker sessions get longer by this time"
+                "The process was paused: extending all broker sessions by the length of the pause"
             );
             active.liveness.excuse(late_ms);
         }
@@ -319,7 +319,7 @@ impl<S: MetadataStore> Controller<S> {
         for batch in batches {
             for (offset, record) in (batch.base_offset..).zip(&batch.records) {
                 let replayed = active.tip.replay(offset, batch.epoch, batch.timestamp_ms, record);
-                replayed.map_err(|error| format!("a change from outside: {error}"))?;
+                replayed.map_err(|error| format!("external metadata change: {error}"))?;
                 if let Record::RegisterBroker(record) = record {
                     // The last process of this broker may have looked dead. This one has just begun.
                     active.liveness.update(LivenessUpdate::Register(record.broker_id), now_ms, offset);

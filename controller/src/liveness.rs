@@ -2,6 +2,11 @@
 //!
 //! A new active controller gives every registered broker a fresh session. If a broker looks dead, the controller cuts
 //! its session short; the next accepted heartbeat restores the full length. The time is an argument.
+//!
+//! A broker is probed when its last heartbeat connection closes, when this controller becomes active, or after 1 s of
+//! silence. If the probe fails, the session expires 0.2 s later. A live broker prevents that, because it sends a
+//! heartbeat as soon as it loses its connection or learns of a new controller (`lost_touch`). If the controller itself
+//! was paused, it extends every session by the length of the pause.
 
 pub(crate) mod probe;
 

@@ -46,7 +46,7 @@ pub enum AppendError {
     TooLarge,
     /// The store has written records of its own meanwhile. The first record would get another offset
     /// than its decision expects.
-    #[error("the log has grown meanwhile")]
+    #[error("the log was appended to concurrently")]
     Overtaken,
     /// A record cannot be encoded at the finalized `metadata.version`.
     #[error("a record has a field that its version does not support")]

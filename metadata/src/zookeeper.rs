@@ -18,6 +18,10 @@
 //!
 //! ZooKeeper has no place for fenced brokers, directories of replicas, eligible leader replicas, feature levels, and
 //! configurations of groups and client metrics.
+//!
+//! `znode` converts between a znode's data and a typed value, byte for byte. `ops` orders its operations so that the
+//! controller can crash after any of them. It writes a partition's state znode exactly once per change, because the
+//! znode's version is the partition epoch.
 
 pub mod control_requests;
 pub mod diff;

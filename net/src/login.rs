@@ -4,6 +4,9 @@
 //!
 //! Invariants: until a client is known, it has [`LOGIN_TIME`] in all, and its largest message is [`MESSAGE_BYTES`]. A refused
 //! client hears of it only after the configured delay, and nothing more is read from it.
+//!
+//! If sessions expire (`connections.max.reauth.ms`), the connection's service is wrapped in `Expiring`, which requires
+//! the client to re-authenticate. Other connections do not pay for that check.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -10,6 +10,9 @@
 //!
 //! Two traps: `ssl.client.auth` without a listener does not count for SASL_SSL. And a listener with SASL and no other key is one
 //! for Kerberos, which does not exist here.
+//!
+//! Outgoing connections all use the same `ClientSecurity` type: replica fetchers, the controller channel, the Raft
+//! quorum, the client library and the tools.
 
 pub(crate) mod ignored_keys;
 mod token_keys;

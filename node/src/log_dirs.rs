@@ -71,9 +71,9 @@ pub(crate) fn open(config: &NodeConfig, random_id: impl Fn() -> Uuid) -> Result<
     if !paths.iter().any(is_formatted) {
         let paths = paths.iter().map(|path| path.as_str()).collect::<Vec<_>>().join(", ");
         return refuse(format!(
-            "No readable meta.properties files found. Not formatted: {paths}. If the disk is not mounted, mount it. For a \
-             new node, run `minikafka storage format --config FILE --cluster-id ID` first. All nodes of a cluster need the \
-             same id, and `minikafka storage random-uuid` makes one."
+            "No readable meta.properties files found. Not formatted: {paths}. If the disk is not mounted, \
+             mount it. For a new node, run `minikafka storage format --config FILE --cluster-id ID` first. \
+             All nodes of a cluster need the same id, and `minikafka storage random-uuid` generates one."
         ));
     }
     for path in &paths {
@@ -178,7 +178,8 @@ fn verify(config: &NodeConfig, opened: &[(&String, LogDir, MetaProperties)]) -> 
         if properties.version == 0 {
             return refuse(format!(
                 "Found unexpected version in {path}/meta.properties. This node runs in KRaft mode, but the \
-                 directory is one of a broker in ZooKeeper mode. `minikafka migrate` brings a cluster to KRaft mode."
+                 directory belongs to a broker in ZooKeeper mode. Use `minikafka migrate` to convert the \
+                 cluster to KRaft mode."
             ));
         }
         let file = Path::new(path).join("meta.properties");

@@ -104,7 +104,7 @@ impl Codec {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum DecompressError {
     /// The bytes end before the compressed data does.
-    #[error("the {} data is cut off", .0.name())]
+    #[error("the {} data is truncated", .0.name())]
     Truncated(Codec),
     /// The bytes are not valid for the codec.
     #[error("the {} data is corrupt: {reason}", codec.name())]

@@ -62,7 +62,7 @@ error_codes! {
     10, MESSAGE_TOO_LARGE, final, "A record batch is larger than the server accepts.";
     11, STALE_CONTROLLER_EPOCH, final, "The controller moved to another node.";
     12, OFFSET_METADATA_TOO_LARGE, final, "The metadata of the committed offset is too large.";
-    13, NETWORK_EXCEPTION, retriable, "The connection ended before the response came.";
+    13, NETWORK_EXCEPTION, retriable, "The connection closed before a response was received.";
     14, COORDINATOR_LOAD_IN_PROGRESS, retriable, "The coordinator is still loading.";
     15, COORDINATOR_NOT_AVAILABLE, retriable, "The coordinator is not available.";
     16, NOT_COORDINATOR, retriable, "This broker is not the coordinator.";
@@ -72,7 +72,7 @@ error_codes! {
     20, NOT_ENOUGH_REPLICAS_AFTER_APPEND, retriable, "The records were written, but too few replicas are in sync.";
     21, INVALID_REQUIRED_ACKS, final, "Acks must be -1, 0 or 1.";
     22, ILLEGAL_GENERATION, final, "The generation is not the group's current one.";
-    23, INCONSISTENT_GROUP_PROTOCOL, final, "The member supports no protocol of this group.";
+    23, INCONSISTENT_GROUP_PROTOCOL, final, "The member supports none of the group's protocols.";
     24, INVALID_GROUP_ID, final, "The group id is not valid.";
     25, UNKNOWN_MEMBER_ID, final, "The group has no such member.";
     26, INVALID_SESSION_TIMEOUT, final, "The session timeout is outside the range that the broker allows.";
@@ -85,7 +85,7 @@ error_codes! {
     33, UNSUPPORTED_SASL_MECHANISM, final, "The SASL mechanism is not enabled.";
     34, ILLEGAL_SASL_STATE, final, "The request is not allowed in this state of the SASL exchange.";
     35, UNSUPPORTED_VERSION, final, "This version is not supported.";
-    36, TOPIC_ALREADY_EXISTS, final, "A topic with this name exists.";
+    36, TOPIC_ALREADY_EXISTS, final, "A topic with this name already exists.";
     37, INVALID_PARTITIONS, final, "The number of partitions is not valid.";
     38, INVALID_REPLICATION_FACTOR, final, "The replication factor is below 1 or above the number of brokers.";
     39, INVALID_REPLICA_ASSIGNMENT, final, "The replica assignment is not valid.";
@@ -125,20 +125,20 @@ error_codes! {
     73, TOPIC_DELETION_DISABLED, final, "Deleting topics is disabled.";
     74, FENCED_LEADER_EPOCH, retriable, "The leader epoch of the request is older than the partition's.";
     75, UNKNOWN_LEADER_EPOCH, retriable, "The leader epoch of the request is newer than the partition's.";
-    76, UNSUPPORTED_COMPRESSION_TYPE, final, "The client's version does not know the partition's compression.";
-    77, STALE_BROKER_EPOCH, final, "The broker has registered again since then.";
+    76, UNSUPPORTED_COMPRESSION_TYPE, final, "The client's version does not support the partition's compression type.";
+    77, STALE_BROKER_EPOCH, final, "The broker epoch is stale: the broker has re-registered.";
     78, OFFSET_NOT_AVAILABLE, retriable, "The new leader's high watermark has not caught up yet.";
     79, MEMBER_ID_REQUIRED, final, "The member must join again with the id that it was given.";
     80, PREFERRED_LEADER_NOT_AVAILABLE, retriable, "The preferred leader is not available.";
     81, GROUP_MAX_SIZE_REACHED, final, "The group is full.";
     82, FENCED_INSTANCE_ID, final, "Another member took over the static instance id.";
-    83, ELIGIBLE_LEADERS_NOT_AVAILABLE, retriable, "No replica that may lead is available.";
+    83, ELIGIBLE_LEADERS_NOT_AVAILABLE, retriable, "No eligible leader is available.";
     84, ELECTION_NOT_NEEDED, retriable, "The partition needs no election.";
     85, NO_REASSIGNMENT_IN_PROGRESS, final, "The partition is not being reassigned.";
     86, GROUP_SUBSCRIBED_TO_TOPIC, final, "The group is subscribed to the topic.";
     87, INVALID_RECORD, final, "A record failed the broker's validation.";
-    88, UNSTABLE_OFFSET_COMMIT, retriable, "A transaction with offsets of the partition is not complete yet.";
-    89, THROTTLING_QUOTA_EXCEEDED, retriable, "The quota is used up.";
+    88, UNSTABLE_OFFSET_COMMIT, retriable, "The partition has offsets pending in an open transaction.";
+    89, THROTTLING_QUOTA_EXCEEDED, retriable, "The quota has been exceeded.";
     90, PRODUCER_FENCED, final, "A newer producer uses the transactional id.";
     91, RESOURCE_NOT_FOUND, final, "No such resource.";
     92, DUPLICATE_RESOURCE, final, "A resource is named twice.";
@@ -156,7 +156,7 @@ error_codes! {
     104, INCONSISTENT_CLUSTER_ID, final, "The cluster id is not the id of this cluster.";
     105, TRANSACTIONAL_ID_NOT_FOUND, final, "No such transactional id.";
     106, FETCH_SESSION_TOPIC_ID_ERROR, retriable, "The fetch session mixes topic ids and names.";
-    107, INELIGIBLE_REPLICA, final, "The new ISR names a replica that may not be in it.";
+    107, INELIGIBLE_REPLICA, final, "The new ISR contains an ineligible replica.";
     108, NEW_LEADER_ELECTED, final, "The partition was changed and has a new leader.";
     109, OFFSET_MOVED_TO_TIERED_STORAGE, final, "The offset is in tiered storage.";
     110, FENCED_MEMBER_EPOCH, final, "The member is fenced: it must give up its partitions and join again.";
@@ -183,7 +183,7 @@ error_codes! {
     131, STREAMS_INVALID_TOPOLOGY_EPOCH, final, "The topology's epoch is not valid.";
     132, STREAMS_TOPOLOGY_FENCED, final, "The topology's epoch is outdated.";
     133, SHARE_SESSION_LIMIT_REACHED, retriable, "There are too many share sessions.";
-    134, GROUP_DELETION_FAILED, final, "The group could not be deleted. The message of its result says why.";
+    134, GROUP_DELETION_FAILED, final, "The group could not be deleted. See the result's error message.";
     135, STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED, final, "The description of the topology could not be stored.";
     136, CONTROLLER_ID_NOT_REGISTERED, final, "No controller with this id is registered.";
 }

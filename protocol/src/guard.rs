@@ -78,7 +78,7 @@ pub struct Checked {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GuardError {
     /// No request with this key and version can be decoded.
-    #[error("no request of key {key} and version {version} is known")]
+    #[error("unknown request: API key {key} version {version}")]
     Unknown {
         /// The API key.
         key: i16,

@@ -15,7 +15,7 @@ use crate::id::base64_id;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The bytes end inside a field.
-    #[error("the bytes end inside a field")]
+    #[error("unexpected end of data inside a field")]
     Truncated,
     /// A length or count is negative, or larger than the remaining bytes allow.
     #[error("length {0} is out of bounds")]

@@ -121,10 +121,10 @@ pub enum UpgradeError {
 }
 
 /// How two quorums with the same cluster id come about, and what to do.
-pub const TWO_QUORUMS: &str = "Two quorums have the same cluster id: new voters in controller.quorum.voters were started \
-    without the old ones, or most controllers have lost their disks. To keep the old metadata, stop all nodes, format \
-    the new controllers again, and start the old controllers first. To give up the metadata of a node, remove its \
-    folder __cluster_metadata-0";
+pub const TWO_QUORUMS: &str = "Two quorums have the same cluster id: new voters in controller.quorum.voters were started without the \
+     old ones, or most controllers have lost their disks. To keep the old metadata, stop all nodes, format \
+     the new controllers again, and start the old controllers first. To discard the metadata of a node, \
+     remove its directory __cluster_metadata-0";
 
 /// Why a node stopped.
 #[derive(Debug, thiserror::Error)]
@@ -160,6 +160,6 @@ pub enum Fault {
         other: i32,
     },
     /// The epoch is the largest possible number. No quorum reaches it by itself, so a peer must have claimed it.
-    #[error("epoch {} has no successor for another election", i32::MAX)]
+    #[error("cannot start another election: epoch {} is the maximum", i32::MAX)]
     NoEpochLeft,
 }

@@ -186,8 +186,9 @@ impl LogDir {
                 None => {
                     return Err(DirError::Malformed {
                         path: entry.path(),
-                        reason: "the folder's name is not in the form topic-partition or topic-partition.uniqueId-delete; \
-                                 log directories must hold nothing but Kafka's own folders"
+                        reason: "the directory name is not in the form topic-partition or \
+                             topic-partition.uniqueId-delete; log directories must hold nothing but Kafka's \
+                             own directories"
                             .into(),
                     });
                 }

@@ -45,7 +45,7 @@ impl StorageError {
 
 /// A file was closed to make room for others, and has gone since.
 #[derive(Debug, thiserror::Error)]
-#[error("the file was removed after it had been closed to make room for others")]
+#[error("the file was deleted while it was closed to stay within the open file limit")]
 pub(crate) struct Closed;
 
 /// Whether an operation failed because the process cannot open more files or gets no more memory. The disk has not

@@ -325,7 +325,10 @@ impl<E: Entry> Index<E> {
         let entries: Vec<E> = bytes.chunks_exact(E::SIZE).map(E::decode).collect();
         let increases = entries.windows(2).all(|pair| pair[1].follows(Some(&pair[0])));
         if !increases || entries.first() != self.firsts().get(number) {
-            return Err(io::Error::new(io::ErrorKind::InvalidData, "the index is not what was written"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the index file differs from what was written",
+            ));
         }
         Ok(entries)
     }

@@ -28,7 +28,7 @@ const BATCH_CHUNK: usize = 256 * 1024;
 pub(crate) const OLD_FORMAT: &str = "damaged message of format 0 or 1";
 
 /// The reason for a batch that goes beyond the end of the file.
-pub(crate) const CUT_OFF: &str = "cut off within a batch";
+pub(crate) const CUT_OFF: &str = "truncated within a batch";
 
 /// How much of each batch is read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -19,26 +19,26 @@ pub struct ConfigError {
 
 /// The keys that have an effect, each with its default and its meaning.
 pub const KEYS: &[(&str, &str, &str)] = &[
-    ("dataDir", "", "Folder of the snapshots. Without this key, the data is in memory"),
-    ("dataLogDir", "", "Folder of the log; default: dataDir"),
+    ("dataDir", "", "Directory for snapshots; if unset, data is kept in memory"),
+    ("dataLogDir", "", "Directory for the transaction log; default: dataDir"),
     ("clientPort", "2181", "Port for clients; 0 for a free port"),
-    ("clientPortAddress", "", "Address of the port; default: all addresses"),
-    ("tickTime", "3000", "The unit for the limits of session time-outs, in milliseconds"),
-    ("minSessionTimeout", "-1", "The shortest session time-out in milliseconds; -1 for two ticks"),
-    ("maxSessionTimeout", "-1", "The longest session time-out in milliseconds; -1 for 20 ticks"),
-    ("maxClientCnxns", "60", "The most connections from one address; 0 for any number"),
-    ("jute.maxbuffer", "1048575", "The largest request in bytes"),
-    ("snapCount", "100000", "Number of changes after which a snapshot is written"),
+    ("clientPortAddress", "", "Address to listen on; default: all interfaces"),
+    ("tickTime", "3000", "Length of a tick in milliseconds, which sets the default session timeout limits"),
+    ("minSessionTimeout", "-1", "Minimum session timeout in milliseconds; -1 for two ticks"),
+    ("maxSessionTimeout", "-1", "Maximum session timeout in milliseconds; -1 for 20 ticks"),
+    ("maxClientCnxns", "60", "Maximum connections from one IP address; 0 for no limit"),
+    ("jute.maxbuffer", "1048575", "Maximum request size in bytes"),
+    ("snapCount", "100000", "Number of transactions between snapshots"),
     (
         "autopurge.purgeInterval",
         "0",
-        "0 keeps all files; with another number, each new snapshot deletes old files",
+        "0 keeps all files; any other value purges old files after each snapshot",
     ),
     ("autopurge.snapRetainCount", "3", "The number of snapshots that autopurge keeps, at least 3"),
-    ("4lw.commands.whitelist", "*", "The four-letter words that are answered"),
-    ("extendedTypesEnabled", "false", "Whether nodes can have a time to live"),
-    ("skipACL", "no", "Whether all clients may do everything"),
-    ("DigestAuthenticationProvider.superDigest", "", "The user:hash of the client that may do everything"),
+    ("4lw.commands.whitelist", "*", "Enabled four-letter commands"),
+    ("extendedTypesEnabled", "false", "Whether TTL znodes are enabled"),
+    ("skipACL", "no", "Whether ACL checks are skipped"),
+    ("DigestAuthenticationProvider.superDigest", "", "Digest of the superuser, as user:hash"),
 ];
 
 /// Keys that a single server accepts and ignores.
@@ -90,7 +90,7 @@ impl Keys {
 
     fn number<T: FromStr>(&mut self, key: &str) -> Result<T, ConfigError> {
         let value = self.text(key);
-        let reason = "this is not a number, or it is too small or too large".to_owned();
+        let reason = "not a number, or out of range".to_owned();
         value.parse().map_err(|_| ConfigError { key: key.to_owned(), value, reason })
     }
 
@@ -162,7 +162,7 @@ impl Config {
 fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
     let servers: Vec<String> = keys.0.keys().filter(|key| key.starts_with("server.")).cloned().collect();
     if let [_, second, ..] = servers.as_slice() {
-        let why = "this is a single server. For an ensemble use the servers of Apache ZooKeeper";
+        let why = "only standalone mode is supported. For an ensemble, use Apache ZooKeeper";
         return refuse(second, &keys.text(second), why);
     }
     let Some(server) = servers.first() else { return Ok(()) };
@@ -170,13 +170,13 @@ fn server_line(keys: &mut Keys) -> Result<(), ConfigError> {
     let Some((_, for_clients)) = line.split_once(';') else { return Ok(()) };
     let (address, port) = for_clients.trim().rsplit_once(':').unwrap_or(("", for_clients.trim()));
     if port.parse::<u16>().is_err() {
-        return refuse(server, &line, "after the semicolon must come the port for clients, or address:port");
+        return refuse(server, &line, "expected the client port, or address:port, after the semicolon");
     }
     let address = address.trim_start_matches('[').trim_end_matches(']');
     for (key, value) in [("clientPort", port), ("clientPortAddress", address)] {
         let given = keys.0.get(key).map(|given| given.trim()).filter(|given| !given.is_empty());
         if given.is_some_and(|given| !value.is_empty() && given != value) {
-            return refuse(server, &line, &format!("{key} is another one. Remove one of them"));
+            return refuse(server, &line, &format!("it conflicts with {key}. Remove one of them"));
         }
         if !value.is_empty() {
             keys.0.insert(key.to_owned(), value.to_owned());
@@ -194,13 +194,14 @@ fn refuse_authentication(keys: &mut Keys) -> Result<(), ConfigError> {
     for key in found {
         let value = keys.text(&key);
         if !["", "false", "no"].contains(&value.to_lowercase().as_str()) {
-            let why = "this server cannot ask clients who they are. Remove the key if everybody may connect, or use Apache \
-                       ZooKeeper";
+            let why = "this server cannot require authentication. Remove the property to allow unauthenticated \
+                 clients, or use Apache ZooKeeper";
             return refuse(&key, &value, why);
         }
     }
     if keys.0.contains_key("secureClientPort") && !keys.0.contains_key("clientPort") {
-        let why = "this server has no TLS. Set clientPort if clients may connect without it, or use Apache ZooKeeper";
+        let why = "this server does not support TLS. Set clientPort if clients may connect without it, or use \
+             Apache ZooKeeper";
         return refuse("secureClientPort", &keys.text("secureClientPort"), why);
     }
     Ok(())
@@ -271,7 +272,7 @@ mod tests {
     fn errors_name_the_key() {
         assert!(config(&[("clientPort", "70000")]).unwrap_err().contains("\"70000\" for clientPort"));
         assert!(
-            config(&[("server.1", "a"), ("server.2", "b")]).unwrap_err().contains("this is a single server")
+            config(&[("server.1", "a"), ("server.2", "b")]).unwrap_err().contains("only standalone mode")
         );
     }
 
@@ -287,7 +288,7 @@ mod tests {
         let both =
             |port| listens(&[("server.1", "a:2:3;1"), ("clientPort", port), ("clientPortAddress", "b")]);
         assert_eq!(both("1"), Ok(("b".to_owned(), 1)));
-        assert!(both("2").unwrap_err().contains("for server.1: clientPort is another one"));
+        assert!(both("2").unwrap_err().contains("for server.1: it conflicts with clientPort"));
     }
 
     #[test]

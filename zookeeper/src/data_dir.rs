@@ -79,7 +79,7 @@ impl DataDir {
         }
         let lock = File::open(&settings.data_dir).map_err(DataError::of(&settings.data_dir))?;
         lock.try_lock().map_err(|_| {
-            DataError::new(&settings.data_dir, "another server uses this folder. Stop it first")
+            DataError::new(&settings.data_dir, "another server is using this directory. Stop it first")
         })?;
         let (database, replayed) = read(&settings)?;
         let is_new = files(&settings.data_dir, "snapshot")?.is_empty();
@@ -195,7 +195,7 @@ fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
                 database = Some(found);
                 break;
             }
-            Err(e) => tracing::warn!("{} is not a whole snapshot and is left out: {e}", path.display()),
+            Err(e) => tracing::warn!("Skipping the incomplete snapshot {}: {e}", path.display()),
         }
     }
     let mut logs = files(&settings.log_dir, "log")?;
@@ -204,7 +204,7 @@ fn read(settings: &DataSettings) -> Result<(Database, usize), DataError> {
             None => Ok((Database::default(), 0)),
             Some((_, path)) => Err(DataError::new(
                 path,
-                "there is a log, but no snapshot that it belongs to. Put the snapshots into dataDir, not compressed",
+                "found a transaction log but no snapshot for it. Put the uncompressed snapshots into dataDir",
             )),
         };
     };
@@ -232,9 +232,8 @@ enum OnTornEnd {
 /// Applies the transactions of a log file that the database does not have yet. Returns their number.
 fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Result<usize, DataError> {
     let file = fs::read(path).map_err(DataError::of(path))?.into();
-    let found = log_file::decode(&file).map_err(|e| {
-        DataError::new(path, format!("it has a transaction that this server does not know: {e}"))
-    })?;
+    let found = log_file::decode(&file)
+        .map_err(|e| DataError::new(path, format!("it contains an unsupported transaction: {e}")))?;
     if found.is_torn && on_torn_end == OnTornEnd::Refuse {
         return Err(DataError::new(
             path,
@@ -248,7 +247,7 @@ fn replay(path: &Path, database: &mut Database, on_torn_end: OnTornEnd) -> Resul
         return Ok(0);
     }
     if found.is_torn {
-        tracing::warn!("{}: cut off an interrupted write at byte {}", path.display(), found.end);
+        tracing::warn!("{}: truncated an interrupted write at byte {}", path.display(), found.end);
         let log = OpenOptions::new().write(true).open(path).map_err(DataError::of(path))?;
         log.set_len(found.end as u64)
             .and_then(|()| durable::sync_all(&log, path))

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 /// The bytes end too early, or a length is impossible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the record is cut short, or has an impossible length")]
+#[error("the record is truncated or has an invalid length")]
 pub(crate) struct Malformed;
 
 /// Reads a record from the front of some bytes. Bytes after the record are ignored, as in ZooKeeper.

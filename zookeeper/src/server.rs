@@ -225,7 +225,7 @@ impl Server {
     pub(crate) fn tick(&mut self, now: Now, out: &mut Output) {
         self.excuse_the_undisturbed(now);
         for session in self.deadlines.expired(now.steady) {
-            tracing::info!("Expiring session 0x{session:x}, its time-out has passed");
+            tracing::info!("Expiring session 0x{session:x}, timeout exceeded");
             self.end_session(session, 0, now, out);
             if let Some(id) = self.connection_of(session) {
                 self.close(id, out);

@@ -275,7 +275,7 @@ impl Core {
             // A stop waits for it: the next server on these files must not see them deleted.
             self.entrance.tasks.spawn_blocking(move || {
                 if let Err(e) = write_snapshot(&settings, &database) {
-                    tracing::warn!("No snapshot was written, and the log stays as it is: {e}");
+                    tracing::warn!("Cannot write a snapshot, so the transaction log is kept: {e}");
                 }
             });
         }

@@ -53,9 +53,7 @@ impl Deadlines {
         }
         let late = now - self.next;
         if late > STANDSTILL {
-            tracing::warn!(
-                "The server stood still for {late} ms. All sessions get their whole time-out again."
-            );
+            tracing::warn!("The server was paused for {late} ms. Resetting all session timeouts.");
             self.sessions.values_mut().for_each(|deadline| deadline.at = now + deadline.timeout);
         }
         let due = self.sessions.iter().filter(|(_, deadline)| deadline.at <= now);

@@ -68,7 +68,9 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         let (version, id) = (header.api_version, header.correlation_id);
         put_api_versions(ctx.listeners, version, id, is_served, &features, &mut answer);
         if connection.release.is_some_and(|release| narrow(release, version, &mut answer).is_none()) {
-            return RequestOutcome::Close("the response to ApiVersions cannot be narrowed".to_owned());
+            return RequestOutcome::Close(
+                "cannot restrict the ApiVersions response to the versions of --apis".to_owned(),
+            );
         }
     }
     push(&answer, out);

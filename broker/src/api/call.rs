@@ -301,7 +301,7 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
         };
         match reply {
             Reply::Ready(Some(response)) => place.answer(&response, codes, out),
-            Reply::Ready(None) => RequestOutcome::Close("a request that cannot be answered".to_owned()),
+            Reply::Ready(None) => RequestOutcome::Close("cannot respond to the request".to_owned()),
             Reply::Later(later) => place.answer_when_ready(later, codes, out),
         }
     }
@@ -319,7 +319,7 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
     {
         match ControlContext::of(&self.call.ctx) {
             Some(broker) => self.later(|_, _, request| handler(broker, request), codes, out),
-            None => RequestOutcome::Close("only a broker in ZooKeeper mode takes this request".to_owned()),
+            None => RequestOutcome::Close("only a broker in ZooKeeper mode accepts this request".to_owned()),
         }
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn translated(
     match serve(Request { ctx, connection, header: &header, frame: &mut frame }, &mut response) {
         RequestOutcome::Answered => match back.put(response, out) {
             Some(()) => RequestOutcome::Answered,
-            None => RequestOutcome::Close("a response cannot be translated".to_owned()),
+            None => RequestOutcome::Close("cannot convert the response to the requested version".to_owned()),
         },
         RequestOutcome::Pending(answer) => RequestOutcome::Pending(back.later(answer)),
         RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(back.later(answer)),

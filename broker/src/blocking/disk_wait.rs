@@ -80,7 +80,8 @@ fn watch() {
             if wait.is_due(waited) {
                 let (seconds, path) = (waited.as_secs(), wait.path.display());
                 tracing::warn!(
-                    "This node has waited {seconds} s for {path}: the disk hangs, or has much to read"
+                    "This node has waited {seconds} s for {path}: the disk is unresponsive, or there is a \
+                     lot of data to read"
                 );
             }
         }

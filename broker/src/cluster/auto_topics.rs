@@ -1,4 +1,6 @@
 //! Creates topics through the controller: missing topics that clients name, and the broker's internal topics.
+//!
+//! Topics that a Metadata request names are created by a separate task, which keeps running after the response is sent.
 
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -205,8 +207,9 @@ impl Order {
             let factor = creatable(&self.by.settings.load(), &self.by.fixed, name).replication_factor;
             let why = result.error_message.as_deref().unwrap_or_default();
             tracing::warn!(
-                "{clients} wait, because the topic {name} cannot be created with {key}={factor}. Start {factor} brokers, \
-                 or set {key} to the number of brokers and restart this one. The controller says: {why}"
+                "{clients} are blocked because the topic {name} cannot be created with {key}={factor}. \
+                 Start {factor} brokers, or set {key} to the number of brokers and restart this one. \
+                 Controller error: {why}"
             );
         }
         true

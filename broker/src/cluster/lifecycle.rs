@@ -273,8 +273,8 @@ pub(crate) async fn report_waiting(node_id: i32) -> std::convert::Infallible {
     loop {
         tokio::time::sleep(REPORT_PAUSE).await;
         tracing::warn!(
-            "Broker {node_id} is not registered yet. If the controllers run, check their addresses, and that both sides have \
-             the same protocol for them in listener.security.protocol.map"
+            "Broker {node_id} is not registered yet. If the controllers are running, check their addresses, \
+             and that both sides use the same protocol for them in listener.security.protocol.map"
         );
     }
 }

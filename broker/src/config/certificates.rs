@@ -122,7 +122,10 @@ impl ListenerStores {
         let broker = delta.after().configs.of(&own);
         match self.replace(&Layers { broker: &broker, ..Layers::of(fixed) }) {
             Ok(()) => {
-                tracing::info!("Listener {}: the stores were read again for new connections", self.name)
+                tracing::info!(
+                    "Listener {}: reloaded the keystore and truststore for new connections",
+                    self.name
+                )
             }
             Err(error) => {
                 tracing::error!("Listener {}: the old certificate stays in use: {error}", self.name);
@@ -157,7 +160,7 @@ pub(crate) async fn check(
         });
         checked.await.map_err(|error| error.to_string())?
     };
-    let late = |_| format!("The stores could not be read within {} s", CHECK_TIME.as_secs());
+    let late = |_| format!("The keystore and truststore could not be read within {} s", CHECK_TIME.as_secs());
     tokio::time::timeout(CHECK_TIME, checked).await.map_err(late)?
 }
 
@@ -171,7 +174,7 @@ fn concerned(
     let (before, after) = (with_own(fixed, now), with_own(fixed, changed));
     for name in changed.keys().filter(|name| !now.contains_key(*name)) {
         if let Some(right) = listeners.iter().find_map(|listener| listener.right_name(&before, name)) {
-            return Err(format!("Changing {name} has no effect here: its name is {right}."));
+            return Err(format!("Changing {name} has no effect here: the correct name is {right}."));
         }
     }
     Ok(listeners.iter().filter(|listener| listener.is_changed(&before, &after)).cloned().collect())

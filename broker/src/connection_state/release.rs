@@ -43,9 +43,9 @@ impl FromStr for Release {
 
     fn from_str(name: &str) -> Result<Self, String> {
         let known = RELEASES.iter().find(|(known, _)| *known == name);
-        known
-            .map(Self)
-            .ok_or_else(|| format!("the known releases are {}", RELEASES.map(|(name, _)| name).join(", ")))
+        known.map(Self).ok_or_else(|| {
+            format!("the supported releases are {}", RELEASES.map(|(name, _)| name).join(", "))
+        })
     }
 }
 

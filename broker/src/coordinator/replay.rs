@@ -111,7 +111,7 @@ impl<S: Shard> Load<S> {
     fn note(&mut self, replayed: Result<(), DecodeError>, offset: i64) {
         if let Err(error) = replayed {
             if self.unreadable == 0 {
-                tracing::warn!(partition = self.partition, offset, %error, "skipped a record of a coordinator that cannot be read");
+                tracing::warn!(partition = self.partition, offset, %error, "skipped an unreadable coordinator record");
             }
             self.unreadable += 1;
         }

@@ -442,7 +442,7 @@ impl<S: Shard> Coordinator<S> {
                 tracing::warn!(
                     partition,
                     error,
-                    "a coordinator cannot yet bring its records up to date with the topics, and tries again"
+                    "a coordinator cannot apply topic changes to its state yet, retrying"
                 );
             }
             inner.drop_again = failed.map(|_| cx.now.ticks_ms + STUCK_MS);

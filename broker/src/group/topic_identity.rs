@@ -9,6 +9,14 @@
 //! Invariants:
 //! - In doubt an offset stays.
 //! - No commit has a time before the creation of its topic ([`KnownTopics::commit_time`]), whatever the clocks say.
+//!
+//! After loading, a shard checks all its offsets against the metadata. When topics are deleted, it looks up only their
+//! offsets, and retries if writing the tombstones fails. OffsetFetch hides those offsets even before the tombstones are
+//! written.
+//!
+//! In KRaft mode, offset records contain the topic id. No record version has both a topic id and a retention time, so a
+//! commit with a retention time writes two records: one with the id, then the one that Apache Kafka would write.
+//! Compaction keeps only the second. ZooKeeper mode uses the format of Apache Kafka 3.9, which has no topic id.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;

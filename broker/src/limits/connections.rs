@@ -56,7 +56,7 @@ pub(crate) fn connection_quotas(
     exempt: Option<&str>,
     capacity: Capacity,
 ) -> QuotaSettings {
-    layers.ignored().iter().for_each(|why| tracing::warn!("A configuration is ignored: {why}"));
+    layers.ignored().iter().for_each(|why| tracing::warn!("Ignoring a configuration value: {why}"));
     let settings = BrokerSettings::of(layers);
     let count = |n: i64| usize::try_from(n).unwrap_or(0);
     let rate = |n: i64| u32::try_from(n).unwrap_or(0);

@@ -8,6 +8,10 @@
 //!
 //! Invariant: an older state of a znode never replaces a newer one. A reader holds the lock [`ZkMetadata::turn`] from its
 //! read until the result is in [`ZkState`].
+//!
+//! The image is used for responses to clients, while replicas follow only LeaderAndIsr and StopReplica. There is one
+//! exception: a replica stops when the image shows that it was removed from its partition, because a broker that was
+//! offline at the time gets no StopReplica.
 
 mod fencing;
 mod rules;

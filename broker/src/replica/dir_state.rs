@@ -36,8 +36,8 @@ pub(crate) struct DirState {
 /// A replica cannot have its folder, because the file system takes it for that of another topic.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "its folder would be {0}, which belongs to another topic: this file system ignores letter case in names. Delete one of the \
-     two topics, or put `log.dirs` on a case-sensitive volume"
+    "its directory would be {0}, which belongs to another topic: this file system is case-insensitive. \
+     Delete one of the two topics, or put `log.dirs` on a case-sensitive volume"
 )]
 pub(crate) struct NameClash(PathBuf);
 

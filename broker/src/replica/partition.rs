@@ -491,7 +491,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
         if self.is_offline() {
             // The disk did not respond for so long that another replica may lead now, without this batch.
-            let reason = io::Error::other("the directory was given up during the write");
+            let reason = io::Error::other("the log directory was taken offline during the write");
             return Err(StorageError::of("append to", self.name.to_string())(reason).into());
         }
         if is_longer {

@@ -87,8 +87,8 @@ impl DeadLetterQueues {
                 let image = self.metadata.image();
                 let topic = image.topics.by_id(key.topic).map_or("", |topic| &topic.name);
                 tracing::warn!(
-                    "The share group {group} goes on without the offsets {first} to {last} of {topic}-{}, and its dead-letter \
-                     queue '{queue}' does not get them: {why}",
+                    "The share group {group} is skipping the offsets {first} to {last} of {topic}-{} \
+                     without writing them to its dead-letter queue '{queue}': {why}",
                     key.partition
                 );
                 Ok(last)
@@ -144,7 +144,7 @@ impl DeadLetterQueues {
         let settings = self.settings.load_full();
         let prefix = &settings.dead_letter_queue_prefix;
         let wrong = if !is_valid_name(queue) || queue.starts_with("__") {
-            "that is no name for it".to_owned()
+            "that is not a valid name for a dead-letter topic".to_owned()
         } else if !queue.starts_with(prefix) {
             format!("its name must begin with '{prefix}' (errors.deadletterqueue.topic.name.prefix)")
         } else if self.metadata.image().topics.by_name(queue).is_some() {

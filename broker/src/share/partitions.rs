@@ -502,7 +502,8 @@ impl SharePartitions {
                     if pause == ARCHIVING_PAUSES.1 && !std::mem::replace(&mut is_told, true) {
                         let group = &partition.key.group;
                         tracing::warn!(
-                            "Records of the share group {group} wait for its dead-letter queue: {error}"
+                            "Records of the share group {group} are waiting to be written to its \
+                             dead-letter queue: {error}"
                         );
                     }
                     tokio::time::sleep(pause).await;
@@ -584,7 +585,7 @@ struct SearchFailed;
 
 impl From<storage::ReadError> for SearchFailed {
     fn from(error: storage::ReadError) -> Self {
-        tracing::warn!("cannot find the start of a share group by time: {error}");
+        tracing::warn!("cannot look up a share group's start offset by timestamp: {error}");
         Self
     }
 }

@@ -87,7 +87,7 @@ impl Persister {
                     Ok(answer)
                 };
                 self.while_alive(broker, answer).await.unwrap_or_else(|error| {
-                    tracing::debug!("broker {broker} does not answer as share coordinator: {error}");
+                    tracing::debug!("the share coordinator on broker {broker} is not responding: {error}");
                     Err(ErrorCode::NETWORK_EXCEPTION)
                 })
             }
@@ -117,7 +117,7 @@ impl Persister {
             Ok(ends)
         };
         self.while_alive(broker, answer).await.unwrap_or_else(|error| {
-            tracing::debug!("broker {broker} does not tell where its partitions end: {error}");
+            tracing::debug!("cannot get end offsets from broker {broker}: {error}");
             Ends::new()
         })
     }

@@ -388,7 +388,7 @@ impl StateShard {
         if !again.is_empty()
             && let Err(error) = self.write(again, cx)
         {
-            tracing::debug!(error = error.name(), "cannot write old share states again");
+            tracing::debug!(error = error.name(), "cannot rewrite old share group state");
             return;
         }
         let needed = self.snapshots.first().map_or(self.end_offset, |(at, _)| *at);

@@ -27,7 +27,7 @@ pub(crate) async fn apply_aside(ctx: &Arc<Context>, delta: &Arc<MetadataDelta>) 
         let (this, change) = (ctx.clone(), delta.clone());
         tokio::select! {
             () = blocking(move || apply(&this, &change)) => return,
-            () = hangs => tracing::warn!("metadata is applied again, without the log directory that hangs"),
+            () = hangs => tracing::warn!("reapplying metadata without the unresponsive log directory"),
         }
     }
 }
@@ -131,7 +131,7 @@ fn tell_of_idle_keys(ctx: &Context, delta: &MetadataDelta) {
             if let Some(Effect::Idle(why)) = layers.definition(name).map(|key| key.effect)
                 && Overrides::get(&before, name) != Some(value)
             {
-                tracing::info!("The dynamic setting {name} is stored, and has no effect here: {why}");
+                tracing::info!("The dynamic setting {name} is stored, but has no effect here: {why}");
             }
         });
     }

@@ -259,7 +259,7 @@ impl Cleaner {
         match error {
             CleanError::Corrupt { .. } => {
                 tracing::error!(
-                    partition = %partition.name, "the partition is not compacted any more until a restart: {error}"
+                    partition = %partition.name, "compaction of the partition is disabled until the next restart: {error}"
                 );
                 self.state.lock().turns.give_up(id_of(partition));
                 self.ctx.metrics.cleaning.gave_up();
@@ -272,7 +272,7 @@ impl Cleaner {
             CleanError::Stopped => return,
         }
         if !partition.is_deleted() && !partition.is_offline() {
-            tracing::warn!(partition = %partition.name, "compaction failed, and is tried again in {pause:?}: {error}");
+            tracing::warn!(partition = %partition.name, "compaction failed, retrying in {pause:?}: {error}");
         }
     }
 

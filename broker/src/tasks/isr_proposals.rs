@@ -97,7 +97,7 @@ impl<L: ReplicaLog> Queued for IsrProposal<L> {
     }
 
     fn log_retry(count: usize, _: i64, why: &str) {
-        tracing::debug!("cannot propose {count} in-sync sets, trying again: {why}");
+        tracing::debug!("cannot propose {count} ISR changes, retrying: {why}");
     }
 }
 

@@ -125,7 +125,7 @@ async fn assign(ctx: &Context, moving: &Move) -> Result<(), String> {
     let dir = ctx.replicas.dirs()[moving.to].id;
     moving.was_told.store(true, Ordering::Release);
     let told = controller_requests::send_now(ctx, vec![DirAssignment { topic_id, partition, dir }]).await;
-    told.map_err(|error| format!("the controller cannot be told of it: {error}"))?;
+    told.map_err(|error| format!("cannot notify the controller: {error}"))?;
     moving.is_assigned.store(true, Ordering::Release);
     Ok(())
 }

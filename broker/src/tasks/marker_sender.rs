@@ -154,7 +154,7 @@ impl Sender {
                 Some(response)
             }
             Err(error) => {
-                tracing::debug!("broker {} writes no markers now: {error}", answered.broker);
+                tracing::debug!("cannot write transaction markers to broker {}: {error}", answered.broker);
                 None
             }
         };

@@ -73,7 +73,10 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
             }
         }
         if spares.workers_hang() || stall_detector.any_stalled() {
-            tracing::debug!(dir = stall_detector.any_stalled(), "the spare threads serve");
+            tracing::debug!(
+                dir = stall_detector.any_stalled(),
+                "spare threads are taking over request handling"
+            );
             spares.serve();
             calm_since = last;
         } else if last.duration_since(calm_since) >= CALM {

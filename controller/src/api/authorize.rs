@@ -48,8 +48,8 @@ pub(super) fn may_with_cluster(access: &Access, operation: Operation) -> bool {
     {
         let (user, host) = (sender.principal.to_string(), sender.host);
         tracing::warn!(
-            "{user:?} at {host} is refused, because it lacks the right ClusterAction. If that is a node of this cluster, add \
-             this user to super.users on every node"
+            "{user:?} at {host} is refused, because it lacks the ClusterAction permission. If that is a \
+             node of this cluster, add this user to super.users on every node"
         );
     }
     may

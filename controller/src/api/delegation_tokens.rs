@@ -70,7 +70,8 @@ where
     };
     let DecidedResponse { response, committed_offset, is_refused } =
         controller.decide(version, asked.into()).await;
-    let response = Q::Response::try_from(response).map_err(|_| invalid(header, "answered by another API"))?;
+    let response = Q::Response::try_from(response)
+        .map_err(|_| invalid(header, "the response belongs to a different API"))?;
     Ok(EncodedResponse { committed_offset, is_refused, ..encode(header, &response)? })
 }
 

@@ -67,7 +67,7 @@ impl<S: MetadataStore> Controller<S> {
                 let Some(active) = &self.active else { return Ok(()) };
                 let heard_at = active.liveness.last_contact(broker).max(self.heard_at(broker));
                 if heard_at <= since_ms {
-                    tracing::info!(broker, epoch, "The broker looks dead: it does not answer");
+                    tracing::info!(broker, epoch, "The broker looks dead: it does not respond");
                     return self.decide(&Event::BrokerUnreachable { broker, epoch }, None);
                 }
             }
@@ -79,7 +79,7 @@ impl<S: MetadataStore> Controller<S> {
         if self.setup.brokers.has(broker) {
             return Ok(());
         }
-        tracing::info!(broker, epoch, "The broker looks dead: its connections have ended");
+        tracing::info!(broker, epoch, "The broker looks dead: its connections have closed");
         self.decide(&Event::BrokerUnreachable { broker, epoch }, None)
     }
 

@@ -100,7 +100,7 @@ impl<S: MetadataStore> Controller<S> {
         for batch in batches {
             let replayed =
                 active.tip.replay_batch(active.tip.image().next_offset(), active.epoch, now_ms, batch);
-            replayed.map_err(|error| format!("replay of the controller's own decision: {error}"))?;
+            replayed.map_err(|error| format!("replay of the controller's own records: {error}"))?;
         }
         let last_offset = active.tip.image().next_offset() - 1;
         for update in liveness {
@@ -153,7 +153,7 @@ impl<S: MetadataStore> Controller<S> {
 
 /// Tells the caller that its request was not carried out.
 fn refuse_unwritten(event: &Event, error: AppendError, reply: Option<oneshot::Sender<DecidedResponse>>) {
-    tracing::warn!(%error, "A decision was not written");
+    tracing::warn!(%error, "A metadata change could not be written");
     let (Some(reply), Event::Request { version, request }) = (reply, event) else { return };
     match append_error(error) {
         // The caller may have stopped waiting.

@@ -38,7 +38,7 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
         let result = match view.rules.acl_names_are_znodes && !is_znode_name(&creation.resource_name) {
             true => Err(ApiError::new(
                 ErrorCode::INVALID_REQUEST,
-                "Failed to create ACL: no znode can have this name",
+                "Failed to create ACL: the resource name is not a valid znode name",
             )),
             false => acl(creation).and_then(|acl| check_host(view, &acl.host).map(|()| acl)),
         };
@@ -70,8 +70,7 @@ fn check_host(view: View<'_>, host: &str) -> Result<(), ApiError> {
     } else if is_address_range(host) {
         Ok(())
     } else {
-        let message =
-            format!("Invalid CIDR notation '{host}': it is not an address with the length of a prefix");
+        let message = format!("Invalid CIDR notation '{host}': expected an IP address and a prefix length");
         Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
     }
 }

@@ -6,6 +6,9 @@
 //!     ▲  ◀──── wants fence, or silent ─────────┘                                        │
 //!     └──────────────────── leads nothing, others caught up: shut down now ─────────────┘
 //! ```
+//!
+//! Fencing a broker can take several steps. Once begun, it is completed even if a heartbeat arrives in between.
+//! Partitions that it leaves without a leader elect the broker again when it is unfenced.
 
 use metadata::image::BrokerRegistration;
 use metadata::partition::{NO_LEADER, PartitionRegistration};

@@ -2,6 +2,10 @@
 //!
 //! The order of the steps is Kafka's (`PartitionChangeBuilder`), and every cause of a change goes through it:
 //! complete the reassignment, keep the ELR, elect, bump the leader epoch where needed, name changed fields only.
+//!
+//! If a replica leaves the ISR and the remaining ISR is smaller than `min.insync.replicas`, the high watermark stops,
+//! so that replica still has every committed record. It becomes an eligible leader replica (ELR, KIP-966), which can be
+//! elected when the ISR is empty.
 
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use protocol::records::{PartitionChangeRecord, Record};

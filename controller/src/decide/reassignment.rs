@@ -1,4 +1,7 @@
 //! AlterPartitionReassignments and ListPartitionReassignments (KIP-455).
+//!
+//! The controller adds the new replicas, which copy the log as followers. The AlterPartition request that adds the last
+//! of them to the ISR completes the reassignment.
 
 use metadata::image::TopicImage;
 use metadata::partition::PartitionRegistration;

@@ -43,7 +43,7 @@ fn change(
     };
     if after.leader == NO_LEADER || request.leader.is_some_and(|leader| leader != after.leader) {
         return Err(refused(
-            "that replica may not lead: its broker is leaving, or its disk has failed".into(),
+            "that replica cannot become leader: its broker is shutting down, or its disk has failed".into(),
         ));
     }
     Ok((record, after))

@@ -71,8 +71,8 @@ fn claim_folders<'a>(
     let other = other.or_else(|| topic_names::in_any_case(&view.image.topics, name));
     if let Some(other) = other.or_else(|| in_deletion().cloned()) {
         let message = format!(
-            "Topic '{name}' collides with existing topic: {other}. The file system of the log directory ignores letter \
-             case, so both would have the same folders."
+            "Topic '{name}' collides with existing topic: {other}. The file system of the log directory is \
+             case-insensitive, so both would use the same directories."
         );
         return Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
     }

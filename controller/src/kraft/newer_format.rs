@@ -24,9 +24,9 @@ use crate::store::kraft::stored::{StoredEnd, StoredLog};
 pub enum Unreadable {
     /// The cluster uses features that this release does not have.
     #[error(
-        "the cluster in {dir} has {levels}, which this release does not support. {UNKNOWN_REMEDY}. To bring the \
-         cluster here, run `kafka-features {change} --release-version 4.4` there. If that is refused, copy the \
-         topics to a new cluster"
+        "the cluster in {dir} has {levels}, which this release does not support. {UNKNOWN_REMEDY}. To move \
+         the cluster to this release, run `kafka-features {change} --release-version 4.4` on the newer one. \
+         If that is refused, copy the topics to a new cluster"
     )]
     Levels {
         /// `metadata.log.dir`.

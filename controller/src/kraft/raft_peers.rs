@@ -221,8 +221,9 @@ impl Link {
         {
             let Address { host, port } = &outgoing.address;
             tracing::error!(
-                "The controller at {host}:{port} has node {id} as its leader in epoch {epoch}, which does not fit the \
-                 quorum of this node. Unless it is cut off from the other controllers: {TWO_QUORUMS}"
+                "The controller at {host}:{port} reports node {id} as leader in epoch {epoch}, which \
+                 conflicts with this node's quorum. If it is not just partitioned from the other \
+                 controllers, the cause is as follows: {TWO_QUORUMS}"
             );
         }
     }

@@ -331,7 +331,7 @@ impl<A: Access> MetadataStore for KraftStore<A> {
             written.and_then(|bytes| self.quorum.write().adopt_snapshot(id, &bytes, last_timestamp_ms));
         if let Err(error) = adopted {
             // The log is complete without the snapshot, and the next snapshot may succeed.
-            tracing::error!(%error, end_offset, "A snapshot of the metadata was not written");
+            tracing::error!(%error, end_offset, "A metadata snapshot could not be written");
         }
     }
 

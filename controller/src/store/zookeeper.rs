@@ -16,6 +16,11 @@
 //! thousands of znodes at once, and decisions wait behind the reads.
 //!
 //! ZooKeeper has no offsets. The store counts the records of this process. A new election counts as one record.
+//!
+//! Changes that tools or brokers make in ZooKeeper arrive through watches, and reach the controller's loop as
+//! externally written records. A znode under `/admin` is translated into the equivalent admin request. The controller
+//! keeps its session during a ZooKeeper outage and resumes afterwards, in a new controller epoch if a write was in
+//! flight.
 
 mod admin_znodes;
 mod controller_probe;
@@ -275,7 +280,7 @@ impl ZooKeeperStore {
         let mut new_ids = Vec::new();
         let loaded = load::load(&tree, &mut |name| new_id(&mut self.entropy, &mut new_ids, name));
         for (path, error) in &loaded.unreadable {
-            tracing::error!(%error, path, "A znode is not valid, and is left out");
+            tracing::error!(%error, path, "Ignoring an invalid znode");
         }
         let mut image = loaded.image;
         image.features.finalized_metadata_version = Some(LEVEL);
@@ -379,7 +384,7 @@ impl ZooKeeperStore {
                 consequences.read.extend(difference.read.into_iter().map(Target::Data));
             }
             Err(error) => {
-                tracing::error!(%error, target = target.path(), "A change is not valid, and is ignored")
+                tracing::error!(%error, target = target.path(), "Ignoring an invalid change in ZooKeeper")
             }
         }
     }
@@ -395,7 +400,7 @@ impl ZooKeeperStore {
         let (base_offset, timestamp_ms) = (self.tip.image().next_offset(), steady_ms());
         for (offset, record) in (base_offset..).zip(&records) {
             if let Err(error) = self.tip.replay(offset, epoch, timestamp_ms, record) {
-                tracing::error!(%error, "A change contradicts other znodes, and is ignored");
+                tracing::error!(%error, "Ignoring a change that conflicts with other znodes");
                 self.tip = before;
                 return None;
             }
@@ -472,7 +477,7 @@ impl MetadataStore for ZooKeeperStore {
         for batch in batches {
             tip.replay_batch(tip.image().next_offset(), multi_builder.epoch, timestamp_ms, batch).map_err(
                 |error| {
-                    tracing::error!(%error, "A decision contradicts the metadata");
+                    tracing::error!(%error, "A change by the controller conflicts with the current metadata");
                     AppendError::Unrepresentable
                 },
             )?;
@@ -517,7 +522,7 @@ impl MetadataStore for ZooKeeperStore {
                 news = self.news.recv() => match news {
                     Some(news) => self.take_up(news),
                     None => {
-                        return StoreEvent::Failed("the task that talks to ZooKeeper has ended".to_owned());
+                        return StoreEvent::Failed("the ZooKeeper client task has stopped".to_owned());
                     }
                 },
             }

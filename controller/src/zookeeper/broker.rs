@@ -196,7 +196,8 @@ impl ZkBroker {
         let Some(own) = self.shared.registered.get() else { return Ok(()) };
         let (id, epoch) = (own.id, replace(&self.client_now()?, own).await?);
         tracing::warn!(
-            "Broker {id} lacks records that other replicas have, and lets them lead. It has registered again: epoch {epoch}"
+            "Broker {id} lacks records that other replicas have, so it is giving up leadership. It has \
+             registered again: epoch {epoch}"
         );
         self.is_registered(epoch);
         Ok(())
@@ -228,7 +229,7 @@ impl ZkBroker {
                 Ok((answer, paths)) => return (answer, self.refresh(&paths).await),
                 // Somebody else was faster.
                 Err(WriteError::Refused { .. }) => continue,
-                Err(error) => tracing::debug!(%error, "ZooKeeper is asked again"),
+                Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -251,7 +252,7 @@ impl ZkBroker {
         self.spawn(async move {
             loop {
                 let Err(error) = settings.follow(following).await;
-                tracing::debug!(%error, "The configurations in ZooKeeper are read again");
+                tracing::debug!(%error, "Rereading the configurations from ZooKeeper");
                 tokio::time::sleep(PAUSE).await;
                 following = member.ask(|client| settings.begin(client)).await;
             }
@@ -319,7 +320,7 @@ impl ZkBroker {
                 Err(error) => error.to_string(),
             };
             if warned.is_over(Instant::now()) {
-                tracing::warn!("Broker {id} may not be registered in ZooKeeper, and goes on trying: {error}");
+                tracing::warn!("Broker {id} may not be registered in ZooKeeper, retrying: {error}");
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -362,7 +363,7 @@ impl ZkBroker {
         loop {
             match question(self.client().await).await {
                 Ok(answer) => return answer,
-                Err(error) => tracing::debug!(%error, "ZooKeeper is asked again"),
+                Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
             tokio::time::sleep(PAUSE).await;
         }

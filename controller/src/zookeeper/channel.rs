@@ -441,7 +441,7 @@ impl ZkChannel {
         match self.member.register_anew().await {
             Ok(()) => ErrorCode::NONE,
             Err(error) => {
-                tracing::debug!(%error, "The broker cannot register anew yet");
+                tracing::debug!(%error, "The broker cannot re-register yet");
                 ErrorCode::NOT_CONTROLLER
             }
         }

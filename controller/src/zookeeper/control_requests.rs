@@ -11,6 +11,10 @@
 //! - A request is repeated until the broker responds, or has no registration with this epoch any more.
 //! - Roles that a broker refuses come again with new leader epochs ([`queue`]).
 //! - A response counts as a heartbeat with the broker's offset. So the decision core sees the same as in KRaft mode.
+//!
+//! A broker ignores a LeaderAndIsr request with a leader epoch that it already knows, and an Apache Kafka leader
+//! otherwise learns of changes only from the responses to its own AlterPartition requests. In this mode, every other
+//! change to a partition therefore increments the leader epoch.
 
 pub(crate) mod queue;
 

@@ -31,13 +31,13 @@ pub enum MigrationError {
     Client(String, #[source] Error),
     /// There is no cluster at this path.
     #[error(
-        "There is no Kafka cluster in ZooKeeper at {0}. Does the address need a path, such as {0}/kafka?"
+        "There is no Kafka cluster in ZooKeeper at {0}. Does the address need a chroot path, such as {0}/kafka?"
     )]
     NoCluster(String),
     /// Brokers are running.
     #[error(
-        "The cluster is not stopped: ZooKeeper knows the brokers {0}. Stop them. If one was killed, wait until its session \
-         has ended (zookeeper.session.timeout.ms)"
+        "The cluster is not stopped: the brokers {0} are registered in ZooKeeper. Stop them. If one was \
+         killed, wait until its session has expired (zookeeper.session.timeout.ms)"
     )]
     Running(String),
     /// Apache Kafka migrates the cluster, or has done so.
@@ -47,7 +47,7 @@ pub enum MigrationError {
     Elsewhere,
     /// Two nodes would each be a cluster.
     #[error(
-        "Node {0} was converted with the voters {1}. Name the same ones, or use --no-initial-controllers"
+        "Node {0} was converted with the voters {1}. Specify the same voters, or use --no-initial-controllers"
     )]
     OtherQuorum(String, String),
     /// Some znodes cannot be converted.

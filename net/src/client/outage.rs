@@ -70,7 +70,7 @@ impl<P: Display> Drop for Attempt<P> {
         let Some(why) = failure else {
             let was_named = OUTAGES.lock().reached(address);
             if was_named {
-                tracing::info!("{peer} at {address} answers again");
+                tracing::info!("{peer} at {address} is reachable again");
             }
             return;
         };

@@ -296,7 +296,7 @@ fn host_of(plan: &Plan, listeners: Option<&str>) -> Result<String, StartError> {
     let Some(given) = &plan.host else { return Ok(String::new()) };
     let host = match listeners {
         // Otherwise the key would win, and the node could listen where the user has ruled it out.
-        Some(listeners) => Err(format!("listeners is set too, to {listeners}. Remove one of them")),
+        Some(listeners) => Err(format!("listeners is also set, to {listeners}. Remove one of them")),
         None => host::checked(given),
     };
     host.map_err(|why| StartError::Unsupported(format!("--host {given}: {why}")))

@@ -5,6 +5,11 @@
 //!   meta.properties 0 ────▶ meta.properties 1                              (last)
 //! ```
 //! The logs of partitions do not change. Among them are the committed offsets. Only a missing `partition.metadata` is written.
+//!
+//! Nodes are converted one at a time, and every controller gets an identical snapshot. A controller without the
+//! snapshot has a shorter log, so it cannot win an election against the others. Topics created before Kafka 2.8 have no
+//! id, so every node derives the same id from the topic's name. If a conversion is interrupted, the node starts in
+//! neither mode until the command completes or reverts it.
 
 mod controllers;
 mod dirs;
@@ -216,8 +221,8 @@ fn tell_of_timestamps(config: &NodeConfig, image: &MetadataImage) {
     let is_dynamic = dynamic.iter().any(|resource| image.configs.value(resource, AFTER).is_some());
     if !is_dynamic && config.properties.original(AFTER).is_none() {
         println!(
-            "KRaft mode refuses records whose timestamp is more than an hour ahead. To take them as before, set \
-             {AFTER}={}.",
+            "KRaft mode rejects records whose timestamp is more than an hour in the future. To keep \
+             accepting them, set {AFTER}={}.",
             i64::MAX
         );
     }
@@ -247,8 +252,9 @@ fn undo(options: &MigrateOptions) -> Result<(), MigrateError> {
     dirs.verify(&runtime.block_on(migration::cluster_id(&ensemble))?, None)?;
     if let Some(address) = runtime.block_on(controllers::running(&config)) {
         return Err(MigrateError::Refused(format!(
-            "The controller at {address} runs: the cluster has started in KRaft mode. In ZooKeeper mode, this node would be a \
-             second cluster with the same topics. Start it in KRaft mode, too."
+            "The controller at {address} is running, so the cluster has already started in KRaft mode. \
+             Rolling this node back would create a second cluster with the same topics. Start it in KRaft \
+             mode too."
         )));
     }
     replicas::remove_derived_ids(dirs.logs(&config)).map_err(MigrateError::WriteBack)?;

@@ -46,9 +46,10 @@ fn open_one(path: &str) -> Result<(LogDir, Option<MetaProperties>), OpenError> {
     let properties = dir.meta_properties()?;
     if properties.as_ref().is_some_and(|properties| properties.version != 0) {
         return refuse(format!(
-            "Found unexpected version in {path}/meta.properties. ZK-based brokers that are not migrating only support \
-             version 0. This directory is one of KRaft mode. If `minikafka migrate` has converted it, run `minikafka \
-             migrate --undo`, which is possible until the first start in KRaft mode."
+            "Found unexpected version in {path}/meta.properties. ZK-based brokers that are not migrating \
+             only support version 0. This directory is formatted for KRaft mode. If `minikafka migrate` has \
+             converted it, run `minikafka migrate --undo`, which is possible until the first start in KRaft \
+             mode."
         ));
     }
     Ok((dir, properties))

@@ -119,9 +119,9 @@ pub(super) fn each_record(
     let inner = unpack(header, codec, packed, limit)?;
     let corrupt = |reason| DecompressError::Corrupt { codec, reason };
     let mut messages = batches(&inner);
-    let last = messages.by_ref().last().ok_or(corrupt("it has no message"))??.header()?.base_offset;
+    let last = messages.by_ref().last().ok_or(corrupt("no panic message"))??.header()?.base_offset;
     if messages.trailing() > 0 {
-        return Err(corrupt("its last message is cut off").into());
+        return Err(corrupt("its last message is truncated").into());
     }
     let last = if header.magic == 0 { header.base_offset } else { last };
     let mut previous = i32::MIN;

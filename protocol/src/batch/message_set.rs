@@ -95,12 +95,12 @@ fn push_inner(inner: &[u8], magic: i8, builder: &mut BatchBuilder) -> Result<(),
         let message = message?;
         let header = checked(message, magic)?;
         if header.is_wrapper() {
-            return Err(ConvertError::Invalid("a compressed message is inside of another one"));
+            return Err(ConvertError::Invalid("a compressed message is nested in another one"));
         }
         builder.push(header.max_timestamp, &legacy::content(&header, message.bytes)?);
     }
     if inner.is_empty() || messages.trailing() > 0 {
-        return Err(ConvertError::Invalid("a compressed message is empty or cut off"));
+        return Err(ConvertError::Invalid("a compressed message is empty or truncated"));
     }
     Ok(())
 }

@@ -1,4 +1,6 @@
 //! Handles the responses to this node's requests. Also the follower's side of Fetch.
+//!
+//! A follower starts an election soon after its connection to the leader closes, without waiting for the fetch timeout.
 
 use super::Node;
 use super::Role;

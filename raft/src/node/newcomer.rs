@@ -16,6 +16,15 @@
 //! This is for `kraft.version` 0. From level 1 on the voters have directory ids, and a node with a new disk is no
 //! voter. The rule assumes that the replacement of a disk takes longer than a leader can lead without a majority
 //! (1.5 times the fetch timeout).
+//!
+//! Apache Kafka has no such rule: an empty static voter can help to elect a controller that lacks committed records,
+//! and in a mixed quorum its voters still can. The rule makes no difference at the first startup, or with one or two
+//! voters. The newcomer state is stored in `quorum-state`, so it survives a restart.
+//!
+//! The rule costs availability. While one of three controllers is a newcomer, an election needs both of the others.
+//! This normally lasts only until the newcomer has fetched the log. If another controller is down during that time, the
+//! quorum waits for it and logs why. If that controller's disk is lost as well, start it with an empty one: the two
+//! newcomers then vote for the remaining log.
 
 use std::collections::BTreeSet;
 

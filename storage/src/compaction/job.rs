@@ -112,7 +112,7 @@ impl CleaningJob {
                 Ok(true)
             })?;
             if !complete {
-                tracing::debug!(dir = %self.dir.display(), keys = map.len(), "the map of keys is full");
+                tracing::debug!(dir = %self.dir.display(), keys = map.len(), "the offset map is full");
                 return Ok(map);
             }
             map.set_latest_offset(source.next_base_offset - 1);

@@ -43,7 +43,7 @@ pub(super) fn decode(text: &str) -> Result<HashMap<TopicPartition, i64>, String>
         offsets.insert(partition, offset);
     }
     if offsets.len() != count {
-        return Err(format!("{count} lines announced, {} found", offsets.len()));
+        return Err(format!("expected {count} entries, found {}", offsets.len()));
     }
     Ok(offsets)
 }

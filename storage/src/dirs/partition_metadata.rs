@@ -29,7 +29,7 @@ pub fn read_partition_metadata(dir: &Path) -> Result<Option<Uuid>, DirError> {
     };
     match id() {
         Some(id) => Ok(Some(id)),
-        None => Err(DirError::Malformed { path, reason: "not a version and a topic id".into() }),
+        None => Err(DirError::Malformed { path, reason: "expected a version and a topic id".into() }),
     }
 }
 

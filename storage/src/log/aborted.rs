@@ -59,7 +59,7 @@ impl Log {
             let path = self.dir.join(FileKind::TxnIndex.name(*base_offset));
             let size = fs::metadata(&path).map_err(StorageError::of("stat", &path))?.len();
             if Some(&size) > found.txn_indexes.get(base_offset) && *base_offset < trusted_to {
-                tracing::warn!("{} was missing or cut, and was rebuilt", path.display());
+                tracing::warn!("{} was missing or truncated, and was rebuilt", path.display());
             }
             // No later flush comes to these segments.
             sync_files(&[path])?;

@@ -57,7 +57,7 @@ impl Log {
                 BatchHeader::parse_current(batch).map_err(|e| AppendError::Malformed(e.to_string()))?;
             header.base_offset = next_offset;
             if header.size() > batch.len() || !has_offsets(&header) {
-                return Err(AppendError::Malformed("cut off or without an offset".into()));
+                return Err(AppendError::Malformed("truncated or without an offset".into()));
             }
             batch::patch_base_offset(batch, next_offset);
             batch::patch_leader_epoch(batch, args.leader_epoch);
@@ -123,7 +123,7 @@ impl Log {
             expected = header.next_offset();
             whole = Some(Summary::add(whole, &header));
         }
-        let Some(whole) = whole else { return Err(AppendError::Malformed("no whole batch".into())) };
+        let Some(whole) = whole else { return Err(AppendError::Malformed("no complete batch".into())) };
         // These records may be older than an epoch in which this replica led and wrote nothing.
         self.truncate_epochs_from(self.log_end_offset)?;
         let mut latest_epoch = self.latest_epoch().unwrap_or(-1);
@@ -149,7 +149,7 @@ impl Log {
         if let Some(rest) = part {
             last = Some(self.write_follower(&records[part_start..whole.bytes], rest, now_ms)?);
         }
-        let last = last.ok_or_else(|| AppendError::Malformed("no whole batch".into()))?;
+        let last = last.ok_or_else(|| AppendError::Malformed("no complete batch".into()))?;
         Ok(AppendInfo {
             first_offset: whole.first_offset,
             max_timestamp: whole.max_timestamp,

@@ -59,7 +59,7 @@ impl Epochs {
             Ok(bytes) => match std::str::from_utf8(&bytes).map(LeaderEpochs::parse) {
                 Ok(Ok(known)) => known,
                 _ => {
-                    tracing::warn!(path = %path.display(), "the file of leader epochs cannot be read and is rebuilt");
+                    tracing::warn!(path = %path.display(), "the leader epoch checkpoint cannot be read, rebuilding it");
                     return Ok(None);
                 }
             },
@@ -190,7 +190,7 @@ impl Log {
                 .map_err(segment.failed("write", FileKind::Log))?;
         }
         let dir = self.dir.display();
-        tracing::error!(log = %dir, offset = start_offset, epoch, "the log has a leader epoch that no leader has had");
+        tracing::error!(log = %dir, offset = start_offset, epoch, "the log contains a leader epoch that was never assigned to a leader");
         self.epochs.at_open.truncate_from_end(start_offset);
         self.epochs.known.truncate_from_end(start_offset);
         if has_batch {

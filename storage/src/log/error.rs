@@ -16,8 +16,8 @@ pub enum OpenError {
     /// Bytes that were on the disk are missing, in a log that must not lose anything
     /// ([`crate::OpenArgs::durable_end`]). Nothing was changed.
     #[error(
-        "{path} is damaged or cut off at byte {position}: offset {first_offset} cannot be read, and all below \
-         {durable_end} were on the disk; nothing was changed"
+        "{path} is damaged or truncated at byte {position}: offset {first_offset} cannot be read, although \
+         all offsets below {durable_end} had been flushed; nothing was changed"
     )]
     Damaged {
         /// The segment.
@@ -47,7 +47,7 @@ pub enum AppendError {
     Io(#[from] StorageError),
     /// An earlier sync failed. Only a restart helps, since it reads the bytes that are really on the
     /// disk (KAFKA_STORAGE_ERROR).
-    #[error("the log takes no writes after a failed sync: {0}")]
+    #[error("the log rejects writes after a failed fsync: {0}")]
     Poisoned(String),
     /// All batches together are larger than `segment.bytes` (RECORD_LIST_TOO_LARGE).
     #[error("message batch size is {size} bytes, more than the segment size of {limit}")]

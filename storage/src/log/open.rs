@@ -275,7 +275,7 @@ impl Opening {
     fn report_hole(&mut self, hole: Range<i64>) -> Result<(), StorageError> {
         self.remember_missing(hole.clone())?;
         let (first_offset, next_offset) = (hole.start, hole.end);
-        tracing::error!(log = %self.dir.display(), first_offset, next_offset, "records are missing: a segment is cut or gone");
+        tracing::error!(log = %self.dir.display(), first_offset, next_offset, "records are missing: a segment is truncated or missing");
         self.report.holes.push(hole);
         Ok(())
     }
@@ -294,7 +294,7 @@ impl Opening {
             old => old,
         };
         if old.is_some() {
-            tracing::warn!(log = %self.dir.display(), "the file of leader epochs contradicts the batches, and is rebuilt");
+            tracing::warn!(log = %self.dir.display(), "the leader epoch checkpoint does not match the batches, rebuilding it");
         }
         let (epochs, doubtful_from) = Epochs::rebuild(&self.segments, old.as_ref(), kind)?;
         self.report.doubtful_from = doubtful_from;
@@ -471,7 +471,7 @@ impl Opening {
         }
         tracing::warn!(
             log = %self.dir.display(), bytes = self.report.torn_bytes, segments = later.len(),
-            "cutting off an incomplete write: the log now ends at offset {log_end}"
+            "truncating an incomplete write: the log now ends at offset {log_end}"
         );
         if later.is_empty() { Ok(()) } else { self.drop_segments_after(at) }
     }

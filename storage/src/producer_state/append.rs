@@ -158,7 +158,7 @@ impl AppendState {
         if let Some(verification) = self.verification {
             let unknown = self.known_last_sequence == NO_SEQUENCE;
             if verification.supports_epoch_bump && sequence != 0 && unknown {
-                return out_of_order(NO_SEQUENCE, "expected 0 of a new transactional producer");
+                return out_of_order(NO_SEQUENCE, "expected 0 for a new transactional producer");
             }
             if sequence > verification.lowest_sequence {
                 return out_of_order(verification.lowest_sequence, "earliest seen sequence");
@@ -168,7 +168,7 @@ impl AppendState {
             // An unknown producer may begin with any sequence number, because its earlier
             // records may have been deleted.
             return if sequence != 0 && self.entry.producer_epoch != NO_PRODUCER_EPOCH {
-                out_of_order(NO_SEQUENCE, "expected 0 of a new epoch")
+                out_of_order(NO_SEQUENCE, "expected 0 for a new epoch")
             } else {
                 Ok(())
             };

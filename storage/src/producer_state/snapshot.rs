@@ -26,7 +26,7 @@ pub enum SnapshotError {
     #[error("snapshot has the unknown version {0}")]
     Version(i16),
     /// The length of the bytes does not match the number of entries.
-    #[error("snapshot of {0} bytes does not fit its number of producers")]
+    #[error("snapshot of {0} bytes does not match its number of producers")]
     Size(usize),
     /// The bytes are not the ones that were written.
     #[error("snapshot is corrupt (stored crc = {stored}, computed crc = {computed})")]

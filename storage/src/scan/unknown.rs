@@ -37,9 +37,9 @@ pub(crate) enum Unknown {
 /// An intact batch in a segment that this version cannot read.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the batch at byte {position} has {what}, which this version of minikafka does not know. The segment was not \
-     changed. Run the version of minikafka or Apache Kafka that wrote it. A damaged byte can look the same: if other replicas have the partition, \
-     move its folder out of the log directory"
+    "the batch at byte {position} has {what}, which this version of minikafka does not know. The segment \
+     was not changed. Run the version of minikafka or Apache Kafka that wrote it. A damaged byte can look \
+     the same: if other replicas have the partition, move its directory out of the log directory"
 )]
 struct UnknownFormat {
     position: u64,

@@ -17,7 +17,7 @@ use crate::verify::history::{Event, History, now};
 use crate::wire::Wire;
 
 /// Texts that a node must never print, whatever the fault.
-pub(super) const COMPLAINTS: [&str; 2] = ["panicked", "what the leader sent cannot be appended"];
+pub(super) const COMPLAINTS: [&str; 2] = ["panicked", "cannot append the records fetched from the leader"];
 const FILLER: &str = "filler";
 /// Size of a node's disk, in MiB.
 const DISK_MIB: u32 = 96;

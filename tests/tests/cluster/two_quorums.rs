@@ -102,7 +102,7 @@ fn a_broker_ends_if_its_controller_has_lost_the_log() {
 /// Waits until the node `id` has logged an error about the quorum that the node `other` leads.
 fn names_the_other(cluster: &Cluster, id: usize, other: usize, epoch: i32) {
     let port = cluster.node(other).controller_port();
-    let text = format!(":{port} has node {other} as its leader in epoch {epoch}, which does not fit");
+    let text = format!(":{port} reports node {other} as leader in epoch {epoch}, which conflicts");
     let says_so =
         |line: &str| [&text, "ERROR", "Two quorums"].iter().all(|part| line.contains(part)).then_some(());
     cluster.node(id).output().wait(0, WAIT_TIMEOUT, says_so).expect("it logs an error");

@@ -38,5 +38,5 @@ fn a_silent_controller_is_named() {
     is_named(cluster.node(2), "of the quorum", cluster.node(1).controller_port());
     cluster.node(1).thaw();
     cluster.node(2).wait_ready(from);
-    assert!(cluster.node(2).output().text(0).contains("answers again"));
+    assert!(cluster.node(2).output().text(0).contains("is reachable again"));
 }

@@ -109,7 +109,7 @@ fn harm_a_replica(mode: Mode, leads: bool, end: fn(&mut Node)) {
         }
     }
     let said = cluster.node(2).output().text(0);
-    assert!(said.contains("first-0: the records from offset 0 on are fetched again"), "{said}");
+    assert!(said.contains("first-0: refetching the records from offset 0"), "{said}");
 }
 
 #[test]

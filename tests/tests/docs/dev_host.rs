@@ -72,11 +72,11 @@ fn every_broker_listens_only_on_the_host_and_advertises_it() {
 fn a_bad_host_is_refused_before_anything_is_written() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let cases: [(&[&str], &str); 4] = [
-        (&["localhost:9092"], "--host localhost:9092: give an IP address or a host name"),
-        (&[""], "give an IP address or a host name"),
+        (&["localhost:9092"], "--host localhost:9092: expected an IP address or a host name"),
+        (&[""], "expected an IP address or a host name"),
         // This address is reserved for documents, so no machine has it. The attempt to bind it sends nothing.
-        (&["192.0.2.1"], "--host 192.0.2.1: this machine cannot listen there"),
-        (&["127.0.0.1", "--override", "listeners=PLAINTEXT://:0"], "listeners is set too"),
+        (&["192.0.2.1"], "--host 192.0.2.1: cannot listen on this address"),
+        (&["127.0.0.1", "--override", "listeners=PLAINTEXT://:0"], "listeners is also set"),
     ];
     for (words, wanted) in cases {
         let mut command = Command::new(setup::minikafka());

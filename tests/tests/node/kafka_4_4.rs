@@ -61,7 +61,7 @@ fn the_levels_of_loggers_change_at_run_time() {
 fn a_key_without_a_meaning_is_accepted_and_one_that_would_not_keep_its_promise_is_not() {
     let node = Node::fresh(Target::Ours, &[]);
     assert_eq!(wire(&node).set_config(BROKER, "num.io.threads", Some("9")), ErrorCode::NONE);
-    wait_for_line(&node, "num.io.threads is stored, and has no effect here");
+    wait_for_line(&node, "num.io.threads is stored, but has no effect here");
     assert_eq!(
         wire(&node).set_config(BROKER, "metric.reporters", Some("a.Reporter")),
         ErrorCode::INVALID_REQUEST

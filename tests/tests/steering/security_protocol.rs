@@ -45,8 +45,8 @@ fn a_cluster_that_nobody_could_use_is_refused() {
         (&[tls], "Add --ready-json or --steer loopback"),
         (&[tls, ready, AUTHORIZER], "or set super.users"),
         (&["--brokers=2", AUTHORIZER], "or set super.users"),
-        (&[tls, ready, "--override=ssl.client.auth=required"], "no certificate is made for clients"),
-        (&[tls, ready, "--override=ssl.keystore.type=JKS"], "ssl.keystore.type is set too"),
+        (&[tls, ready, "--override=ssl.client.auth=required"], "does not generate client certificates"),
+        (&[tls, ready, "--override=ssl.keystore.type=JKS"], "ssl.keystore.type is also set"),
     ];
     for (words, why) in cases {
         let mut dev = Command::new(setup::minikafka());

@@ -62,7 +62,7 @@ fn a_killed_node_does_not_wait_for_its_sessions() {
     kafka.put(&path, json!({"state": "killed"}));
     kafka.put(&path, json!({"state": "running"}));
     assert!(began.elapsed() < Duration::from_secs(30));
-    assert!(!kafka.output.text(0).contains("waits until that session has ended"));
+    assert!(!kafka.output.text(0).contains("Waiting for its session to expire"));
 }
 
 #[test]

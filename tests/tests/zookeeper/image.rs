@@ -62,7 +62,7 @@ fn variables_start_a_server_that_passes_the_usual_checks() {
     expect(&format!("dub http-ready http://127.0.0.1:{admin}/commands/ruok 30"), 0, "");
     expect(&format!("curl -s -m 20 http://127.0.0.1:{admin}/commands/ruok"), 0, "\"error\" : null");
     expect(&format!("curl -sf -w %{{http_code}} 127.0.0.1:{admin}/other"), 22, "404");
-    expect(&format!("cub sr-ready 127.0.0.1 {admin} 0"), 1, "/config answers with 404");
+    expect(&format!("cub sr-ready 127.0.0.1 {admin} 0"), 1, "/config responded with 404");
     expect(&format!("zkCli.sh -server 127.0.0.1:{port} create /a"), 0, "Created /a");
     assert!(fs::read_dir(dir.path().join("version-2")).expect("the data").next().is_some());
 }
@@ -151,7 +151,7 @@ fn scripts_wait_for_a_broker_with_a_login() {
         1,
         "1 of 2 brokers",
     );
-    expect(&format!("cub kafka-ready -b 127.0.0.1:{port} 1 0"), 1, "not there");
+    expect(&format!("cub kafka-ready -b 127.0.0.1:{port} 1 0"), 1, "timed out after");
     expect(&format!("cub kafka-ready -c /dev/null -b PLAINTEXT://127.0.0.1:{inside} 1 30"), 0, "");
     expect(&format!("nc -w 20 127.0.0.1 {inside}"), 0, "");
     expect(&format!("nc -vz 127.0.0.1 {inside} -w1"), 0, "succeeded");
@@ -163,7 +163,7 @@ fn small_commands_work_or_fail_with_a_name() {
     expect(&format!("nc 127.0.0.1 {closed}"), 1, "closed");
     expect(&format!("curl 127.0.0.1:{closed}"), 7, "curl: (7)");
     expect("nc -l 1", 2, "'-l'");
-    expect("curl https://localhost", 2, "https is not in this image");
+    expect("curl https://localhost", 2, "https is not supported in this image");
     expect("dub template a b", 1, "the command template is not in this image");
     expect("dub ensure NO_SUCH_VARIABLE", 1, "NO_SUCH_VARIABLE is required");
     expect("dub ensure-atleast-one NO_SUCH_VARIABLE PATH", 0, "");

@@ -285,7 +285,7 @@ fn a_cluster_of_three_becomes_a_quorum() {
     cluster.nodes.iter().zip(started).for_each(|(node, from)| node.wait_ready(from));
     let refused = migrate(&[], &server, &configs[2], &["--undo"]);
     let text = String::from_utf8_lossy(&refused.stderr).into_owned();
-    assert!(!refused.status.success() && text.contains("has started in KRaft mode"), "{text}");
+    assert!(!refused.status.success() && text.contains("started in KRaft mode"), "{text}");
     drop(server);
     cluster.start_all();
     for n in 30..60 {
@@ -313,7 +313,7 @@ fn a_segment_size_that_kraft_mode_refuses_is_raised_and_named() {
     let ended = migrate(&[], &server, &node.config(), &["--standalone"]);
     let said = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
     assert!(said.contains("segment.bytes of topic t is raised from 10000 to 1048576"), "{said}");
-    assert!(said.contains("more than an hour ahead"), "{said}");
+    assert!(said.contains("more than an hour in the future"), "{said}");
     node.start();
     let mut wire = Wire::connect(&node.bootstrap()).expect("the broker listens");
     assert_eq!(set_config(&mut wire, "t", "retention.ms", "5000"), ErrorCode::NONE);

@@ -139,7 +139,7 @@ fn other_damage_stops_the_start() {
     for (_, path) in files(&dir.path().join(FOLDER), "snapshot").unwrap() {
         fs::remove_file(path).unwrap();
     }
-    assert!(opened(dir.path()).unwrap_err().contains("no snapshot that it belongs to"));
+    assert!(opened(dir.path()).unwrap_err().contains("no snapshot for it"));
 }
 
 #[test]
@@ -157,7 +157,9 @@ fn old_files_go_when_they_are_superfluous() {
         files(&dir.path().join(FOLDER), prefix).unwrap().iter().map(|(zxid, _)| *zxid).collect()
     };
     assert_eq!((zxids("snapshot"), zxids("log")), (vec![8, 10, 12], vec![9, 11]));
-    assert!(DataDir::open(settings).unwrap_err().to_string().contains("another server uses this folder"));
+    assert!(
+        DataDir::open(settings).unwrap_err().to_string().contains("another server is using this directory")
+    );
     drop(data);
     assert_eq!(opened(dir.path()), Ok(database));
 }

@@ -60,7 +60,8 @@ impl Control {
     ///
     /// The file is no snapshot, or cannot be written. Then nothing has changed.
     pub async fn restore(&self, file: &[u8]) -> io::Result<()> {
-        let invalid = || io::Error::new(io::ErrorKind::InvalidData, "this is no whole snapshot of ZooKeeper");
+        let invalid =
+            || io::Error::new(io::ErrorKind::InvalidData, "this is not a complete ZooKeeper snapshot");
         let mut database = snapshot::decode(Bytes::copy_from_slice(file), 0).map_err(|_| invalid())?;
         let zxids = database.tree.nodes().flat_map(|(_, node)| [node.czxid, node.mzxid, node.pzxid]);
         // This is no transaction: see `Znodes::renew`.
@@ -74,7 +75,7 @@ impl Control {
         let (done, result) = oneshot::channel();
         // If the server has ended, `done` is dropped with the order.
         let _ = self.0.send((order, done)).await;
-        result.await.unwrap_or_else(|_| Err(io::Error::other("the server has ended")))
+        result.await.unwrap_or_else(|_| Err(io::Error::other("the server has stopped")))
     }
 }
 

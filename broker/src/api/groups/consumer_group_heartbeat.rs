@@ -66,8 +66,12 @@ fn refusal(refused: Refused) -> ConsumerGroupHeartbeatResponse {
 fn name_member(request: &mut ConsumerGroupHeartbeatRequest) -> Result<(), Refused> {
     if request.member_id.is_empty() {
         let mut random = [0; 16];
-        getrandom::fill(&mut random)
-            .map_err(|_| refuse(ErrorCode::UNKNOWN_SERVER_ERROR, "There are no random numbers."))?;
+        getrandom::fill(&mut random).map_err(|_| {
+            refuse(
+                ErrorCode::UNKNOWN_SERVER_ERROR,
+                "Cannot generate a member id: the random number generator failed.",
+            )
+        })?;
         let id = uuid::Builder::from_random_bytes(random).into_uuid();
         request.member_id = wire_text(&base64_id(id));
     }
@@ -101,7 +105,7 @@ fn check(
     } else if epoch == JOINS && !has_topics {
         "A member that joins must send its topics or a regular expression for them."
     } else if epoch == AWAY && request.instance_id.is_none() {
-        "Only a member with an instance id can leave for a while."
+        "Only a static member (one with an instance id) can leave temporarily."
     } else if epoch < AWAY {
         "The member epoch is invalid."
     } else {
@@ -113,7 +117,8 @@ fn check(
     match &request.server_assignor {
         Some(name) if !assignors.iter().any(|assignor| assignor.name() == name.as_str()) => {
             let names: Vec<&str> = assignors.iter().map(|assignor| assignor.name()).collect();
-            let message = format!("The assignor {name} is not supported. There are: {}.", names.join(", "));
+            let message =
+                format!("The assignor {name} is not supported. Supported assignors: {}.", names.join(", "));
             Err(refuse(ErrorCode::UNSUPPORTED_ASSIGNOR, &message))
         }
         _ => Ok(()),

@@ -33,7 +33,7 @@ pub(super) fn wait(
     if ctx.bounds.memory.is_much_kept() && stalled.iter().any(hangs) {
         // Parked requests may use only part of the memory budget. The rest is for clients of other disks.
         return Some(RequestOutcome::Close(
-            "a log directory does not answer, and memory is short".to_owned(),
+            "a log directory is not responding, and request memory is low".to_owned(),
         ));
     }
     let (ctx, header, mut frame) = (ctx.clone(), (*header).clone(), frame.to_vec());
@@ -63,7 +63,7 @@ pub(super) fn wait(
             | RequestOutcome::Last(answer) => answer.await,
             RequestOutcome::Early(_) => None,
             RequestOutcome::Close(reason) => {
-                tracing::info!("a connection is closed: {reason}");
+                tracing::info!("closing a connection: {reason}");
                 None
             }
         }

@@ -28,8 +28,8 @@ pub(crate) fn is_on(broker: &Context) -> bool {
 
 /// Refuses a member because share groups are off. The log has the remedy too, since Java's client shows a text of its own.
 fn switched_off() -> Refused {
-    const REMEDY: &str = "Share groups are off in this cluster: an upgrade does not switch features on. Run \
-                          `kafka-features --bootstrap-server HOST:PORT upgrade --feature share.version=1`";
+    const REMEDY: &str = "Share groups are disabled in this cluster, because upgrading does not enable new features. Run \
+         `kafka-features --bootstrap-server HOST:PORT upgrade --feature share.version=1`";
     static TOLD: LazyLock<LogPause> = LazyLock::new(LogPause::default);
     if TOLD.is_over(Instant::now()) {
         tracing::warn!("A share consumer was refused. {REMEDY}");
@@ -105,7 +105,7 @@ async fn begin_states(
             tracing::debug!(
                 group = &*group,
                 error = error.name(),
-                "cannot note the partitions of a share group"
+                "cannot record the partitions of a share group"
             );
         }
     }

@@ -168,7 +168,7 @@ impl LifecycleRules {
             (LifecycleInput::NoResponse(why), _) => {
                 match self.may_warn(now_ms) {
                     true => tracing::warn!("heartbeat failed: {why}"),
-                    false => tracing::debug!("no response of the controller, trying again: {why}"),
+                    false => tracing::debug!("no response from the controller, retrying: {why}"),
                 }
                 self.pause(now_ms);
             }
@@ -198,7 +198,7 @@ impl LifecycleRules {
     fn due(&mut self, now_ms: i64) -> Option<LifecycleRequest> {
         if self.gives_up_at().is_some_and(|at| at <= now_ms) {
             let waited = now_ms + SHUTDOWN_TIMEOUT_MS - self.deadline_ms;
-            tracing::warn!("no controller released the broker within {waited} ms");
+            tracing::warn!("no controller approved the controlled shutdown within {waited} ms");
             self.enter(BrokerState::ShuttingDown, None);
         }
         self.due_ms.take_if(|at| *at <= now_ms)?;

@@ -176,7 +176,10 @@ impl ConsumerGroup {
             return Err(Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message));
         };
         if member.current.epoch != generation {
-            return Err(Refused::new(ErrorCode::ILLEGAL_GENERATION, "The member has another generation."));
+            return Err(Refused::new(
+                ErrorCode::ILLEGAL_GENERATION,
+                "The member's generation does not match.",
+            ));
         }
         Ok((id, member, classic))
     }

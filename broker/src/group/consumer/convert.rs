@@ -76,7 +76,7 @@ impl ConsumerGroup {
                 return refuse("the subscription of a member cannot be read");
             };
             let Some(assigned) = assigned(&member.assignment, view) else {
-                return refuse("its assignor stores data of its own, which would be lost");
+                return refuse("its assignor stores custom user data, which would be lost");
             };
             claims.push(Claim {
                 member: members.len(),

@@ -63,7 +63,7 @@ impl ConsumerGroup {
         if self.members.len() < view.settings.max_size || self.members.contains_key(member_id) {
             return Ok(());
         }
-        let message = format!("The group has {} members, and may not have more.", self.members.len());
+        let message = format!("The group has reached its maximum size of {} members.", self.members.len());
         Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
     }
 

@@ -42,8 +42,8 @@ impl GroupCoordinator {
             && tokio::time::timeout(CREATIONS_TIMEOUT, tokio::spawn(dated)).await.is_err()
         {
             tracing::warn!(
-                "the store of the metadata has not told when the new topics were created. Until it does, groups may show \
-                 the offsets of deleted topics with the same names"
+                "timed out reading the creation times of new topics from the metadata. Until they are \
+                 available, groups may show the offsets of deleted topics with the same names"
             );
         }
     }

@@ -87,7 +87,11 @@ impl Shard {
         let (id, change) = (id.clone(), served.group.looked_up(found, &around.view()));
         let noted = change.noted;
         if let Err(error) = self.carry_out(&id, Vec::new(), change, cx) {
-            tracing::warn!(group = group_id, error = error.name(), "cannot write the topics of a pattern");
+            tracing::warn!(
+                group = group_id,
+                error = error.name(),
+                "cannot write the topics that match a subscription pattern"
+            );
             // The next heartbeat looks them up again.
             self.consumers.note(&id, noted);
         }

@@ -137,8 +137,8 @@ impl Shard {
             let ClientContext { client_id, peer, principal } = client;
             tracing::warn!(
                 group, client_id, %peer, principal, bytes,
-                "a member is refused: its group or its client has its share of the memory for members. All members \
-                 together may have a quarter of queued.max.request.bytes"
+                "rejected a member: its group or client has used up its share of the memory for group \
+                 members. The total is limited to a quarter of queued.max.request.bytes"
             );
         }
         Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)

@@ -216,7 +216,7 @@ impl Shard {
                     group = &**id,
                     member = &**member_id,
                     ?timer,
-                    "a member is removed: it was late"
+                    "removing a member because it was late: its session or rebalance timeout expired"
                 );
             }
             Err(error) => {

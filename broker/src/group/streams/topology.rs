@@ -231,7 +231,7 @@ impl<'a> Planner<'a> {
                     group.repartition_source_topics.iter().map(internal).collect();
                 let (Some(external), Some(internal)) = (external, internal) else {
                     let why = format!(
-                        "A copartition group of subtopology {} has no such topic.",
+                        "A copartition group of subtopology {} refers to a topic that does not exist.",
                         part.subtopology_id
                     );
                     return Err(Flaw::Invalid(why));

@@ -68,7 +68,7 @@ pub(super) fn translate(pattern: &str, alphabet: Alphabet) -> Result<String, Inv
         && translation.ignores_case
         && translation.wide_ranges > MAX_FOLDED_RANGES
     {
-        return Err("too many large classes that ignore case");
+        return Err("too many large case-insensitive character classes");
     }
     Ok(translation.out)
 }
@@ -102,7 +102,7 @@ impl<'a> Translation<'a> {
         if self.skip("P<") || self.skip("<") {
             let name = self.take(usize::MAX, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
             if name.is_empty() || !self.skip(">") {
-                return Err("invalid name of a group");
+                return Err("invalid capture group name");
             }
             self.out.push('(');
             self.open_groups += 1;

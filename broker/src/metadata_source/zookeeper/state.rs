@@ -298,7 +298,7 @@ impl ZkState {
         let mut delta = MetadataDelta::new(self.image.clone());
         let mut records = records.iter();
         while let Err(error) = delta.replay_all(&mut records) {
-            tracing::error!("a change of the metadata is left out: {error}");
+            tracing::error!("ignoring a metadata change: {error}");
         }
         let created = delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id));
         let paths: Vec<String> = created.filter_map(|topic| config_path(&topic.name)).collect();
@@ -340,7 +340,7 @@ fn take_config(delta: &mut MetadataDelta, path: &str, znode: Option<&Znode>) {
         .map_err(|error| error.to_string())
         .and_then(|new| delta.replay_all(&new.records).map_err(|error| error.to_string()));
     if let Err(error) = taken {
-        tracing::error!(path, "a configuration in ZooKeeper is left out: {error}");
+        tracing::error!(path, "ignoring a configuration in ZooKeeper: {error}");
     }
 }
 

@@ -87,7 +87,7 @@ impl Loaded {
     pub(crate) fn previous_broker_epoch(&self) -> i64 {
         if self.clean_epoch.is_some() && self.has_lost {
             tracing::error!(
-                "records are missing since the last stop, which was clean: other replicas must lead"
+                "records have gone missing since the last clean shutdown, so other replicas must take over leadership"
             );
         }
         previous_epoch(self.clean_epoch, self.has_lost)
@@ -224,7 +224,9 @@ fn lacks_folders(last: &LastState, found: &[(PathBuf, PartitionDir)]) -> bool {
         })
         .collect();
     let missing: Vec<_> = last.with_records().filter(|name| !here.contains(name)).collect();
-    missing.iter().for_each(|name| tracing::error!("{name}: its folder is missing since the last stop"));
+    missing
+        .iter()
+        .for_each(|name| tracing::error!("{name}: its directory has gone missing since the last shutdown"));
     !missing.is_empty()
 }
 
@@ -359,7 +361,7 @@ fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     if let Some(hole) = &report.suspected_hole {
         let (first, last) = (hole.start, hole.end - 1);
         tracing::error!(
-            "{name}: no segment has the offsets {first} to {last}, and compaction does not explain that"
+            "{name}: offsets {first} to {last} are missing from the segments, and were not removed by compaction"
         );
     }
     if let Some(offset) = report.doubtful_from {

@@ -161,7 +161,7 @@ impl Move {
             Ok((log, report)) if report.missing_from.is_none() && report.suspected_hole.is_none() => log,
             opened => {
                 let reason = opened.map_or_else(|error| error.to_string(), |_| "it is damaged".to_owned());
-                tracing::warn!("{} is copied again: {reason}", closed.path.display());
+                tracing::warn!("restarting the copy of {}: {reason}", closed.path.display());
                 remove_dir(&closed.path)?;
                 begin_copy(&closed.path, &self.partition, config)?
             }
@@ -468,7 +468,7 @@ impl ReplicaManager {
         drop(state);
         self.write_checkpoints();
         partition.waiters.wake_all();
-        tracing::info!("{}: is in {} now", partition.name, self.dirs[ending.to].absolute_path());
+        tracing::info!("{}: moved to {}", partition.name, self.dirs[ending.to].absolute_path());
         Ok(Progress::Over)
     }
 

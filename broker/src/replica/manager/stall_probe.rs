@@ -188,7 +188,10 @@ impl ReplicaManager {
 
     fn tell_held_back(&self, log_dir: usize) {
         let path = self.dirs[log_dir].absolute_path();
-        tracing::warn!("{path} does not respond: changes of its partitions wait, and the others go on");
+        tracing::warn!(
+            "{path} does not respond: changes to its partitions are deferred, and other directories are \
+             unaffected"
+        );
     }
 
     /// Starts a probe. `None` if no thread can be started: the applier then uses the directory without one.

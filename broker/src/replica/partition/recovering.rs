@@ -153,7 +153,7 @@ impl<L: ReplicaLog> Partition<L> {
             Course::Lead => {
                 if matches!(state.loss, Loss::From(_) | Loss::Outstanding) {
                     tracing::warn!(
-                        "{}: leads without the missing records: no other replica has them",
+                        "{}: becoming leader without the missing records: no other replica has them",
                         self.name
                     );
                 }

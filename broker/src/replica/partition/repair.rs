@@ -95,7 +95,7 @@ impl<L: ReplicaLog> Partition<L> {
         let fetch_offset = state.hole().unwrap_or(log_end);
         let is_whole = state.settings.log.cleanup_compact;
         let from = if is_whole { fetch_offset.min(state.log.log_start_offset()) } else { fetch_offset };
-        tracing::warn!("{}: the records from offset {from} on are fetched again", self.name);
+        tracing::warn!("{}: refetching the records from offset {from}", self.name);
         let old = Replaced { loss: state.loss, high_watermark: self.high_watermark(), fetch_offset, log_end };
         let doomed = state.log.begin_replacement(from)?;
         state.replaced = Some(Box::new(old));

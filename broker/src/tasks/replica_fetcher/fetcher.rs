@@ -6,6 +6,8 @@
 //! ends the wait of the first request. So the partition does not have to wait for the long poll of the others.
 //!
 //! Before a request, it looks only at the partitions that are due: those in the last response, and those that something else has changed.
+//!
+//! The request that opens a fetch session does not wait for records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

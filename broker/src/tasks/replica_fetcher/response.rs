@@ -93,7 +93,7 @@ pub(super) fn take<L: ReplicaLog>(
             FetcherStep::Stop
         }
         FollowerVerdict::Refused(code) => {
-            tracing::debug!("{}: not fetched: {}", partition.name, code.name());
+            tracing::debug!("{}: fetch failed: {}", partition.name, code.name());
             FetcherStep::Pause
         }
     }
@@ -182,7 +182,10 @@ fn append<L: ReplicaLog>(
                 _ if partition.is_offline() || partition.is_deleted() => FetcherStep::Stop,
                 ErrorCode::KAFKA_STORAGE_ERROR => FetcherStep::Pause,
                 _ => {
-                    tracing::error!("{}: what the leader sent cannot be appended: {error}", partition.name);
+                    tracing::error!(
+                        "{}: cannot append the records fetched from the leader: {error}",
+                        partition.name
+                    );
                     FetcherStep::Pause
                 }
             }

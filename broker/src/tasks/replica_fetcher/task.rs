@@ -104,7 +104,7 @@ async fn connect(ctx: &Context, leader: i32) -> Result<(Connection, i16), Client
         security: ctx.config.to_brokers.clone(),
         ..ClientLimits::default()
     };
-    let peer = format!("The leader of followed partitions, broker {leader},");
+    let peer = format!("The partition leader, broker {leader},");
     let connection = Connection::open_to_peer(peer, &endpoint.host, endpoint.port, Arc::new(limits)).await?;
     let version = connection.versions().best(ApiKey::FETCH, FETCH_VERSIONS);
     Ok((connection, version.ok_or(ClientError::UnsupportedVersion { key: ApiKey::FETCH })?))

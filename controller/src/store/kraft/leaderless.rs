@@ -38,8 +38,9 @@ pub(super) fn remedy(voters: &VoterSet) -> String {
     };
     let names = voters.iter().map(name).collect::<Vec<_>>().join(", ");
     match voters.len() {
-        0 => "It knows no voters yet, and asks controller.quorum.bootstrap.servers for them. Start those controllers. The \
-              first controllers of a new cluster must be formatted with --standalone or --initial-controllers"
+        0 => "It is still trying to discover the voters through controller.quorum.bootstrap.servers. Start \
+             those controllers. The first controllers of a new cluster must be formatted with --standalone \
+             or --initial-controllers"
             .to_owned(),
         1 => format!("Its only voter is {names}. Start that controller"),
         count => format!(

@@ -60,7 +60,7 @@ pub enum OpenError {
     Storage(#[from] StorageError),
     /// Committed records are missing. The log was not changed.
     #[error(
-        "the metadata log cannot be used: {0}. Restore the file, or copy the folder from another controller"
+        "the metadata log cannot be used: {0}. Restore the file, or copy the directory from another controller"
     )]
     Damaged(#[source] storage::OpenError),
 }

@@ -38,7 +38,7 @@ pub(super) fn failed_dir(target: &Target, found: &Found) -> Option<(i32, String)
     match LogDirEventZnode::decode(&znode.data) {
         Ok(LogDirEventZnode(broker)) => Some((broker, path.to_owned())),
         Err(error) => {
-            tracing::error!(%error, path, "An event of a log directory is not valid, and is ignored");
+            tracing::error!(%error, path, "Ignoring an invalid log directory event");
             None
         }
     }
@@ -81,7 +81,7 @@ pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> b
             match request {
                 Ok(request) => Some(Order { event: event(request), paths: vec![path.clone()] }),
                 Err(error) => {
-                    tracing::error!(%error, path, "An order is not valid, and is ignored");
+                    tracing::error!(%error, path, "Ignoring an invalid admin request in ZooKeeper");
                     None
                 }
             }
@@ -113,7 +113,7 @@ fn reassignment(data: &[u8]) -> Result<Request, ZnodeError> {
 /// An invalid znode elects nobody, and is deleted like any other. Otherwise no tool could write the next one.
 fn election(data: &[u8]) -> Request {
     let partitions = PartitionsZnode::decode(data).unwrap_or_else(|error| {
-        tracing::error!(%error, "An order to elect preferred leaders is not valid, and is deleted");
+        tracing::error!(%error, "Deleting an invalid preferred replica election request");
         PartitionsZnode(Vec::new())
     });
     let partitions = partitions.0.into_iter().map(|TopicPartition { topic, partition }| {

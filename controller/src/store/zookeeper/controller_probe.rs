@@ -50,7 +50,7 @@ pub(super) async fn until_dead(client: &Client, candidate: &Candidate, controlle
         match watch_over(client, candidate, controller).await {
             Ok(()) => return tracing::info!(controller, "The controller looks dead: its process has ended"),
             Err(error) => {
-                tracing::debug!(%error, "The candidate waits for the session of the controller to end")
+                tracing::debug!(%error, "Waiting for the current controller's ZooKeeper session to expire")
             }
         }
     }

@@ -81,7 +81,7 @@ impl Keeper {
             self.step(if has_ended { Input::Disconnected } else { Input::Tick }, steady_ms());
             if let Some(reason) = self.rules.setback.take() {
                 if warned.is_over(tokio::time::Instant::now()) {
-                    tracing::warn!(%reason, "Not the controller of ZooKeeper any more, or not elected");
+                    tracing::warn!(%reason, "This broker lost the controller role in ZooKeeper, or was not elected");
                 }
                 reader = Reader::new(client.clone());
             }

@@ -5,6 +5,9 @@
 //!
 //! Invariant: once the id of the cluster is known, nobody gets a session with a ZooKeeper that has another one, or none. To a
 //! controller, an emptied ZooKeeper would look as if all topics were deleted.
+//!
+//! Both sessions of a node, the broker's and the controller candidate's, are opened here. A server is rejected if it is
+//! behind the highest zxid that this node has seen.
 
 mod handshake;
 pub(crate) mod reader;
@@ -86,11 +89,12 @@ pub(crate) enum NoSession {
     Client(#[from] Error),
     #[error("{0} cannot be created: {1}")]
     Folder(String, Error),
-    #[error("no port on the loopback interface: {0}")]
+    #[error("cannot open a port on the loopback interface: {0}")]
     Relay(#[from] std::io::Error),
     #[error(
-        "it has {found}, but this broker belongs to the cluster {expected}. ZooKeeper has lost its data, or is another one. \
-         The broker goes on serving its records, and the metadata cannot change until that data is back"
+        "it has {found}, but this broker belongs to the cluster {expected}. ZooKeeper has lost its data, or \
+         is a different ensemble. The broker keeps serving its records, but the metadata cannot change \
+         until that data is restored"
     )]
     OtherCluster { expected: String, found: String },
 }
@@ -162,7 +166,7 @@ impl Sessions {
         }
         relay.confirm();
         if !self.chroot.is_empty() {
-            let invalid = |_| Error::BadArguments(&"the chroot is not a path");
+            let invalid = |_| Error::BadArguments(&"the chroot is not a valid path");
             client = client.chroot(self.chroot.clone()).map_err(invalid)?;
         }
         Ok(client)
@@ -227,7 +231,7 @@ pub(crate) async fn close(client: Client) {
     let states = client.state_watcher();
     drop(client);
     if tokio::time::timeout(CLOSE_TIMEOUT, end_of(states)).await.is_err() {
-        tracing::warn!("ZooKeeper does not answer. The session ends when its time-out has passed");
+        tracing::warn!("ZooKeeper is not responding. The session will expire after its timeout");
     }
 }
 

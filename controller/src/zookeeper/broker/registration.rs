@@ -32,7 +32,8 @@ pub(super) struct Registered {
 pub enum RegistrationError {
     /// Another process with this id lives.
     #[error(
-        "another broker with the id {id} runs at {address}. Give this one another broker.id, and directories of its own"
+        "another broker with the id {id} is running at {address}. Give this one a different broker.id and \
+         its own log directories"
     )]
     IdTaken {
         /// The id.
@@ -138,9 +139,7 @@ pub(super) async fn register(
             }
             continue;
         }
-        tracing::warn!(
-            "Another process is registered as broker {id}. This one waits until that session has ended"
-        );
+        tracing::warn!("Another process is registered as broker {id}. Waiting for its session to expire");
         if timeout(2 * client.session_timeout(), watcher.changed()).await.is_err() && !has_ended {
             return Err(taken(*id, &data));
         }
@@ -159,7 +158,7 @@ pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, O
     }
     if is_asked(&stat) {
         tracing::warn!(
-            "Somebody else has written the registration of broker {id}. Has a second process this id?"
+            "Another process has overwritten the registration of broker {id}. Check for a duplicate broker.id"
         );
         client.set_data(&path, &data, Some(stat.version)).await?;
     }

@@ -80,8 +80,8 @@ pub(super) async fn change<T>(
     }
     let mut delta = MetadataDelta::new(image);
     if let Err(error) = delta.replay_all(&records) {
-        tracing::error!(%error, "A decision contradicts the metadata");
-        return Err(Error::BadArguments(&"a decision contradicts the metadata").into());
+        tracing::error!(%error, "A change by the controller conflicts with the current metadata");
+        return Err(Error::BadArguments(&"the change conflicts with the current metadata").into());
     }
     let controller = ControllerZnode::PATH.to_owned();
     let version = client.get_data(&controller).await?.1.version;

@@ -159,7 +159,7 @@ impl ControlQueue {
             ErrorCode::NONE => drop(self.requests.pop_front()),
             code => {
                 let (broker, error) = (self.pair.broker, code.name());
-                tracing::warn!(broker, error, "A broker refuses a control request");
+                tracing::warn!(broker, error, "A broker rejected a control request");
                 return Ok(self.refused());
             }
         }

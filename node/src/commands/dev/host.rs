@@ -8,13 +8,13 @@ const EVERYWHERE: [&str; 3] = ["://:", "://0.0.0.0:", "://[::]:"];
 /// The host as `listeners` has it, if this machine can listen there. Otherwise what is wrong with it.
 pub(super) fn checked(given: &str) -> Result<String, String> {
     let host = without_brackets(given).ok_or(
-        "give an IP address or a host name, such as 127.0.0.1, ::1 or localhost. The port goes in --port",
+        "expected an IP address or a host name, such as 127.0.0.1, ::1 or localhost. Set the port with --port",
     )?;
     let addresses =
         net::addresses_to_bind(host, 0).map_err(|e| format!("cannot resolve the host name ({e})"))?;
     // A trial tells a foreign address from a port that is in use, and does so before a directory is formatted.
     let bound = net::bind_first(&addresses, TcpListener::bind).and_then(|socket| socket.local_addr());
-    let bound = bound.map_err(|e| format!("this machine cannot listen there ({e})"))?.ip();
+    let bound = bound.map_err(|e| format!("cannot listen on this address ({e})"))?.ip();
     // Addresses get their usual spelling, so that one for all interfaces is recognized later.
     let is_name = host.parse::<IpAddr>().is_err() && !bound.is_unspecified();
     Ok(match bound {

@@ -33,12 +33,14 @@ pub(super) fn protect(
         return Ok(Access::default());
     }
     if let Some(key) = DECIDED.iter().find(|key| given.contains_key(**key)) {
-        return Err(format!("{key} is set too. Remove one of them"));
+        return Err(format!("{key} is also set. Remove one of them"));
     }
     let asks_for_certificates =
         |(key, value): &(&String, &String)| key.ends_with("ssl.client.auth") && value.trim() == "required";
     if let Some((key, _)) = given.iter().find(asks_for_certificates) {
-        return Err(format!("{key} is required, but no certificate is made for clients. Use SASL_SSL"));
+        return Err(format!(
+            "{key} is set to required, but dev does not generate client certificates. Use SASL_SSL"
+        ));
     }
     if protocol == SecurityProtocol::Ssl && lets_nobody_in(given) {
         return Err(NOBODY.to_owned());
@@ -86,7 +88,7 @@ pub(super) fn protect(
     }
     for (key, value) in keys {
         if given.insert(key.to_owned(), value).is_some() {
-            return Err(format!("{key} is set too. Remove one of them"));
+            return Err(format!("{key} is also set. Remove one of them"));
         }
     }
     Ok(access)

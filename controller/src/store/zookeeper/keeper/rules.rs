@@ -22,8 +22,8 @@ use crate::store::zookeeper::session::watcher::{Found, Look, Notifications, Seen
 /// The pause after a setback.
 const PAUSE_MS: i64 = 100;
 
-const MIGRATED: &str = "a KRaft controller has taken over this cluster: /controller is persistent. If that was `minikafka migrate`, \
-                        start this node in KRaft mode, or take it back with `minikafka migrate --undo`";
+const MIGRATED: &str = "a KRaft controller has taken over this cluster: /controller is persistent. If that was `minikafka \
+     migrate`, start this node in KRaft mode, or roll back with `minikafka migrate --undo`";
 
 /// What the store wants.
 #[derive(Debug)]
@@ -186,7 +186,7 @@ impl KeeperRules {
                 self.stand();
             }
             (Input::Disconnected, _) => {
-                self.set_back(now, "the session has ended, or is in doubt");
+                self.set_back(now, "the session has expired, or may have expired");
                 (self.stage, self.question) = (Stage::Away, None);
             }
             (Input::Fired(target), _) if target.path() == ControllerZnode::PATH => {

@@ -139,8 +139,8 @@ async fn exchange(address: SocketAddr, request: &ConnectRequest) -> io::Result<(
     match ConnectResponse::read(&mut stream).await {
         Ok(response) => Ok((stream, response)),
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(io::Error::other(format!(
-            "it closes the connection. A server does so without a quorum, with too many clients, or if it has lost its data \
-             and lacks zxid 0x{:x}, which this node has seen",
+            "it closed the connection. A server does that if it has no quorum, has too many clients, or has \
+             lost its data and is behind zxid 0x{:x}, which this node has seen",
             request.last_zxid()
         ))),
         Err(error) => Err(error),

@@ -165,7 +165,7 @@ fn until(limit: Duration, mut check: impl FnMut() -> Checked) -> Checked {
     loop {
         match check() {
             Ok(()) => return Ok(()),
-            Err(why) if began.elapsed() >= limit => return Err(format!("not there after {limit:?}: {why}")),
+            Err(why) if began.elapsed() >= limit => return Err(format!("timed out after {limit:?}: {why}")),
             Err(_) => std::thread::sleep(PAUSE),
         }
     }
@@ -261,7 +261,7 @@ fn get(url: &Url, login: Option<&str>) -> Checked {
         .and_then(|stream| request.send(stream, Some(ATTEMPT_TIMEOUT)))
     {
         Ok(response) if (200..400).contains(&response.status) => Ok(()),
-        Ok(response) => Err(format!("{place} answers with {}", response.status)),
+        Ok(response) => Err(format!("{place} responded with {}", response.status)),
         Err(e) => Err(format!("{place}: {e}")),
     }
 }

@@ -22,7 +22,7 @@ impl Url {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (scheme, rest) = text.split_once("://").unwrap_or(("http", text));
         if scheme != "http" {
-            return Err(format!("{scheme} is not in this image, only http"));
+            return Err(format!("{scheme} is not supported in this image; use http"));
         }
         let (address, path) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         if address.contains('@') {
@@ -127,7 +127,7 @@ mod tests {
         let parts = |text| Url::parse(text).map(|url| format!("{} {} {}", url.host, url.port, url.path));
         assert_eq!(parts("registry:8081").unwrap(), "registry 8081 /");
         assert_eq!(parts("http://[::1]/a?b=c:d").unwrap(), "[::1] 80 /a?b=c:d");
-        assert_eq!(parts("https://a").unwrap_err(), "https is not in this image, only http");
+        assert_eq!(parts("https://a").unwrap_err(), "https is not supported in this image; use http");
     }
 
     #[test]
