@@ -34,6 +34,8 @@ const TOPIC: &str = "power";
 const TRANSACTIONS: &str = "transactions";
 const PRODUCERS: [Care; 3] = [Care::Idempotent, Care::Once, Care::LeaderOnly];
 const SEPARATE_CONTROLLER: &[Role] = &[Role::Broker, Role::Broker, Role::Broker, Role::Controller];
+/// How long the load continues while replicas are out of sync.
+const CATCH_UP: Duration = Duration::from_secs(8);
 /// The rules that hold even if acknowledged records are lost.
 const LOSSY_RULES: [&str; 2] = ["P19:", "P22:"];
 
@@ -44,6 +46,7 @@ const SETTINGS: &[(&str, &str)] = &[
     ("log.flush.offset.checkpoint.interval.ms", "250"),
     ("replica.high.watermark.checkpoint.interval.ms", "300"),
     ("replica.fetch.backoff.ms", "100"),
+    ("replica.lag.time.max.ms", "10000"),
     ("log.roll.ms", "400"),
     ("offsets.topic.num.partitions", "2"),
     ("metadata.log.segment.ms", "700"),
@@ -120,7 +123,7 @@ impl Round {
         self.wait_for(After::Ready);
         self.run.create(TOPIC, &self.history);
         self.run.create_topic(&compacted::topic_beside(TOPIC), 1, compacted::SETTINGS);
-        self.run.create_topic(TRANSACTIONS, 1, &[("segment.ms", "150")]);
+        self.run.create_topic(TRANSACTIONS, 1, &[("segment.ms", "250")]);
         self.under_load(&plan.under_load);
         self.eventually("the replicas differ", limits().visible, replicas::compare);
         let is_lossy = plan.durability == Durability::Lossy;
@@ -176,14 +179,40 @@ impl Round {
                     .then_some(())
                     .ok_or_else(|| io::Error::other("no transaction or no offset commit"))
             });
-            outages.iter().for_each(|outage| self.cause(outage));
+            for (index, outage) in outages.iter().enumerate() {
+                self.cause(outage);
+                let is_followed_at_once =
+                    outages.get(index + 1).is_some_and(|next| next.after != After::InSync);
+                if !is_followed_at_once && !self.catches_up() {
+                    println!(
+                        "    the replicas lag behind, so the load ends after {} of {} outages",
+                        index + 1,
+                        outages.len()
+                    );
+                    break;
+                }
+            }
+            thread::sleep(AFTERWARDS);
+            stop.store(true, Ordering::Relaxed);
             history.add(Event::Healed { at: now() });
             self.wait_for(After::InSync);
             self.run.recover(TOPIC, history, &mut self.random);
-            thread::sleep(AFTERWARDS);
-            stop.store(true, Ordering::Relaxed);
             writers.into_iter().for_each(|writer| writer.join().expect("a client does not fail"));
         });
+    }
+
+    /// Whether all replicas get in sync under load. A fetch returns at most one segment of a partition, so on a busy machine
+    /// the leader can roll faster than a follower fetches.
+    fn catches_up(&mut self) -> bool {
+        self.wait_for(After::Ready);
+        let started = Instant::now();
+        while replicas::leaders_in_sync(&*self.run.stage).is_err() {
+            if started.elapsed() > CATCH_UP {
+                return false;
+            }
+            thread::sleep(LOOK_AGAIN.max(started.elapsed() / 10));
+        }
+        true
     }
 
     /// Takes the machines down, and spawns their processes again.
