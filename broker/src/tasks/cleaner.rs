@@ -172,8 +172,9 @@ impl Cleaner {
 
     fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
-        // A record must be on the disk before the one that it replaces is removed there.
-        let up_to = cleanable.first_uncleanable_offset;
+        // A record must be on the disk before the one that it replaces is removed there. So must the marker that commits or
+        // aborts it, which can be anywhere below the high watermark.
+        let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
         if partition.enter().is_ok_and(|state| state.log.recovery_point() >= up_to) {
             self.clean(claim, cleanable);
