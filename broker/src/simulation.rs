@@ -403,6 +403,11 @@ impl<L: ReadableLog> Replica<L> {
         self.0.replace_log(&mut state, copy).map_err(|error| error.to_string())
     }
 
+    /// Ends a refetch, as a clean stop does. If the disk fails, the next start ends it.
+    pub fn end_replacement(&self) {
+        let _ = self.0.end_replacement(&mut self.0.lock());
+    }
+
     /// Gives access to the log, to check it or to simulate a disk failure.
     pub fn with_log<T>(&self, f: impl FnOnce(&mut L) -> T) -> T {
         f(&mut self.0.lock().log)

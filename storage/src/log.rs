@@ -85,6 +85,10 @@ pub struct Log {
     manifest: Option<Arc<manifest::Manifest>>,
     /// The manifest describes the segments below this offset.
     listed_to: i64,
+    /// The open has found a manifest.
+    had_manifest: bool,
+    /// The manifest says that the log was rolled.
+    has_rolled: bool,
     /// Old segments are set aside ([`Log::begin_replacement`]).
     is_replacing: bool,
     /// Number of truncations.

@@ -217,9 +217,10 @@ impl TransactionIndex {
         self.cut(0)
     }
 
-    /// Checks that no entry has a marker below `base_offset`, the base offset of the segment.
+    /// Checks that each marker is at or above `base_offset`, the base offset of the segment. No marker has offset 0, so
+    /// an entry of zeros fails too.
     pub fn sanity_check(&self, base_offset: i64) -> Result<(), TxnIndexError> {
-        match self.entries()?.iter().find(|txn| txn.last_offset < base_offset) {
+        match self.entries()?.iter().find(|txn| txn.last_offset < base_offset.max(1)) {
             None => Ok(()),
             Some(txn) => {
                 Err(self.corrupt(&format!("{txn:?} ends below the segment's base offset {base_offset}")))

@@ -127,7 +127,7 @@ replica_log! {
         ///
         /// # Errors
         /// The disk failed.
-        fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError>;
+        fn finish_replacement(&mut self, is_all_replaced: bool) -> Result<DoomedFiles, StorageError>;
         /// Brings back the records that were set aside.
         ///
         /// # Errors

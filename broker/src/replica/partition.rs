@@ -92,6 +92,8 @@ pub(crate) struct PartitionState<L = Log> {
     loss: Loss,
     /// The log has records from before the start of the node, and has not caught up since. It may come from a backup.
     may_be_outdated: bool,
+    /// The leader has taken the replica into the ISR, and its loss is not settled yet.
+    has_rejoined: bool,
     /// Set while records are fetched again ([`repair`]).
     replaced: Option<Box<repair::Replaced>>,
     /// How often that has begun.
@@ -228,6 +230,7 @@ impl<L: ReplicaLog> Partition<L> {
                 sync: SyncState::default(),
                 loss,
                 may_be_outdated,
+                has_rejoined: false,
                 replaced: None,
                 replacements: 0,
                 untold_commit: None,
@@ -368,12 +371,11 @@ impl<L: ReplicaLog> Partition<L> {
         };
         state.leader_epoch = registration.leader_epoch;
         state.leader = registration.leader;
-        if has_caught_up || new_epoch == NewEpoch::Leader {
-            self.end_replacement(state, has_caught_up)?;
+        state.has_rejoined = has_caught_up || state.has_rejoined && state.may_be_elected;
+        if new_epoch == NewEpoch::Leader || state.is_replacement_complete() {
+            self.end_replacement(state)?;
         }
-        if has_caught_up {
-            self.settle_loss(state)?;
-        }
+        state.settle_loss()?;
         let applied = if registration.leader == self.home.node_id {
             self.lead(state, registration, new_epoch)?
         } else {
@@ -412,6 +414,7 @@ impl<L: ReplicaLog> Partition<L> {
         new_epoch: NewEpoch,
     ) -> Result<Applied, StorageError> {
         let now_ms = self.home.clock.now_ms();
+        state.has_rejoined = false;
         match &mut state.role {
             // This replica has added the next leader to the in-sync set.
             Role::Recovering(_) if state.isr.len() > 1 => Ok(Applied::Unchanged),

@@ -77,6 +77,10 @@ impl LogEnd {
         if latest.is_some_and(|latest| self.epoch > latest) {
             return own.lacks_epoch(self.epoch, self.offset);
         }
+        if latest.is_none() && own_end == 0 && self.epoch >= 0 && own.lost_from.is_some() {
+            // The other log may lack its first records, and then reports offset 0.
+            return true;
+        }
         let is_older = latest.is_some_and(|latest| self.epoch < latest);
         // Up to this offset, both logs may be the same.
         let shared = match own.log.end_offset_for_epoch(self.epoch) {

@@ -30,6 +30,8 @@ pub(super) enum Trace {
     Indexed,
     /// The gap has indexes without a `.log` file.
     Orphan,
+    /// Leftover files show that a cleaner has been at the segment before the gap.
+    Cleaning,
 }
 
 /// The meaning of a gap.
@@ -48,14 +50,19 @@ pub(super) enum Verdict {
 /// Decides what a gap means. `manifest` is the file that the open has found.
 pub(super) fn judge(gap: &Range<i64>, trace: Trace, manifest: Option<&Entries>, args: &OpenArgs) -> Verdict {
     let synced_to = synced_to(manifest, args);
-    // Our cleaner records how far the log is synced before it begins.
+    // Our cleaner never goes beyond what the manifest calls synced.
     let is_cleaned_by_other = |manifest: &Entries| {
-        args.clean_shutdown && args.clean_offset > manifest.synced_to && gap.end <= args.clean_offset
+        (args.clean_shutdown || !manifest.has_rolled)
+            && args.clean_offset > manifest.synced_to
+            && gap.end <= args.clean_offset
     };
     match manifest {
         Some(manifest) if manifest.has_gap(gap) => Verdict::Expected,
-        Some(_) if gap.start >= synced_to && trace != Trace::Orphan => Verdict::LostWrite,
-        _ if trace != Trace::None => Verdict::Hole,
+        _ if trace == Trace::Orphan => Verdict::Hole,
+        Some(manifest) if manifest.has_rolled && gap.start >= synced_to && trace != Trace::Cleaning => {
+            Verdict::LostWrite
+        }
+        _ if trace == Trace::Indexed => Verdict::Hole,
         Some(manifest) if is_cleaned_by_other(manifest) => Verdict::Expected,
         None if gap.end <= synced_to => Verdict::Expected,
         _ => Verdict::SuspectedHole,

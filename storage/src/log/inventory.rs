@@ -32,6 +32,8 @@ pub(super) struct Inventory {
     pub(super) orphans: Vec<i64>,
     /// A crash came between the deletion of the first segments and the write of the leader epochs.
     pub(super) was_trimming: bool,
+    /// The base offset of the last segment that has files of a cleaning beside it.
+    pub(super) cleaned_to: Option<i64>,
     /// Number of files that were removed.
     pub(super) removed: usize,
 }
@@ -49,6 +51,9 @@ impl Inventory {
         let mut doomed = BTreeSet::new();
         if names.iter().any(is_unfinished) {
             doomed = logs_named(&names, ".deleted");
+            let replaced = &doomed & &logs_named(&names, "");
+            let cleaned = [replaced, logs_named(&names, ".cleaned"), logs_named(&names, ".swap")];
+            inventory.cleaned_to = cleaned.into_iter().flatten().max();
             inventory.was_trimming = was_trimming(dir, &names, first_epoch_start)?;
             inventory.removed = finish(dir, &names)?;
             names = list(dir)?;

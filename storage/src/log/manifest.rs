@@ -1,17 +1,18 @@
 //! The file `minikafka-manifest`: what recovery needs to know about a log, and Kafka's own files do not say.
 //!
 //! ```text
-//! 0                  version
-//! synced 900         the segments below this offset were synced
-//! gap 410 420        offsets between two segments that are absent on purpose, usually after compaction
-//! txnindex 420 68    a segment with aborted transactions, and the size of its .txnindex
-//! missing 650 700    records in this range were lost, and the replica has not caught up since
-//! crc 3735928559     CRC32C of everything above
+//! 0                     version
+//! synced 900            the segments below this offset were synced
+//! rolled 1              minikafka has begun a segment since it last closed the log
+//! gap 410 420           offsets between two segments that are absent on purpose, usually after compaction
+//! segment 420 9000 68   a base offset, with the sizes of its .log and .txnindex
+//! missing 650 700       records in this range were lost, and the replica has not caught up since
+//! crc 3735928559        CRC32C of everything above
 //! ```
 //!
 //! A log gets the file when it first has something to record. Apache Kafka ignores it. Without the file, or with a damaged one,
-//! recovery accepts the synced gaps and transaction indexes that it finds, as Kafka does. A stale file makes it rebuild an
-//! index or fetch records again without need.
+//! recovery accepts the transaction indexes that it finds, and the synced gaps of a compacted topic,
+//! as Kafka does. A stale file makes it rebuild an index or fetch records again without need.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,20 +29,20 @@ use super::epochs::Kind;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};
-use crate::segment::Segment;
 
 const VERSION: &str = "0";
-/// No `.txnindex` has this size, so the next open rebuilds the index.
-pub(super) const MUST_REBUILD: i64 = i64::MAX;
+/// No segment has these sizes, so the next open rebuilds its transaction index.
+pub(super) const MUST_REBUILD: [u64; 2] = [0, 1];
 
 /// The lines of the file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entries {
     pub(super) synced_to: i64,
+    pub(super) has_rolled: bool,
     /// The start of each gap, by its end: the base offset of the segment after it.
-    gaps: BTreeMap<i64, i64>,
-    /// Sizes by base offset.
-    pub(super) txn_indexes: BTreeMap<i64, i64>,
+    pub(super) gaps: BTreeMap<i64, i64>,
+    /// The sizes of `.log` and `.txnindex`, by base offset. The active segment is here only if it has the latter.
+    pub(super) segments: BTreeMap<i64, [u64; 2]>,
     /// See [`super::missing`].
     pub(super) missing: Option<Range<i64>>,
 }
@@ -79,7 +80,10 @@ impl Entries {
             match (name, &numbers[..]) {
                 ("synced", &[offset]) => entries.synced_to = offset,
                 ("gap", &[start, end]) => _ = entries.gaps.insert(end, start),
-                ("txnindex", &[base_offset, size]) => _ = entries.txn_indexes.insert(base_offset, size),
+                ("rolled", &[flag]) => entries.has_rolled = flag != 0,
+                ("segment", &[base_offset, log, txn_index]) => {
+                    entries.segments.insert(base_offset, [log, txn_index].map(i64::cast_unsigned));
+                }
                 ("missing", &[start, end]) => entries.missing = Some(start..end),
                 _ => return None,
             }
@@ -88,9 +92,10 @@ impl Entries {
     }
 
     fn encode(&self) -> String {
-        let mut body = format!("{VERSION}\nsynced {}\n", self.synced_to);
+        let mut body =
+            format!("{VERSION}\nsynced {}\nrolled {}\n", self.synced_to, u8::from(self.has_rolled));
         body.extend(self.gaps.iter().map(|(end, start)| format!("gap {start} {end}\n")));
-        body.extend(self.txn_indexes.iter().map(|(base, size)| format!("txnindex {base} {size}\n")));
+        body.extend(self.segments.iter().map(|(base, [log, txn])| format!("segment {base} {log} {txn}\n")));
         body.extend(self.missing.iter().map(|range| format!("missing {} {}\n", range.start, range.end)));
         format!("{body}crc {}\n", crc32c::crc32c(body.as_bytes()))
     }
@@ -112,7 +117,7 @@ impl Entries {
     pub(super) fn forget_after(&mut self, active_base: i64) {
         self.synced_to = self.synced_to.min(active_base);
         self.gaps.retain(|end, _| *end <= active_base);
-        self.txn_indexes.retain(|base, _| *base <= active_base);
+        self.segments.retain(|base, _| *base <= active_base);
     }
 }
 
@@ -167,23 +172,39 @@ impl Manifest {
 pub(super) struct Listing {
     manifest: Arc<Manifest>,
     end: i64,
-    base_offsets: Vec<i64>,
+    active_base: i64,
+    /// The sizes of all `.log` files, by base offset.
+    logs: BTreeMap<i64, u64>,
     txn_indexes: Vec<i64>,
 }
 
 impl Listing {
     /// Writes the manifest. The segments below `synced_to` are synced.
     pub(super) fn write(&self, synced_to: i64) -> Result<(), StorageError> {
-        let size = |base_offset: i64| {
-            let index = fs::metadata(self.manifest.path.with_file_name(FileKind::TxnIndex.name(base_offset)));
-            index.map_or(MUST_REBUILD, |index| index.len().cast_signed())
-        };
+        self.manifest.update(|entries| self.apply(entries, synced_to))
+    }
+
+    /// The same when the log is closed. Another program may open it next.
+    pub(super) fn write_last(&self, synced_to: i64) -> Result<(), StorageError> {
         self.manifest.update(|entries| {
-            entries.synced_to = entries.synced_to.max(synced_to);
-            entries.gaps.retain(|end, _| *end > self.end || self.base_offsets.binary_search(end).is_ok());
-            entries.txn_indexes.retain(|base_offset, _| *base_offset >= self.end);
-            entries.txn_indexes.extend(self.txn_indexes.iter().map(|base| (*base, size(*base))));
+            self.apply(entries, synced_to);
+            entries.has_rolled = false;
         })
+    }
+
+    fn apply(&self, entries: &mut Entries, synced_to: i64) {
+        entries.synced_to = entries.synced_to.max(synced_to);
+        entries.gaps.retain(|end, _| *end > self.end || self.logs.contains_key(end));
+        entries.segments.retain(|base_offset, _| *base_offset >= self.end);
+        for (&base_offset, &size) in self.logs.range(..self.end) {
+            if self.txn_indexes.binary_search(&base_offset).is_ok() {
+                let index =
+                    fs::metadata(self.manifest.path.with_file_name(FileKind::TxnIndex.name(base_offset)));
+                entries.segments.insert(base_offset, index.map_or(MUST_REBUILD, |index| [size, index.len()]));
+            } else if base_offset < self.active_base {
+                entries.segments.insert(base_offset, [size, 0]);
+            }
+        }
     }
 }
 
@@ -199,18 +220,24 @@ impl Log {
         (self.kind == Kind::Replica && !self.is_replacing).then(|| Listing {
             manifest: self.manifest(),
             end,
-            base_offsets: self.segments.iter().map(Segment::base_offset).collect(),
+            active_base: self.active().base_offset(),
+            logs: self.segments.iter().map(|segment| (segment.base_offset(), segment.size())).collect(),
             txn_indexes: self.producers.txn_indexes.at_most(end - 1).to_vec(),
         })
     }
 
     /// Prepares for a new segment after `gap`, which is usually empty. Only a manifest lets recovery tell a lost write from
-    /// a gap that Kafka's cleaner has left, so the first roll waits for the file.
+    /// a gap that Kafka's cleaner has left, so the first roll after an open waits for the file.
     pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
-        if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
+        if self.kind == Kind::Metadata || gap.is_empty() && self.has_rolled {
             return Ok(());
         }
-        self.manifest().update(|entries| entries.add_gap(gap))
+        self.manifest().update(|entries| {
+            entries.add_gap(gap);
+            entries.has_rolled = true;
+        })?;
+        self.has_rolled = true;
+        Ok(())
     }
 }
 
@@ -222,9 +249,13 @@ mod tests {
     fn a_file_is_read_as_it_was_written_or_not_at_all() {
         let mut entries = Entries { synced_to: 900, missing: Some(650..700), ..Entries::default() };
         entries.add_gap(&(410..420));
-        entries.txn_indexes.insert(420, 68);
+        entries.segments.insert(420, [9000, 68]);
         let text = entries.encode();
-        assert!(text.starts_with("0\nsynced 900\ngap 410 420\ntxnindex 420 68\nmissing 650 700\ncrc "));
+        assert!(
+            text.starts_with(
+                "0\nsynced 900\nrolled 0\ngap 410 420\nsegment 420 9000 68\nmissing 650 700\ncrc "
+            )
+        );
         assert_eq!(Entries::parse(&text), Some(entries));
         for at in 0..text.len() - 1 {
             assert_eq!(Entries::parse(&text[..at]), None, "cut at {at}");

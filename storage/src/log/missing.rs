@@ -36,6 +36,22 @@ impl Log {
         self.manifest().update(|entries| entries.add_missing(&lost))
     }
 
+    /// A log without a manifest is opened as if compaction explained its gaps. Once the log has the settings of its topic, this
+    /// turns them into holes unless the topic is compacted. Returns the first one.
+    pub fn find_holes_without_manifest(&mut self) -> Result<Option<Range<i64>>, StorageError> {
+        let is_explained = self.had_manifest || self.config.cleanup_compact;
+        let Some(manifest) = self.manifest.clone().filter(|_| !is_explained) else { return Ok(None) };
+        // Data format 3 marks an accepted loss with an empty segment.
+        let is_hole =
+            |end: i64| end > self.clean_offset && self.segments[self.segment_index(end - 1)].size() > 0;
+        let mut found = Vec::new();
+        manifest.update_if_written(|entries| {
+            found.extend(entries.gaps.extract_if(.., |end, _| is_hole(*end)).map(|(end, start)| start..end));
+        })?;
+        self.holes = [&found, &self.holes[..]].concat().into();
+        Ok(found.first().map(|hole| hole.start.max(self.log_start_offset)..hole.end))
+    }
+
     /// Whether records are missing inside the log, but only below `offset`.
     pub fn lacks_only_below(&self, offset: i64) -> bool {
         let missing = self.manifest.as_ref().and_then(|file| file.get(|entries| entries.missing.clone()));

@@ -102,6 +102,8 @@ struct Opening {
     scanned_from: Option<i64>,
     /// See [`Inventory::orphans`].
     orphans: Vec<i64>,
+    /// See [`Inventory::cleaned_to`].
+    cleaned_to: Option<i64>,
     /// The manifest as it was found.
     found: Option<Entries>,
     manifest: Arc<Manifest>,
@@ -139,6 +141,7 @@ impl Opening {
             segments: Vec::new(),
             scanned_from: None,
             orphans: Vec::new(),
+            cleaned_to: None,
             synced_to: holes::synced_to(found.as_ref(), &args).max(args.durable_end.unwrap_or(0)),
             found,
             manifest,
@@ -151,6 +154,7 @@ impl Opening {
         let existing =
             |(&base, &size)| Segment::existing(&self.dir, base, size, &self.config, self.args.now_ms);
         self.segments = inventory.logs.iter().map(existing).collect();
+        self.cleaned_to = inventory.cleaned_to;
         self.orphans.clone_from(&inventory.orphans);
         self.report.removed_files = inventory.removed;
     }
@@ -201,6 +205,8 @@ impl Opening {
             lacks_records: report.missing_from.is_some(),
             holes: holes.into(),
             listed_to: 0,
+            had_manifest: self.found.is_some(),
+            has_rolled: false,
             is_replacing: false,
             generation: 0,
             // In a copy of a running node, the checkpoint may be newer than the segments. The cleaner would then remove a
@@ -252,6 +258,8 @@ impl Opening {
             Trace::Orphan
         } else if holes::is_indexed(&self.segments[at], &gap)? {
             Trace::Indexed
+        } else if self.cleaned_to >= Some(self.segments[at].base_offset()) {
+            Trace::Cleaning
         } else {
             Trace::None
         };

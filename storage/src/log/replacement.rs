@@ -7,8 +7,10 @@
 //! | subfolder | meaning | the next open |
 //! |---|---|---|
 //! | `replaced.moving` | the old segments are on their way out or back | moves them back |
-//! | `replaced` | the log has new segments in their place | removes the new ones, and moves the old ones back |
+//! | `replaced` | the log has new segments in their place | moves the old ones back, unless the new ones reach as far |
 //! | `replaced.done` | the new segments are synced | removes the old ones |
+//!
+//! Old segments that may have records which the new ones lack stay, as `replaced.<number>.quarantined`.
 //!
 //! Apache Kafka ignores the subfolder, and finds a shorter log.
 
@@ -58,18 +60,14 @@ impl Log {
         Ok(doomed)
     }
 
-    /// Syncs the new records. Returns the old segments, for removal.
-    pub fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError> {
+    /// Syncs the new records. Returns the old segments for removal, if all their records were replaced.
+    pub fn finish_replacement(&mut self, is_all_replaced: bool) -> Result<DoomedFiles, StorageError> {
         self.flush(i64::MAX)?;
-        let done = self.dir.join(DONE);
-        if done.exists() {
-            remove_dir(&done)?;
-        }
-        rename_folder(&self.dir, REPLACED, DONE).map_err(StorageError::lasting)?;
+        retire(&self.dir, is_all_replaced).map_err(StorageError::lasting)?;
         self.is_replacing = false;
         self.listed_to = 0;
         self.record_truncation(0).map_err(StorageError::lasting)?;
-        Ok(DoomedFiles { paths: vec![done], log_bytes: 0 })
+        Ok(DoomedFiles { paths: vec![self.dir.join(DONE)], log_bytes: 0 })
     }
 
     /// Removes the new records, and brings the old segments back.
@@ -104,9 +102,10 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
         let end = |dir: &Path, base_offset: Option<&i64>| {
             base_offset.map_or(Ok(0), |base| next_offset_of(&dir.join(FileKind::Log.name(*base)), *base))
         };
-        let is_complete = end(dir, new.last())?.min(args.recovery_point) >= end(&replaced, old.last())?;
+        let old_end = end(&replaced, old.last())?;
+        let is_complete = end(dir, new.last())? >= old_end;
         let Some(&old_start) = old.first().filter(|_| !is_complete) else {
-            rename_folder(dir, REPLACED, DONE)?;
+            retire(dir, args.recovery_point >= old_end)?;
             return remove_dir(&done);
         };
         tracing::warn!(log = %dir.display(), "the records were not all fetched again, so the old segments are restored");
@@ -124,6 +123,21 @@ pub(super) fn recover(dir: &Path, args: &mut OpenArgs) -> Result<(), StorageErro
         remove_dir(&moving)?;
     }
     Ok(())
+}
+
+/// Renames the folder of the old segments, so that they never come back.
+fn retire(dir: &Path, is_all_replaced: bool) -> Result<(), StorageError> {
+    if is_all_replaced {
+        remove_dir(&dir.join(DONE))?;
+        return rename_folder(dir, REPLACED, DONE);
+    }
+    let mut names = (1..u32::MAX).map(|number| format!("{REPLACED}.{number}.quarantined"));
+    let kept = names.find(|name| !dir.join(name).exists()).unwrap_or_default();
+    tracing::warn!(
+        "Some records may not have been refetched, so the old segments are kept in {}",
+        dir.join(&kept).display()
+    );
+    rename_folder(dir, REPLACED, &kept)
 }
 
 /// The files of the segments from `base_offset` on, last first. The producer snapshot at that offset describes earlier records.

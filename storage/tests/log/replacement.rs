@@ -28,7 +28,7 @@ fn replacing(temp: &Path, gone: i64, fetched_to: i64) -> (Log, Vec<u8>) {
 
 #[test]
 fn the_old_records_come_back_if_the_leader_or_the_node_fails() {
-    for (gone, fetched_to) in [(0, 0), (10, 0), (10, 15), (20, 0), (20, 35), (20, 40)] {
+    for (gone, fetched_to) in [(0, 0), (10, 0), (10, 15), (20, 0), (20, 35)] {
         for is_crash in [false, true] {
             let temp = temp_dir();
             let (mut log, old) = replacing(temp.path(), gone, fetched_to);
@@ -51,7 +51,7 @@ fn the_old_records_go_once_the_new_ones_are_synced() {
         let temp = temp_dir();
         let (mut log, _) = replacing(temp.path(), gone, 40);
         if is_finished {
-            drop(log.finish_replacement().unwrap());
+            drop(log.finish_replacement(true).unwrap());
             assert_eq!(log.recovery_point(), 40);
             log.forget_missing().unwrap();
         }
@@ -71,4 +71,19 @@ fn a_crash_while_the_segments_move_loses_none() {
         fs::rename(path(&dir, kind, base_offset), path(&moving, kind, base_offset)).unwrap();
     }
     assert_eq!(content(&assert_whole(&dir, &config(), stopped(false))).len(), 40 * size());
+}
+
+#[test]
+fn old_records_that_may_not_be_replaced_are_quarantined() {
+    for is_crash in [false, true] {
+        let temp = temp_dir();
+        let (mut log, _) = replacing(temp.path(), 20, 45);
+        if !is_crash {
+            log.finish_replacement(false).unwrap().remove().unwrap();
+        }
+        let log = assert_whole(log.dir(), &config(), OpenArgs { recovery_point: 0, ..stopped(false) });
+        assert_eq!(content(&log).len(), 45 * size());
+        let kept = path(&log.dir().join("replaced.1.quarantined"), FileKind::Log, 30);
+        assert_eq!(fs::read(kept).unwrap().len(), 10 * size());
+    }
 }

@@ -396,7 +396,8 @@ fn txn_indexes(dir: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn a_missing_or_cut_index_of_aborted_transactions_is_rebuilt() {
-    let harms: [fn(&Path); 4] = [
+    let harms: [fn(&Path); 5] = [
+        |index| fs::write(index, vec![0; fs::read(index).unwrap().len()]).unwrap(),
         |index| fs::remove_file(index).unwrap(),
         |index| cut(index, 0),
         |index| cut(index, TXN_ENTRY_SIZE),
@@ -443,4 +444,53 @@ fn an_empty_transaction_index_is_rebuilt_without_a_manifest_too() {
     fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
     txn_indexes(&dir).iter().for_each(|index| cut(index, 0));
     assert_eq!(assert_whole(&dir, &config(), stopped(true)).aborted_transactions(0, 40).unwrap().len(), 6);
+}
+
+#[test]
+fn an_interrupted_cleaning_of_another_program_is_no_lost_write() {
+    for leftover in
+        [None, Some(FileKind::Log.name(10) + ".cleaned"), Some(FileKind::Log.name(0) + ".deleted")]
+    {
+        let temp = temp_dir();
+        let (mut short, _) = open(&temp.path().join("t-1"), &config(), OpenArgs::new_log(NOW));
+        (0..11).for_each(|offset| follow(&mut short, offset, 0));
+        let dir = written(temp.path());
+        clean_with_a_gap(&dir);
+        match leftover {
+            Some(name) => fs::write(dir.join(name), []).unwrap(),
+            None => short.seal().unwrap(),
+        }
+        fs::copy(short.dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
+        for _ in 0..2 {
+            let (log, _) = open(&dir, &compacted(), OpenArgs { recovery_point: 0, ..stopped(false) });
+            assert_eq!(log.log_end_offset(), 40);
+        }
+    }
+}
+
+#[test]
+fn without_a_manifest_a_gap_is_a_hole_unless_the_topic_is_compacted() {
+    for (config, hole) in [(config(), Some(10..20)), (compacted(), None)] {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        remove_without_a_trace(&dir, 10);
+        fs::remove_file(dir.join(MANIFEST_FILE)).unwrap();
+        let mut log = assert_whole(&dir, &config, stopped(true));
+        assert_eq!(log.find_holes_without_manifest().unwrap(), hole);
+        log.close().unwrap();
+        assert_eq!(open(&dir, &config, stopped(true)).1.suspected_hole, hole);
+    }
+}
+
+/// The segments were copied before a cleaning, and the manifest after it. The cleaning removed the transaction indexes.
+#[test]
+fn a_copy_made_during_a_cleaning_knows_its_aborted_transactions() {
+    let [original, copy] = [temp_dir(), temp_dir()];
+    let log = RefCell::new(with_transactions(original.path()));
+    log.borrow_mut().set_high_watermark(40);
+    clean_all(&log);
+    let dir = with_transactions(copy.path()).dir().to_owned();
+    fs::copy(log.borrow().dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
+    txn_indexes(&dir).iter().for_each(|index| fs::remove_file(index).unwrap());
+    assert_eq!(assert_whole(&dir, &config(), stopped(false)).aborted_transactions(0, 40).unwrap().len(), 6);
 }

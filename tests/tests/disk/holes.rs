@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
+use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::Wire;
 use protocol::ErrorCode;
 use protocol::batch::{BatchBuilder, batches, patch_leader_epoch};
@@ -173,5 +174,34 @@ fn recovery_logs_its_progress_and_what_it_cuts() {
     for line in ["Recovering 1 logs after an unclean shutdown", "ends at offset 10", "Recovered 1 of 1 logs"]
     {
         assert!(said.contains(line), "{line}:\n{said}");
+    }
+}
+
+#[test]
+fn a_replica_with_a_hole_keeps_its_other_records_if_the_leader_has_lost_all() {
+    let mut cluster = Cluster::start(
+        Target::Ours,
+        &[Role::Combined, Role::Broker, Role::Broker],
+        Mode::KRAFT,
+        &[ROLL, ("log.retention.ms", "-1")],
+    );
+    let topics = [("first", 0), ("middle", 3)];
+    for (topic, _) in topics {
+        cluster.create_assigned(1, topic, &[&[2, 3]]);
+        write(&mut cluster.wire(2), topic);
+    }
+    cluster.node_mut(3).stop();
+    cluster.node_mut(2).stop();
+    for (topic, gone) in topics {
+        fs::remove_dir_all(cluster.node(2).data().join(format!("{topic}-0"))).expect("the folder is there");
+        remove(&cluster.node(3).data().join(format!("{topic}-0")), gone);
+    }
+    cluster.start_all();
+    for (topic, gone) in topics {
+        let left: Vec<i64> = (0..gone).chain(gone + 3..RECORDS).collect();
+        wait_for("broker 3 serves what it has", || {
+            consume(&mut cluster.wire(3), topic).as_ref() == Some(&left)
+        });
+        assert_eq!(batches(&cluster.wait_identical(&[2, 3], topic, 0)).count(), left.len());
     }
 }

@@ -3,6 +3,7 @@
 //! A node with many logs may leave some of them for later ([`super::unopened`]).
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -337,8 +338,16 @@ fn open(closed: &ClosedLog, config: &Arc<LogConfig>) -> Result<(FoundLog, bool),
 }
 
 impl FoundLog {
-    /// Looks for leader epochs that no leader has had.
-    pub(super) fn check(&mut self, state: &PartitionRegistration) -> Result<(), StorageError> {
+    /// Makes the checks that need the metadata. The log must have the settings of its topic.
+    pub(super) fn check(
+        &mut self,
+        name: &TopicPartition,
+        state: &PartitionRegistration,
+    ) -> Result<(), StorageError> {
+        if let Some(hole) = self.log.find_holes_without_manifest()? {
+            tell_hole(name, &hole);
+            self.suspect(hole.start);
+        }
         if let Some(offset) = self.log.check_epochs(state.leader_epoch)? {
             self.suspect(offset);
         }
@@ -354,15 +363,19 @@ impl FoundLog {
     }
 }
 
+fn tell_hole(name: &TopicPartition, hole: &Range<i64>) {
+    let (first, last) = (hole.start, hole.end - 1);
+    tracing::error!(
+        "{name}: offsets {first} to {last} are missing from the segments, and no compaction is known to have removed them"
+    );
+}
+
 fn tell(name: &TopicPartition, end: i64, report: &RecoveryReport) {
     if report.proved_loss {
         tracing::error!("{name}: the log ends at offset {end}, but it was longer when the node stopped");
     }
     if let Some(hole) = &report.suspected_hole {
-        let (first, last) = (hole.start, hole.end - 1);
-        tracing::error!(
-            "{name}: offsets {first} to {last} are missing from the segments, and were not removed by compaction"
-        );
+        tell_hole(name, hole);
     }
     if let Some(offset) = report.doubtful_from {
         tracing::error!("{name}: the leader epoch of the batch at offset {offset} may be damaged");

@@ -74,6 +74,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
         if !records.is_empty() {
             self.before_write()?;
+            state.note_refetched(records);
             let write = || append_copied(&mut state.log, records, now_ms);
             appended = Some(self.home.stall_detector.write_inside(self.log_dir(), write)?);
             self.request_sync(state);
@@ -128,6 +129,7 @@ impl<L: ReplicaLog> Partition<L> {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);
         }
         state.await_lost_end();
+        state.settle_loss()?;
         self.publish_offsets(state, self.high_watermark());
         Ok(doomed)
     }

@@ -4,6 +4,7 @@
 //! - The log does not change before the leader has responded. Until then the follower reports the start of the hole as its
 //!   log end, so that nobody takes its log for complete.
 //! - The old records are deleted only when the new ones are synced. They come back if the leader changes before that.
+//! - A replica that is elected before its repair leads with the records after its hole.
 //!
 //! A compacted log is always replaced as a whole: what the leader has removed may delete or abort any earlier record. For the
 //! same reason, it is replaced if the leader has compacted records that this replica did not have at its start. A replica
@@ -13,7 +14,7 @@ use metadata::directory;
 use metadata::partition::PartitionRegistration;
 use storage::{DoomedFiles, StorageError};
 
-use super::{Partition, PartitionState, Truncation};
+use super::{Partition, PartitionState};
 use crate::replica::log::{Loss, ReplicaLog};
 
 /// The state of a replica before its old records were set aside.
@@ -24,6 +25,8 @@ pub(super) struct Replaced {
     /// The log end that the leader has heard.
     fetch_offset: i64,
     log_end: i64,
+    /// The leader has a hole too.
+    has_skipped: bool,
 }
 
 impl<L: ReplicaLog> PartitionState<L> {
@@ -39,9 +42,18 @@ impl<L: ReplicaLog> PartitionState<L> {
         self.hole().is_some() || self.replaced.is_some()
     }
 
-    /// Whether the new records reach as far as the old ones, which are still kept.
+    /// Whether the new records reach as far as the old ones, which are still kept. Once the replica is in the ISR, it must
+    /// keep what it acknowledges, so it only has to reach the log end with which it has joined.
     pub(crate) fn is_replacement_complete(&self) -> bool {
-        self.replaced.as_ref().is_some_and(|old| self.log.log_end_offset() >= old.log_end)
+        let goal = |old: &Replaced| if self.has_rejoined { old.fetch_offset } else { old.log_end };
+        self.replaced.as_deref().is_some_and(|old| self.log.log_end_offset() >= goal(old))
+    }
+
+    /// Looks at `records` of the leader before they are appended.
+    pub(super) fn note_refetched(&mut self, records: &[u8]) {
+        if let Some(old) = self.replaced.as_mut().filter(|_| !self.settings.log.cleanup_compact) {
+            old.has_skipped |= !has_every_offset(records, self.log.log_end_offset());
+        }
     }
 
     /// Whether the leader may have removed a tombstone or a marker from these `records` that this log needs.
@@ -54,7 +66,7 @@ impl<L: ReplicaLog> PartitionState<L> {
 
     /// The leader's log starts at `offset`, so a hole below it needs no repair. Returns whether that is all that was wrong.
     pub(crate) fn accept_hole_below(&mut self, offset: i64) -> bool {
-        let is_accepted = self.log.lacks_only_below(offset);
+        let is_accepted = !self.has_rejoined && self.log.lacks_only_below(offset);
         if is_accepted {
             self.loss = Loss::Outstanding;
         }
@@ -70,9 +82,23 @@ impl<L: ReplicaLog> PartitionState<L> {
 
     /// Syncs the new records, and returns the old ones for removal.
     pub(crate) fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError> {
-        let doomed = self.log.finish_replacement()?;
+        let log_end = self.log.log_end_offset();
+        let is_all_replaced =
+            self.replaced.as_ref().is_some_and(|old| log_end >= old.log_end && !old.has_skipped);
+        let doomed = self.log.finish_replacement(is_all_replaced)?;
         self.replaced = None;
+        self.settle_loss()?;
         Ok(doomed)
+    }
+
+    /// Nothing is missing once the leader has taken this replica into the ISR, and its log is repaired.
+    pub(super) fn settle_loss(&mut self) -> Result<(), StorageError> {
+        if self.has_rejoined && !self.is_under_repair() {
+            self.log.forget_missing()?;
+            self.loss = Loss::None;
+            self.has_rejoined = false;
+        }
+        Ok(())
     }
 }
 
@@ -96,7 +122,13 @@ impl<L: ReplicaLog> Partition<L> {
         let is_whole = state.settings.log.cleanup_compact;
         let from = if is_whole { fetch_offset.min(state.log.log_start_offset()) } else { fetch_offset };
         tracing::warn!("{}: refetching the records from offset {from}", self.name);
-        let old = Replaced { loss: state.loss, high_watermark: self.high_watermark(), fetch_offset, log_end };
+        let old = Replaced {
+            loss: state.loss,
+            high_watermark: self.high_watermark(),
+            fetch_offset,
+            log_end,
+            has_skipped: false,
+        };
         let doomed = state.log.begin_replacement(from)?;
         state.replaced = Some(Box::new(old));
         state.replacements += 1;
@@ -105,14 +137,10 @@ impl<L: ReplicaLog> Partition<L> {
         Ok(doomed)
     }
 
-    /// Ends a replacement, because the leader has changed or has taken this replica into the ISR (`is_in_sync`).
-    pub(super) fn end_replacement(
-        &self,
-        state: &mut PartitionState<L>,
-        is_in_sync: bool,
-    ) -> Result<(), StorageError> {
+    /// Ends a replacement now: with the new records if they are complete, and otherwise with the old ones.
+    pub(crate) fn end_replacement(&self, state: &mut PartitionState<L>) -> Result<(), StorageError> {
         let Some(old) = state.replaced.as_deref().copied() else { return Ok(()) };
-        if state.log.log_end_offset() >= if is_in_sync { old.fetch_offset } else { old.log_end } {
+        if state.is_replacement_complete() {
             return state
                 .finish_replacement()?
                 .remove()
@@ -127,17 +155,6 @@ impl<L: ReplicaLog> Partition<L> {
         Ok(())
     }
 
-    /// The leader has taken this replica into the ISR, with the log end that it has reported. So nothing is missing.
-    pub(super) fn settle_loss(&self, state: &mut PartitionState<L>) -> Result<(), StorageError> {
-        if let Some(hole) = state.hole() {
-            let doomed = self.truncate(state, Truncation::To(hole))?;
-            doomed.remove().map_err(StorageError::of("remove files of", state.log.dir()))?;
-        }
-        state.log.forget_missing()?;
-        state.loss = Loss::None;
-        Ok(())
-    }
-
     /// Whether the controller may elect this replica, although the leader has records that this replica
     /// lacks. This can happen if the leadership changed in a different way than this replica had requested.
     pub(crate) fn is_trusted_too_much(&self, registration: &PartitionRegistration) -> bool {
@@ -148,6 +165,6 @@ impl<L: ReplicaLog> Partition<L> {
         registration.may_elect(me)
             && registration.leader != me
             && registration.directory(me) != Some(directory::LOST)
-            && self.enter().is_ok_and(|state| lacks_records(&state))
+            && self.enter().is_ok_and(|state| lacks_records(&state) && !state.has_rejoined)
     }
 }

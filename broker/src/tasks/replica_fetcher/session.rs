@@ -29,7 +29,8 @@ impl Position {
     /// The current position of a replica whose disk has this log start. A log with a hole counts only up to the hole.
     pub(super) fn of<L: ReplicaLog>(state: &PartitionState<L>, log_start: i64) -> Self {
         let (offset, last_epoch) = match state.hole() {
-            Some(hole) => (hole, state.log.epoch_for_offset(hole - 1)),
+            // If the first records are missing, the epoch of the next ones shows an empty leader that this log is not empty.
+            Some(hole) => (hole, state.log.epoch_for_offset(state.log.log_start_offset().max(hole - 1))),
             None => (state.log.log_end_offset(), state.log.latest_epoch()),
         };
         Self {

@@ -386,7 +386,7 @@ impl ReplicaLog for DataLog {
         self.truncate_fully_and_start_at(offset.min(self.start))
     }
 
-    fn finish_replacement(&mut self) -> Result<DoomedFiles, StorageError> {
+    fn finish_replacement(&mut self, _: bool) -> Result<DoomedFiles, StorageError> {
         self.flush(self.end)?;
         self.replaced = None;
         Ok(DoomedFiles::default())

@@ -96,7 +96,7 @@ impl DataLog {
     /// Opens the log like the start of a broker does ([`storage::Log::open`]). Returns whether records were lost.
     pub(in crate::cluster) fn open(&mut self, args: OpenArgs) -> bool {
         self.fuse = None;
-        if let Some(old) = self.replaced.take().filter(|old| self.end.min(args.recovery_point) < old.end) {
+        if let Some(old) = self.replaced.take().filter(|old| self.end < old.end) {
             self.restore(*old);
         }
         if self.epochs_at_open.as_ref() != Some(&self.epochs) {
