@@ -3,6 +3,7 @@
 
     make.py 1 PROGRAM [PROGRAM_OF_FORMAT_2]     writes format-1.tar.gz; the program is that of commit 539ba9f8
     make.py 2 PROGRAM                           writes format-2.tar.gz; the program is that of commit dbc5723d
+    make.py 3 PROGRAM                           writes format-3.tar.gz; the program is that of commit d7f57077
 
 It needs the Python package confluent-kafka. Run it once for each new format, and never again for an old one.
 """
@@ -91,6 +92,37 @@ def fill(client, replicas):
     consumer.close()
 
 
+def compacted(how: str) -> None:
+    """Compaction has removed the last record of the first segment of `prices`. Format 3 marks that gap in a file time."""
+    folder = f"compacted-3-{how}"
+    node = dev(folder, 3, "--override", "log.cleaner.backoff.ms=100")
+    try:
+        admin = AdminClient(node.client)
+        config = {"cleanup.policy": "compact", "segment.bytes": "1048576", "min.cleanable.dirty.ratio": "0.01"}
+        admin.create_topics([NewTopic("prices", 1, 3, config=config)])["prices"].result(30)
+        producer = Producer(node.client)
+        # Each large key begins a segment, and keeps the cleaner from merging two.
+        large = 600_000
+        for key, value in [("a" * large, "a"), ("k", "replaced"), ("b" * large, "b"), ("k", "latest"), ("c" * large, "c")]:
+            producer.produce("prices", value, key)
+            assert producer.flush(30) == 0
+        end = time.time() + 60
+        while not all(has_mark(f"{folder}/{broker}/prices-0") for broker in (1, 2, 3)):
+            assert time.time() < end, "no compaction"
+            time.sleep(0.1)
+        fill(node.client, 3)
+    finally:
+        node.end(how)
+
+
+def has_mark(partition: str) -> bool:
+    """Whether the modification time of an index, in seconds, marks a gap of one offset."""
+    try:
+        return any(file.name.endswith(".index") and int(file.stat().st_mtime) == 1 for file in os.scandir(partition))
+    except FileNotFoundError:
+        return False
+
+
 def replace(folder, by):
     shutil.rmtree(folder)
     os.rename(by, folder)
@@ -152,6 +184,9 @@ with tempfile.TemporaryDirectory() as work:
                 fill(node.client, replicas)
             finally:
                 node.end(how)
+    if FORMAT == 3:
+        compacted("stopped")
+        compacted("killed")
     if program_2:
         first_voter_behind(program_2)
     with tarfile.open(archive, "w:gz", format=tarfile.GNU_FORMAT) as tar:

@@ -52,7 +52,8 @@ impl Folder {
             println!("{}, start {round}", self.path.display());
             let dev = self.dev(more);
             check(&dev.brokers(), topics, round);
-            assert!(!dev.output.text(0).contains("stray"), "{}", dev.output.text(0));
+            let output = dev.output.text(0);
+            assert!(!output.contains("stray") && !output.contains("missing from the segments"), "{output}");
             dev.stop();
         }
     }
@@ -85,6 +86,7 @@ fn check(brokers: &[String], topics: &[&str], round: usize) {
         for topic in topics {
             match *topic {
                 "payments" => check_transactions(&client, brokers, round).await?,
+                "prices" => assert_eq!(read(&client, topic, 0, 4).await?, ["a", "b", "latest", "c"]),
                 topic => check_records(&client, topic, round).await?,
             }
         }
@@ -162,6 +164,22 @@ fn folders_of_format_2_open() {
     all_open(2, &["orders", "payments"]);
     for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
         Folder::of_format(2, name).opens(&["--zookeeper"], &["orders", "payments"]);
+    }
+}
+
+#[test]
+fn folders_of_format_3_open() {
+    all_open(3, &["orders", "payments"]);
+    for name in ["zookeeper-3-stopped", "zookeeper-3-killed"] {
+        Folder::of_format(3, name).opens(&["--zookeeper"], &["orders", "payments"]);
+    }
+}
+
+/// Format 3 marks the gaps of compaction in file times, and has no manifest that lists them.
+#[test]
+fn compacted_logs_of_format_3_open() {
+    for name in ["compacted-3-stopped", "compacted-3-killed"] {
+        Folder::of_format(3, name).opens(&[], &["orders", "payments", "prices"]);
     }
 }
 
