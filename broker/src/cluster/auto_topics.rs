@@ -31,7 +31,7 @@ const MAX_NAME: usize = 249;
 const MAX_ON_THEIR_WAY: usize = 10_000;
 /// Each internal topic, the key of its replication factor, and what cannot work without it.
 const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
-    (GROUP_METADATA_TOPIC, "offsets.topic.replication.factor", "Consumers of groups"),
+    (GROUP_METADATA_TOPIC, "offsets.topic.replication.factor", "Group consumers"),
     (TRANSACTION_STATE_TOPIC, "transaction.state.log.replication.factor", "Transactional producers"),
     (SHARE_STATE_TOPIC, "share.coordinator.state.topic.replication.factor", "Consumers of share groups"),
 ];

@@ -68,7 +68,7 @@ impl MetaProperties {
             Some(other) => return Err(format!("unknown version {other}. {UNKNOWN_REMEDY}")),
             // Only brokers in ZooKeeper mode may leave it out.
             None if has_broker_id => 0,
-            None => return Err("no version".into()),
+            None => return Err("no version, so it is empty or damaged: restore it from a backup".into()),
         };
         if properties.version == 1 && (properties.cluster_id.is_none() || properties.node_id.is_none()) {
             return Err("version 1 needs cluster.id and node.id".into());

@@ -207,7 +207,11 @@ fn find_snapshots(dir: &Path) -> io::Result<Vec<SnapshotInfo>> {
         if name.ends_with(PARTIAL_SUFFIX) || name.ends_with(DELETED_SUFFIX) {
             fs::remove_file(entry.path())?;
         } else if let Some(id) = parse_file_name(name) {
-            let last_contained_log_timestamp_ms = header_timestamp(&entry.path())?;
+            let last_contained_log_timestamp_ms = header_timestamp(&entry.path()).map_err(|error| {
+                let remedy =
+                    "If the log still starts at offset 0 or at an earlier snapshot, move this file away";
+                io::Error::new(error.kind(), format!("cannot read the snapshot {name}: {error}. {remedy}"))
+            })?;
             snapshots.push(SnapshotInfo {
                 id,
                 size: entry.metadata()?.len(),
@@ -236,7 +240,12 @@ fn header_timestamp(path: &Path) -> io::Result<Option<i64>> {
 pub(super) fn read_quorum_state(dir: &Path) -> io::Result<Option<QuorumState>> {
     match fs::read_to_string(dir.join(raft::quorum_state::FILE_NAME)) {
         Ok(text) if text.trim().is_empty() => Ok(None),
-        Ok(text) => QuorumState::decode(&text).map(Some).map_err(io::Error::other),
+        Ok(text) => QuorumState::decode(&text).map(Some).map_err(|error| {
+            io::Error::other(format!(
+                "cannot read {}: {error}",
+                dir.join(raft::quorum_state::FILE_NAME).display()
+            ))
+        }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }

@@ -85,7 +85,7 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf]) -> Result<(), MigrationErr
     rename(&ready.join(CLUSTER_METADATA_DIR), &nodes[0].join(CLUSTER_METADATA_DIR))?;
     remove_dir(&ready)?;
     tracing::info!(
-        "The first node is now the only controller. The previous metadata logs are in {}",
+        "The first node is now the only controller, because --controllers was not given. The previous metadata logs are in {}",
         old.display()
     );
     Ok(())
