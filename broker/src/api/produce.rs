@@ -137,8 +137,13 @@ fn handle(
     // The timeout starts now, even if earlier responses on this connection take long.
     let deadline = tokio::time::Instant::now() + request.timeout;
     RequestOutcome::Pending(Box::pin(async move {
-        // Batches that are not settled at the deadline get a timeout error.
-        let _ = tokio::time::timeout_at(deadline, ack.settled()).await;
+        if acks == 1 {
+            // As in Kafka, the timeout is for replication only. The stall detector limits the wait for a sync.
+            ack.settled().await;
+        } else {
+            // Batches that are not settled at the deadline get a timeout error.
+            let _ = tokio::time::timeout_at(deadline, ack.settled()).await;
+        }
         let mut topics = request.topics;
         topics.iter_mut().flat_map(|topic| &mut topic.partitions).for_each(PartitionResult::settle);
         let mut out = Outbox::new();

@@ -140,9 +140,11 @@ fn neither_a_batch_nor_its_duplicates_are_acknowledged_or_visible_before_the_syn
     records.push_pair(1_700_000_000_000, None, Some(b"value"));
     let request = produce_request("t", 0, records.build().freeze());
     let held = hold_syncs(&it.node, "t-0");
-    let waiting = [1, 1, -1].map(|acks| {
+    // The timeout of a request does not apply with acks=1.
+    let waiting = [(1, 0), (1, 60_000), (-1, 60_000)].map(|(acks, timeout_ms)| {
         let mut wire = it.wire();
-        let id = wire.send(9, &request.clone().with_acks(acks)).expect("it listens");
+        let id =
+            wire.send(9, &request.clone().with_acks(acks).with_timeout_ms(timeout_ms)).expect("it listens");
         assert_waits(&mut wire);
         (wire, id)
     });

@@ -38,6 +38,9 @@ const PIECE_BYTES: usize = 1 << 20;
 /// How long a thread that gives up a move waits for the thread that copies.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long one attempt to finish a move waits for a running sync of the log.
+const SYNC_TIMEOUT: Duration = Duration::from_millis(200);
+
 /// A replica that is moving to another directory.
 pub(crate) struct Move {
     pub(crate) partition: Arc<Partition>,
@@ -430,6 +433,10 @@ impl ReplicaManager {
             return Err(MoveError::NameClash(clash));
         }
         let Some(_files) = partition.files.try_lock() else { return Ok(Progress::Copied(0)) };
+        // A sync that hangs in the old directory would hold back all syncs in the new one.
+        let Some(_syncing) = partition.syncing.try_lock_for(SYNC_TIMEOUT) else {
+            return Ok(Progress::Copied(0));
+        };
         let Ok(mut state) = partition.enter() else { return Ok(Progress::Copied(0)) };
         if partition.is_deleted() || ending.is_given_up() || state.is_under_repair() {
             return Ok(Progress::Copied(0));
@@ -566,6 +573,9 @@ mod tests {
         let log_starts = || manager.dirs[1].dir.read_checkpoint(Checkpoint::LogStart).unwrap();
         assert_eq!(log_starts().get(&partition.name), Some(&3));
         drop(files);
+        let syncing = partition.syncing.lock();
+        assert_eq!(manager.finish_move(&moving).unwrap(), Progress::Copied(0), "a sync hangs");
+        drop(syncing);
 
         partition.lock().log.advance_log_start(4);
         assert_eq!(manager.finish_move(&moving).unwrap(), Progress::Copied(0), "the log start has changed");
