@@ -55,7 +55,7 @@ use crate::segment::Segment;
 #[derive(Debug)]
 pub struct Log {
     dir: Arc<Path>,
-    kind: epochs::Kind,
+    kind: api::Kind,
     /// The logs of a topic share it.
     config: Arc<LogConfig>,
     /// By base offset. Never empty; the last one is the active segment.

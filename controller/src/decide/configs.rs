@@ -198,7 +198,7 @@ fn check_and_write(
             return Err(ApiError::new(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message));
         }
         ResourceType::Broker if !view.rules.keeps_passwords && sets_password(view, &changes) => {
-            let message = "Passwords cannot be encrypted in ZooKeeper mode. Set them in the properties file.";
+            let message = "Passwords cannot be encrypted in this mode. Set them in the properties file.";
             return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
         }
         ResourceType::Broker => check_broker(view, name, &changes)?,

@@ -62,6 +62,20 @@ impl OpenArgs {
     }
 }
 
+/// What a log belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Replica,
+    /// Raft compares the epoch of the last record. Snapshots have those that are not in the log.
+    Metadata,
+}
+
+impl Kind {
+    pub(super) fn of(args: &OpenArgs) -> Self {
+        if args.durable_end.is_some() { Self::Metadata } else { Self::Replica }
+    }
+}
+
 /// What happened while a log was opened. All fields are zero or empty after a clean stop.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RecoveryReport {

@@ -16,7 +16,7 @@ use std::io;
 use std::path::Path;
 
 use super::Log;
-use super::api::OpenArgs;
+use super::api::Kind;
 use super::holes::End;
 use super::recovery::write_epoch;
 use crate::error::{ReadError, StorageError};
@@ -24,20 +24,6 @@ use crate::leader_epochs::{EpochEntry, EpochRun, LEADER_EPOCH_FILE, LeaderEpochs
 use crate::names::FileKind;
 use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::Segment;
-
-/// What a log belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
-    Replica,
-    /// Raft compares the epoch of the last record. Snapshots have those that are not in the log.
-    Metadata,
-}
-
-impl Kind {
-    pub(super) fn of(args: &OpenArgs) -> Self {
-        if args.durable_end.is_some() { Self::Metadata } else { Self::Replica }
-    }
-}
 
 /// The epochs, and whether the file has them.
 #[derive(Debug)]

@@ -25,7 +25,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::Log;
-use super::epochs::Kind;
+use super::api::Kind;
 use crate::durable;
 use crate::error::StorageError;
 use crate::names::{FileKind, MANIFEST_FILE};

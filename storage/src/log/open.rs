@@ -11,8 +11,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use super::Log;
-use super::api::{OpenArgs, Quarantined, RecoveryReport};
-use super::epochs::{Epochs, Kind};
+use super::api::{Kind, OpenArgs, Quarantined, RecoveryReport};
+use super::epochs::Epochs;
 use super::error::OpenError;
 use super::holes::{self, End, Trace, Verdict};
 use super::inventory::{Inventory, list, logs_named, remove};
