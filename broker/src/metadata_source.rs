@@ -7,9 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use metadata::MetadataDelta;
-use metadata::image::TopicImage;
 use storage::TopicPartition;
-use uuid::Uuid;
 
 use crate::coordinator::Reply;
 
@@ -30,10 +28,6 @@ pub trait SourceRules: Send + Sync + 'static {
 
     /// What it means that an image lacks a topic.
     fn absence(&self) -> Absence;
-
-    /// The stored creation times of topics, in ms since 1970. Every broker gets the same time for a topic, whenever it
-    /// asks. `i64::MIN` if the source stores none. A topic that is deleted again may be left out.
-    fn creations(&self, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>>;
 
     /// Of these topics, which the image lacks, returns those that are really deleted.
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>>;
@@ -62,10 +56,6 @@ impl SourceRules for LogRules {
 
     fn absence(&self) -> Absence {
         Absence::Deleted
-    }
-
-    fn creations(&self, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
-        Reply::ready(topics.iter().map(|topic| (topic.id, i64::MIN)).collect())
     }
 
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {

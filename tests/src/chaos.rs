@@ -320,7 +320,11 @@ impl<S: Stage + ?Sized> Run<S> {
         if self.is_all_ours() {
             self.create_topic(&compacted::topic_beside(topic), 1, compacted::SETTINGS);
             add(compacted::topic_beside(topic), compacted::transact);
-            add(format!("replaced-{topic}"), successors::replace_topic);
+            let replace = match self.stage.has_zookeeper() {
+                true => successors::replace_topic::<true>,
+                false => successors::replace_topic::<false>,
+            };
+            add(format!("replaced-{topic}"), replace);
         }
         // ZooKeeper mode has no share groups.
         if self.is_all_ours() && !self.stage.has_zookeeper() {

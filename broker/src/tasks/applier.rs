@@ -8,7 +8,6 @@ use metadata::delta::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
 use metadata::quotas::connection_rates;
 use protocol::features::TRANSACTION_VERSION;
-use tokio::runtime::Handle;
 
 use crate::blocking::blocking;
 use crate::context::Context;
@@ -47,7 +46,7 @@ pub(crate) fn apply(ctx: &Context, delta: &MetadataDelta) {
     let turn = ctx.replicas.begin_turn();
     let image = Arc::new(delta.after().clone());
     ctx.metadata.announce(image.clone());
-    Handle::current().block_on(ctx.groups.metadata_coming(delta, image.clone()));
+    ctx.groups.metadata_coming(delta, image.clone());
     let is_broker = |r: &ConfigResource| r.kind == resource_type::BROKER;
     if delta.changes.configs.iter().any(is_broker) {
         ctx.settings.store(Arc::new(ctx.settings_source.broker(&image)));

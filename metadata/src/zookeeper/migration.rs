@@ -156,9 +156,8 @@ mod tests {
 
     fn tree() -> Tree {
         let mut tree = Tree::default();
-        let mut put = |path: &str, data: Bytes, version| {
-            tree.put(path, Znode { data, version, czxid: 1, mzxid: 1, ctime: 0 })
-        };
+        let mut put =
+            |path: &str, data: Bytes, version| tree.put(path, Znode { data, version, czxid: 1, mzxid: 1 });
         let config = |key: &str, value: &str| ConfigZnode(vec![(key.to_owned(), value.to_owned())]).encode();
         put("/admin/delete_topics/gone", Bytes::new(), 0);
         put("/brokers/topics/gone", topic(Some(Uuid::from_u128(1 << 70)), 1), 0);

@@ -16,8 +16,6 @@ pub struct Znode {
     pub czxid: i64,
     /// The id of the last transaction that wrote its data.
     pub mzxid: i64,
-    /// When it was created, in ms since 1970, by the clock of ZooKeeper.
-    pub ctime: i64,
 }
 
 /// The znodes by path.
@@ -112,10 +110,8 @@ impl Tree {
         if self.znodes.contains_key(&path) {
             return Err(OpError::NodeExists);
         }
-        self.znodes.insert(
-            path,
-            Znode { data: data.clone(), version: 0, czxid: self.zxid, mzxid: self.zxid, ctime: 0 },
-        );
+        self.znodes
+            .insert(path, Znode { data: data.clone(), version: 0, czxid: self.zxid, mzxid: self.zxid });
         Ok(())
     }
 }

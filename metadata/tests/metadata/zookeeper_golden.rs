@@ -93,7 +93,7 @@ fn trees() -> impl Iterator<Item = (String, Tree)> {
             let data = znode[1].as_str().unwrap_or_default().to_owned().into();
             znodes.insert(
                 path,
-                Znode { data, version: znode[2].as_i64().unwrap() as i32, czxid, mzxid: number, ctime: 0 },
+                Znode { data, version: znode[2].as_i64().unwrap() as i32, czxid, mzxid: number },
             );
         }
         let mut tree = Tree::default();

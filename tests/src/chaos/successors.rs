@@ -22,7 +22,7 @@ const GROUPS: usize = 6;
 const CHANGED: Duration = Duration::from_secs(3);
 
 /// Goes on until it has to stop, and looks at the offsets once more after that.
-pub fn replace_topic(
+pub fn replace_topic<const HAS_ZOOKEEPER: bool>(
     brokers: &Addresses,
     topic: &str,
     history: &History,
@@ -40,7 +40,10 @@ pub fn replace_topic(
         for group in (0..GROUPS).map(|number| format!("{topic}-{number}")) {
             offset += 1;
             let Some(coordinator) = directory.coordinator(&group) else { continue };
-            let visit = directory.with(coordinator, |wire| visit(wire, topic, &group, offset));
+            let visit = directory.with(coordinator, |wire| {
+                let epoch = HAS_ZOOKEEPER.then(|| coordinator_epoch(wire, &group)).transpose()?;
+                visit(wire, topic, &group, offset, epoch)
+            });
             visit.into_iter().flatten().for_each(|event| history.add(event));
         }
         if is_last {
@@ -65,7 +68,7 @@ pub fn commit_offsets(
         let (group, place, began) = (format!("{topic}-{number}"), Place::new(topic, number), now());
         let coordinator = directory.coordinator(&group)?;
         offset += 1;
-        let event = directory.with(coordinator, |wire| visit(wire, topic, &group, offset)).ok()??;
+        let event = directory.with(coordinator, |wire| visit(wire, topic, &group, offset, None)).ok()??;
         let Event::Resumed { found, committed, .. } = event else { return None };
         if committed.is_some() {
             history.add(Event::Committed {
@@ -91,7 +94,13 @@ pub fn commit_offsets(
 }
 
 /// Reads the offset of a group, and commits another one. That counts only if the coordinator had the same topic all the time.
-fn visit(wire: &mut Wire, topic: &str, group: &str, offset: i64) -> io::Result<Option<Event>> {
+fn visit(
+    wire: &mut Wire,
+    topic: &str,
+    group: &str,
+    offset: i64,
+    coordinator_epoch: Option<i32>,
+) -> io::Result<Option<Event>> {
     let Some(id) = topic_id(wire, topic)? else { return Ok(None) };
     let asked = OffsetFetchRequestTopic::default().with_name(name(topic)).with_partition_indexes(vec![0]);
     let request =
@@ -108,11 +117,21 @@ fn visit(wire: &mut Wire, topic: &str, group: &str, offset: i64) -> io::Result<O
     let commit = wire.call(8, &request)?;
     let is_committed = commit.topics.iter().flat_map(|topic| &topic.partitions).any(|p| p.error_code == 0);
     let (found, committed) = (found.map(|found| found.committed_offset), is_committed.then_some(offset));
-    let event = Event::Resumed { group: group.to_owned(), topic: id, found, committed };
+    let event = Event::Resumed { coordinator_epoch, group: group.to_owned(), topic: id, found, committed };
     Ok((topic_id(wire, topic)? == Some(id)).then_some(event))
 }
 
 fn topic_id(wire: &mut Wire, topic: &str) -> io::Result<Option<Uuid>> {
     let answer = metadata(wire, topic)?;
     Ok(answer.topics.first().filter(|topic| topic.error_code == 0).map(|topic| topic.topic_id))
+}
+
+/// The leader epoch of the group's partition of `__consumer_offsets`.
+fn coordinator_epoch(wire: &mut Wire, group: &str) -> io::Result<i32> {
+    let answer = metadata(wire, "__consumer_offsets")?;
+    let partitions = answer.topics.first().map_or(&[][..], |topic| &topic.partitions);
+    let hash = group.bytes().fold(0_i32, |hash, byte| hash.wrapping_mul(31).wrapping_add(byte.into()));
+    let index = hash.checked_abs().unwrap_or(0).checked_rem(partitions.len() as i32);
+    let own = partitions.iter().find(|p| Some(p.partition_index) == index && p.leader_epoch >= 0);
+    own.map(|partition| partition.leader_epoch).ok_or_else(|| io::Error::other("the epoch is unknown"))
 }

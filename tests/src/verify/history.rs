@@ -276,6 +276,8 @@ pub enum Event {
     },
     /// A client read the offset of a group in the topic that is deleted again and again, and committed another one.
     Resumed {
+        /// In ZooKeeper mode, the leader epoch of the group's partition of `__consumer_offsets` just before.
+        coordinator_epoch: Option<i32>,
         /// The group.
         group: String,
         /// The id that the coordinator had for the topic, before and afterwards.

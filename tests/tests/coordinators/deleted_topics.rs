@@ -39,6 +39,11 @@ fn topics(wire: &mut Wire) -> Vec<String> {
     fetched.topics.iter().map(|topic| topic.name.to_string()).collect()
 }
 
+fn delete(cluster: &Cluster, topic: &str) {
+    let is_done = |error| [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&error);
+    until("a deletion", || is_done(cluster.wire(1).delete_topic(topic).ok()?).then_some(()));
+}
+
 fn offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran(mode: Mode) {
     let mut cluster = Cluster::start(Target::from_env(), &[Role::Combined, Role::Broker], mode, &[]);
     cluster.create_assigned(1, OFFSETS, &[&[2]]);
@@ -49,8 +54,7 @@ fn offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran(mode: Mode)
     }
     cluster.node_mut(2).stop();
     for topic in ["again", "timed", "gone"] {
-        let is_done = |error| [ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&error);
-        until("a deletion", || is_done(cluster.wire(1).delete_topic(topic).ok()?).then_some(()));
+        delete(&cluster, topic);
     }
     for topic in ["again", "timed"] {
         until("a creation", || {
@@ -59,15 +63,19 @@ fn offsets_go_with_a_topic_that_was_deleted_while_no_coordinator_ran(mode: Mode)
     }
     cluster.start_all();
     let mut wire = coordinator(&cluster.node(2).bootstrap());
-    assert!(
-        topics(&mut wire).iter().all(|topic| topic != "again" && topic != "timed"),
-        "a consumer would skip records"
-    );
-    until("only one topic has offsets", || (topics(&mut wire) == ["stays"]).then_some(()));
+    // In ZooKeeper mode the records have no topic id, so they count for the new topics.
+    let left: &[&str] = if cluster.has_zookeeper() { &["again", "stays", "timed"] } else { &["stays"] };
+    assert!(topics(&mut wire).iter().filter(|topic| *topic != "gone").eq(left));
+    until("the absent topic has no offsets", || (topics(&mut wire) == left).then_some(()));
 
+    // A running coordinator sees the deletion in both modes.
+    delete(&cluster, "timed");
     commit(&mut wire, "again");
+    let is_settled = |wire: &mut Wire| (topics(wire) == ["again", "stays"]).then_some(());
+    until("the deleted topic has no offsets", || is_settled(&mut wire));
     cluster.node_mut(2).restart();
-    assert_eq!(topics(&mut coordinator(&cluster.node(2).bootstrap())), ["again", "stays"]);
+    let mut wire = coordinator(&cluster.node(2).bootstrap());
+    until("the same offsets after a restart", || is_settled(&mut wire));
 }
 
 fn offsets_have_the_version_that_apache_kafka_writes_in_this_mode(mode: Mode) {

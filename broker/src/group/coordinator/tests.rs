@@ -197,16 +197,16 @@ fn deleted() -> DeletedTopics {
 }
 
 /// The coordinator gets metadata without topics.
-async fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
+fn delete_all_topics(coordinator: &Arc<GroupCoordinator>) {
     let delta = MetadataDelta::new(MetadataImage::empty());
-    coordinator.metadata_coming(&delta, Arc::default()).await;
+    coordinator.metadata_coming(&delta, Arc::default());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_busy_shard_drops_deleted_topics_when_it_is_free() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
-    delete_all_topics(&coordinator).await;
+    delete_all_topics(&coordinator);
     coordinator.with_id("g", |_, _| (coordinator.drop_topics(deleted()), None)).unwrap();
     assert_eq!(log.end.lock()[&coordinator.partition_for("g")], 2, "the offset and its tombstone");
 }
@@ -216,7 +216,7 @@ async fn a_shard_that_cannot_write_drops_deleted_topics_later() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     *log.fails.lock() = true;
-    delete_all_topics(&coordinator).await;
+    delete_all_topics(&coordinator);
     coordinator.drop_topics(deleted());
     for records in [1, 2] {
         tokio::time::sleep(Duration::from_secs(3)).await;
@@ -233,7 +233,7 @@ async fn topics_that_go_during_a_load_leave_no_offsets() {
     coordinator.resign(partition, Some(1));
     let mut load = coordinator.begin_load(partition, 2).unwrap();
     log.partitions.lock()[&partition].iter().for_each(|batch| load.batches(batch).unwrap());
-    delete_all_topics(&coordinator).await;
+    delete_all_topics(&coordinator);
     coordinator.drop_topics(deleted());
     assert!(coordinator.begin_load(partition, 3).is_none(), "the same load continues in the new epoch");
     assert!(coordinator.is_wanted(&load));

@@ -1,20 +1,16 @@
 //! Keeps what the coordinator knows of topics up to date ([`topic_identity`](super::super::topic_identity)). It asks the
-//! source of the metadata when they were created, and whether they are deleted.
+//! source of the metadata whether they are deleted.
 
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use tokio::sync::mpsc;
 
-use crate::coordinator::{DeletedTopics, Reply};
+use crate::coordinator::DeletedTopics;
 use crate::metadata_source::SourceRules;
 
 use super::GroupCoordinator;
-
-/// How long a change of the metadata waits until its source has told when the new topics were created.
-const CREATIONS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl GroupCoordinator {
     /// Sets the assignment intervals of consumer, share and streams groups that have none of their own.
@@ -25,27 +21,14 @@ impl GroupCoordinator {
     }
 
     /// The metadata is about to change. This must be complete before a shard is loaded because of the change.
-    pub(crate) async fn metadata_coming(self: &Arc<Self>, delta: &MetadataDelta, image: Arc<MetadataImage>) {
-        let cluster = self.shared.cluster.clone();
-        let undated = cluster.known.write().follow(delta, image);
+    pub(crate) fn metadata_coming(self: &Arc<Self>, delta: &MetadataDelta, image: Arc<MetadataImage>) {
+        let cluster = &self.shared.cluster;
+        cluster.known.write().follow(delta, image);
         cluster.missing.get_or_init(|| {
             let (sender, names) = mpsc::unbounded_channel();
             tokio::spawn(look_for_missing(Arc::downgrade(self), cluster.rules.clone(), names));
             sender
         });
-        if undated.is_empty() {
-            return;
-        }
-        let creations = cluster.rules.creations(&undated);
-        // A response that comes too late still counts.
-        if let Reply::Later(dated) = creations.map(move |times| cluster.known.write().created(times))
-            && tokio::time::timeout(CREATIONS_TIMEOUT, tokio::spawn(dated)).await.is_err()
-        {
-            tracing::warn!(
-                "timed out reading the creation times of new topics from the metadata. Until they are \
-                 available, groups may show the offsets of deleted topics with the same names"
-            );
-        }
     }
 
     /// The metadata has changed, and the API handlers see it already.

@@ -133,7 +133,6 @@ impl Shard {
                 None if image.provenance.last_offset >= 0 => continue,
                 None => Uuid::nil(),
             };
-            let commit_ms = self.cluster.known.read().commit_time(topic_id, cx.now.wall_ms);
             let expire_ms = request.retention_ms.map(|retention| cx.now.wall_ms.saturating_add(retention));
             for &PartitionCommit { topic, partition, offset, leader_epoch, metadata } in of_topic {
                 let metadata = metadata.into();
@@ -141,7 +140,7 @@ impl Shard {
                     offset,
                     leader_epoch,
                     metadata,
-                    commit_ms,
+                    commit_ms: cx.now.wall_ms,
                     expire_ms,
                     record_offset: 0,
                     topic_id,

@@ -3,12 +3,9 @@
 
 use std::sync::Arc;
 
-use metadata::image::TopicImage;
-use metadata::zookeeper::Znode;
 use metadata::zookeeper::znode::{PartitionStateZnode, TopicZnode};
 use protocol::internal_topics::offsets::OFFSETS_TOPIC;
 use storage::TopicPartition;
-use uuid::Uuid;
 
 use super::{ZnodeReader, Znodes};
 use crate::coordinator::Reply;
@@ -32,19 +29,6 @@ impl SourceRules for ZnodeRules {
 
     fn absence(&self) -> Absence {
         Absence::Unconfirmed
-    }
-
-    fn creations(&self, topics: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
-        let ids: Vec<Uuid> = topics.iter().map(|topic| topic.id).collect();
-        self.read(topics.iter().map(|topic| TopicZnode::path(&topic.name))).map(|znodes| {
-            let dated = ids.into_iter().zip(znodes).filter_map(|(id, (_, znode))| {
-                let Znode { data, ctime, .. } = znode?;
-                // The znode of an old topic has no id.
-                let stored = TopicZnode::decode(&data).ok()?.topic_id;
-                stored.is_none_or(|stored| stored == id).then_some((id, ctime))
-            });
-            dated.collect()
-        })
     }
 
     fn deleted(&self, names: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {

@@ -1,4 +1,6 @@
 //! P23: the committed offsets of a deleted topic do not count for its successor.
+//!
+//! In ZooKeeper mode the records have no topic id, so this holds only until a coordinator loads the offset from the log.
 
 use std::collections::HashMap;
 
@@ -16,14 +18,23 @@ pub const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<String> {
     let mut topics = HashMap::new();
     let mut broken = Vec::new();
+    let mut suspected = HashMap::new();
     for event in facts.events {
-        let Event::Resumed { group, topic, found, committed } = event else { continue };
+        let Event::Resumed { coordinator_epoch, group, topic, found, committed } = event else { continue };
+        // The epoch may have changed during a visit. Only a later visit shows that it has not.
+        broken.extend(suspected.remove(&(group, coordinator_epoch)));
         if let Some(offset) = found
-            && let Some(other) = topics.get(offset).filter(|other| *other != topic)
+            && let Some(&(other, epoch)) = topics.get(offset)
+            && other != topic
+            && epoch == coordinator_epoch
         {
-            broken.push(format!("{group} has the offset {offset} in {topic}, and committed it in {other}"));
+            let text = format!("{group} has the offset {offset} in {topic}, and committed it in {other}");
+            match coordinator_epoch {
+                Some(_) => drop(suspected.insert((group, coordinator_epoch), text)),
+                None => broken.push(text),
+            }
         }
-        topics.extend(committed.map(|offset| (offset, *topic)));
+        topics.extend(committed.map(|offset| (offset, (topic, coordinator_epoch))));
     }
     broken
 }
@@ -36,6 +47,7 @@ mod tests {
     #[test]
     fn finds_an_offset_of_an_earlier_topic() {
         let resumed = |topic, found, committed| Event::Resumed {
+            coordinator_epoch: None,
             group: "g".to_owned(),
             topic: uuid::Uuid::from_u128(topic),
             found: Some(found),
@@ -44,5 +56,21 @@ mod tests {
         assert_kept(&RULE, &[resumed(1, -1, Some(5)), resumed(1, 5, Some(6)), resumed(2, -1, None)]);
         assert_kept(&RULE, &[resumed(1, -1, None), resumed(2, 5, None)]);
         assert_broken(&RULE, &[resumed(1, -1, Some(5)), resumed(2, 5, Some(6))], "offset 5");
+    }
+
+    #[test]
+    fn an_offset_without_an_id_may_survive_only_a_change_of_coordinator() {
+        let visits = |epochs: [i32; 3]| {
+            [(0, -1, Some(5)), (1, 5, None), (2, -1, None)].map(|(turn, found, committed)| Event::Resumed {
+                coordinator_epoch: Some(epochs[turn]),
+                group: "g".to_owned(),
+                topic: uuid::Uuid::from_u128(turn as u128),
+                found: Some(found),
+                committed,
+            })
+        };
+        assert_kept(&RULE, &visits([1, 2, 2]));
+        assert_kept(&RULE, &visits([1, 1, 2]));
+        assert_broken(&RULE, &visits([1, 1, 1]), "offset 5");
     }
 }

@@ -2,7 +2,6 @@
 
 use arc_swap::ArcSwap;
 use metadata::delta::MetadataDelta;
-use metadata::image::TopicImage;
 use metadata::loader::Loader;
 use protocol::records::{Record, RemoveTopicRecord, TopicRecord};
 use storage::TopicPartition;
@@ -24,10 +23,6 @@ impl SourceRules for Told {
 
     fn absence(&self) -> Absence {
         Absence::Unconfirmed
-    }
-
-    fn creations(&self, _: &[&TopicImage]) -> Reply<Vec<(Uuid, i64)>> {
-        unreachable!("a shard does not wait")
     }
 
     fn deleted(&self, _: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {
@@ -63,7 +58,7 @@ impl TopicLookup for Changing {
 struct Broker {
     world: World,
     topics: Arc<Changing>,
-    /// How far the clock that dates the topics is ahead.
+    /// How far the controller's clock is ahead.
     skew_ms: i64,
     /// The deleted topics that the shard has not heard of.
     untold: Vec<Arc<str>>,
@@ -95,13 +90,7 @@ impl Broker {
 
     fn follow(&mut self, delta: &MetadataDelta) {
         let image = Arc::new(delta.after().clone());
-        let date = |topic: &TopicImage| (topic.id, self.wall_ms() + self.skew_ms);
-        let mut known = self.world.shard.cluster.known.write();
-        let undated = known.follow(delta, image.clone());
-        known.created(match LogRules.creations(&undated) {
-            Reply::Ready(Some(times)) if !self.topics.is_told => times,
-            _ => undated.into_iter().map(date).collect(),
-        });
+        self.world.shard.cluster.known.write().follow(delta, image.clone());
         self.topics.image.store(image);
     }
 
@@ -203,7 +192,7 @@ fn offsets_are_hidden_at_once_and_go_when_the_log_works() {
 }
 
 #[test]
-fn a_new_coordinator_finds_a_deletion_that_nobody_has_seen() {
+fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
     for is_told in [false, true] {
         // With a retention time of its own, an offset has the oldest format in both modes.
         for retention_ms in [None, Some(60_000)] {
@@ -215,7 +204,8 @@ fn a_new_coordinator_finds_a_deletion_that_nobody_has_seen() {
             broker.delete("t");
             broker.create("t");
             broker.load();
-            assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+            let left = [if is_told { 7 } else { -1 }, 6];
+            assert_eq!((broker.shown(), broker.stored()), (left, left));
             broker.world.commit("g", "t", 1).unwrap();
             broker.load();
             assert_eq!(broker.shown(), [1, 6]);
@@ -250,17 +240,6 @@ fn clocks_that_differ_cost_no_offset() {
         broker.tell().unwrap();
         assert_eq!(broker.stored(), [-1, 6], "a coordinator that has known the topic needs no clock");
     }
-}
-
-#[test]
-fn znodes_that_were_copied_cost_no_offset() {
-    let mut broker = Broker::new(true, 0).with_offsets();
-    for (name, later_ms) in [(OFFSETS_TOPIC, 1_000), ("t", 1_001), ("u", 999)] {
-        let id = broker.topics.metadata().topics.by_name(name).unwrap().id;
-        broker.world.shard.cluster.known.write().created(vec![(id, broker.wall_ms() + later_ms)]);
-    }
-    broker.load();
-    assert_eq!(broker.shown(), [5, 6]);
 }
 
 #[test]
@@ -407,7 +386,6 @@ fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
     broker.load();
     assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::from(["t".into()])));
     // The image has only lacked the topic for a while.
-    broker.skew_ms = -1_000;
     broker.follow(&MetadataDelta::between((*broker.topics.metadata()).clone(), (*image).clone()));
     broker.tell().unwrap();
     let id = broker.world.shard.offsets.get("g", "t", 0).map(|offset| offset.topic_id);

@@ -148,9 +148,9 @@ fn send<'a>(client: &'a Client, look: &Look) -> Response<'a> {
 }
 
 fn znode(data: Vec<u8>, stat: &Stat) -> Seen {
-    let Stat { version, czxid, mzxid, ctime, ephemeral_owner, .. } = *stat;
+    let Stat { version, czxid, mzxid, ephemeral_owner, .. } = *stat;
     Seen {
-        znode: Some(Znode { data: data.into(), version, czxid, mzxid, ctime }),
+        znode: Some(Znode { data: data.into(), version, czxid, mzxid }),
         owner: ephemeral_owner,
         names: Vec::new(),
     }
