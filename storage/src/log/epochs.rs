@@ -151,16 +151,24 @@ impl Log {
     /// Looks for epochs above `leader_epoch`, the current one of the partition. No leader would accept a follower that
     /// has one. Returns the offset from which on the log should be fetched again.
     ///
-    /// If only the last batch has such an epoch, it is damaged, and gets the epoch of the batch before. An epoch that the
-    /// file or a second batch confirms is real, and stays: the metadata is older than the log.
-    pub fn check_epochs(&mut self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
+    /// If only the last batch has such an epoch, it is damaged, and gets the epoch of the batch before. An epoch that a
+    /// second batch confirms is real, and stays: the metadata is older than the log. The file confirms an epoch only if the
+    /// metadata `is_restored`, because an earlier open may have copied the damaged epoch into it.
+    pub fn check_epochs(
+        &mut self,
+        leader_epoch: i32,
+        is_restored: bool,
+    ) -> Result<Option<i64>, StorageError> {
         let entries = self.epochs.known.entries();
         let possible = entries.partition_point(|entry| entry.epoch <= leader_epoch);
         let Some(&EpochEntry { epoch, start_offset }) = entries.get(possible) else { return Ok(None) };
         let before = entries[..possible].last().map_or(0, |entry| entry.epoch);
         let has_batch = start_offset < self.log_end_offset;
         if has_batch {
-            if !self.epochs.is_rebuilt && self.epochs.at_open.epoch_for_offset(start_offset) == Some(epoch) {
+            if is_restored
+                && !self.epochs.is_rebuilt
+                && self.epochs.at_open.epoch_for_offset(start_offset) == Some(epoch)
+            {
                 return Ok(None);
             }
             let at = self.segment_index(start_offset);

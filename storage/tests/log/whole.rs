@@ -355,7 +355,7 @@ fn a_wrong_epoch_in_the_last_batch_of_a_segment_is_corrected() {
         patch_leader_epoch(&mut bytes[9 * size()..], wrong);
         fs::write(&segment, bytes).unwrap();
         let (mut log, report) = open(&dir, &config(), stopped(is_clean));
-        assert_eq!(log.check_epochs(3).unwrap().or(report.doubtful_from), Some(base_offset + 9));
+        assert_eq!(log.check_epochs(3, true).unwrap().or(report.doubtful_from), Some(base_offset + 9));
         assert_eq!(epochs(&log), [(0, 0), (2, 25)]);
         assert!(fs::read(&segment).unwrap() == good);
     }
@@ -365,7 +365,7 @@ fn a_wrong_epoch_in_the_last_batch_of_a_segment_is_corrected() {
 fn several_batches_with_a_later_epoch_than_the_metadata_stay_as_they_are() {
     let temp = temp_dir();
     let mut log = assert_whole(&written(temp.path()), &config(), stopped(true));
-    assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch).unwrap()), [None, None]);
+    assert_eq!([2, 1].map(|epoch| log.check_epochs(epoch, false).unwrap()), [None, None]);
     assert_eq!(epochs(&log), [(0, 0), (2, 25)]);
 }
 

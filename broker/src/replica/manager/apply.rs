@@ -188,7 +188,7 @@ impl ReplicaManager {
         let found = match self.claim(mine, &name) {
             Some(mut found) => {
                 found.log.set_config(settings.log.clone());
-                found.check(&name, &mine.state)?;
+                found.check(&name, &mine.state, self.is_metadata_restored)?;
                 if found.topic_id.is_none() {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }

@@ -343,12 +343,13 @@ impl FoundLog {
         &mut self,
         name: &TopicPartition,
         state: &PartitionRegistration,
+        is_restored: bool,
     ) -> Result<(), StorageError> {
         if let Some(hole) = self.log.find_holes_without_manifest()? {
             tell_hole(name, &hole);
             self.suspect(hole.start);
         }
-        if let Some(offset) = self.log.check_epochs(state.leader_epoch)? {
+        if let Some(offset) = self.log.check_epochs(state.leader_epoch, is_restored)? {
             self.suspect(offset);
         }
         Ok(())
