@@ -63,7 +63,7 @@ use crate::tasks::{
     applier, cleaner, controller_requests, group_commit, isr_proposals, leader_recovery, log_dir_moves,
     maintenance, marker_sender, replica_fetcher, stalled_dirs,
 };
-use crate::transaction::{Order, TransactionCoordinator};
+use crate::transaction::{Order, TransactionConfig, TransactionCoordinator};
 use crate::verification::TransactionVerifier;
 
 /// How long a stopping broker waits for its tasks to end.
@@ -457,6 +457,20 @@ async fn open(
     Ok(Opened { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog })
 }
 
+fn transaction_coordinator(
+    config: TransactionConfig,
+    replicas: &Arc<ReplicaManager>,
+) -> (Arc<TransactionCoordinator>, mpsc::UnboundedReceiver<Order>) {
+    let log = Arc::new(InternalTopic { name: TRANSACTION_STATE_TOPIC, replicas: replicas.clone() });
+    let (transactions, orders) = TransactionCoordinator::new(config, log);
+    if replicas.is_metadata_restored {
+        // A transactional id keeps its producer id even if no partition knows it.
+        let replicas = replicas.clone();
+        transactions.shared.on_loaded_id.get_or_init(|| Box::new(move |id| replicas.note_producer_id(id)));
+    }
+    (transactions, orders)
+}
+
 fn context(
     config: BrokerConfig,
     settings_source: Arc<SettingsSource>,
@@ -475,8 +489,7 @@ fn context(
     let quota_window = Window::new(settings.quota_window_num, settings.quota_window_size_seconds);
     let group_config = group_config(&settings, config.memory.limit());
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
-    let log = Arc::new(InternalTopic { name: TRANSACTION_STATE_TOPIC, replicas: replicas.clone() });
-    let (transactions, orders) = TransactionCoordinator::new(transaction_config(&settings), log);
+    let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &replicas);
     let (sessions, throttles) = (
         FetchSessions::new(
             usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0),

@@ -65,6 +65,8 @@ pub(crate) struct Transactions {
     orders: mpsc::UnboundedSender<Order>,
     /// Set only in a steered cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
+    /// Gets the producer id of each record that is loaded. Set only after the metadata was restored from a backup.
+    pub(crate) on_loaded_id: OnceLock<Box<dyn Fn(i64) + Send + Sync>>,
 }
 
 impl Transactions {
@@ -143,6 +145,7 @@ impl TransactionCoordinator {
             next_order: AtomicU64::new(0),
             orders,
             ages: OnceLock::new(),
+            on_loaded_id: OnceLock::new(),
         };
         (Self::start(Arc::new(common), log, partitions, Codec::None), receiver)
     }

@@ -65,20 +65,19 @@ impl ProducerIds {
 
     /// Skips the ids in the logs, even if no producer comes to this broker. `granted` is a lower bound of the controller's
     /// counter. Runs until it is dropped.
+    ///
+    /// It keeps none of these blocks: one that is above the ids here may have been used in the logs of another broker.
     pub(crate) async fn skip_used(self: Arc<Self>, granted: i64) {
-        let mut used = self.used.clone();
-        let is_in_doubt = || {
-            let block = self.block.lock();
-            match block.end {
-                0 => self.used.borrow().last().is_some_and(|last| *last >= granted),
-                _ => self.is_behind_logs(block.next),
-            }
-        };
+        let (mut used, mut counter) = (self.used.clone(), None);
         loop {
-            if is_in_doubt() {
-                self.ask().cancelled().await;
-                if is_in_doubt() {
-                    tokio::time::sleep(RETRY).await;
+            let is_in_doubt = match counter {
+                None => self.used.borrow().last().is_some_and(|last| *last >= granted),
+                Some(next) => self.is_behind_logs(next),
+            };
+            if is_in_doubt {
+                match self.allocate().await {
+                    Some((_, end)) => counter = Some(end),
+                    None => tokio::time::sleep(RETRY).await,
                 }
             } else if used.changed().await.is_err() {
                 return;

@@ -252,7 +252,16 @@ impl SharePartitions {
         let partition = self.replicas.by_id(key.topic, key.partition)?;
         let leader_epoch = leader_epoch(&partition)?;
         let read = StateRequest::Read { leader_epoch };
-        let state = self.persister.ask(key, &read).await.map_err(client_error)?;
+        let state = self.persister.ask(key, &read).await;
+        if matches!(state, Err(ErrorCode::FENCED_LEADER_EPOCH))
+            && let Ok(stored) = self.persister.ask(key, &StateRequest::Summary).await
+        {
+            // Usually there is a newer leader. But metadata from a backup may never reach the stored epoch by itself.
+            // After a reset of the group's offsets, the summary lacks the epoch that fences this leader.
+            let fencing = stored.leader_epoch.max(leader_epoch.saturating_add(1));
+            self.replicas.raise_epoch_above(partition.clone(), fencing);
+        }
+        let state = state.map_err(client_error)?;
         let epochs = (state.state_epoch, leader_epoch);
         let start = match state.start_offset {
             -1 => self.choose_start(key, &partition, epochs).await?,

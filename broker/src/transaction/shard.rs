@@ -124,7 +124,12 @@ impl Shard for TransactionShard {
     fn replay(&mut self, record: StoredRecord<'_>) -> Result<(), DecodeError> {
         let Some(id) = decode_key(record.key)? else { return Ok(()) };
         match record.value.map(decode_value).transpose()?.and_then(records::read) {
-            Some(transaction) => drop(self.transactions.insert(id.into(), transaction)),
+            Some(transaction) => {
+                if let Some(note) = self.common.on_loaded_id.get() {
+                    note(transaction.producer.id);
+                }
+                self.transactions.insert(id.into(), transaction);
+            }
             None => drop(self.transactions.remove(id.as_str())),
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use minikafka_tests::cluster::{Cluster, Mode, Role, text};
+use minikafka_tests::cluster::{Cluster, Mode, Role, metadata, text};
 use minikafka_tests::node::Target;
 use minikafka_tests::wait::{until, wait_for};
 use minikafka_tests::wire::{batch, name, produce_request};
@@ -14,7 +14,11 @@ use minikafka_tests::{in_both_modes, setup};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use protocol::messages::{BrokerId, InitProducerIdRequest, ListOffsetsRequest, TransactionalId};
+use protocol::messages::share_groups::share_fetch::{FetchPartition, FetchTopic};
+use protocol::messages::{
+    BrokerId, GroupId, InitProducerIdRequest, ListOffsetsRequest, ShareFetchRequest,
+    ShareGroupHeartbeatRequest, TransactionalId,
+};
 use tempfile::TempDir;
 
 const METADATA_LOG: &str = "__cluster_metadata-0";
@@ -73,6 +77,12 @@ fn restore_metadata(cluster: &mut Cluster, backup: &TempDir) {
     }
 }
 
+fn announce_restore(cluster: &Cluster) -> [PathBuf; 3] {
+    let signals = BROKERS.map(|id| cluster.node(id).data().join("metadata-restored"));
+    signals.iter().for_each(|signal| fs::write(signal, "").unwrap());
+    signals
+}
+
 /// Checks that the topic takes a write with acks=all, and that every replica begins with the earlier log.
 fn assert_continues(cluster: &Cluster, topic: &str, replicas: &[usize], before: &[u8]) {
     cluster.produce(topic, 0, "after the restore");
@@ -94,8 +104,9 @@ fn logs_with_later_epochs_than_the_restored_metadata_keep_their_records(mode: Mo
         cluster.node_mut(id).restart();
         cluster.wait_partition(id, "t", 0, |view| view.isr == [2, 3]);
     }
-    // A single batch in a later epoch must not be taken for damage.
+    // Nobody announces this restore, so it takes two batches to tell a later epoch from damage.
     let [shared, alone, newer] = ["t", "alone", "newer"].map(|topic| {
+        cluster.produce(topic, 0, "after the backup");
         cluster.produce(topic, 0, "after the backup");
         cluster.log_bytes(2, topic, 0)
     });
@@ -133,8 +144,7 @@ fn a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others(mod
         cluster.log_bytes(2, topic, 0)
     });
     restore_metadata(&mut cluster, &backup);
-    let signals = BROKERS.map(|id| cluster.node(id).data().join("metadata-restored"));
-    signals.iter().for_each(|signal| fs::write(signal, "").unwrap());
+    let signals = announce_restore(&cluster);
     if cluster.has_zookeeper() {
         // The broker that registers last stays in the ISR.
         [2, 3].into_iter().for_each(|id| cluster.node_mut(id).start());
@@ -148,25 +158,25 @@ fn a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others(mod
     assert_continues(&cluster, "new", &BROKERS, &[]);
 }
 
+/// Returns the offset of the first batch of a new producer, which has its id from `broker`.
+fn first_write(cluster: &Cluster, broker: usize, topic: &str, leader: usize) -> i64 {
+    let id = until("an id", || cluster.wire(broker).init_producer_id().ok().filter(|id| id.error_code == 0));
+    let mut batch = BatchBuilder::new(0).producer(id.producer_id.0, 0, 0);
+    batch.push_pair(now_ms(), None, Some(b"v"));
+    let batch = batch.build().freeze();
+    let write = || cluster.wire(leader).produce(topic, 0, batch.clone()).ok();
+    until("a write", || write().filter(|(error, _)| *error == ErrorCode::NONE)).1
+}
+
 fn producer_ids_are_not_granted_again_after_a_restore(mode: Mode) {
-    // Returns the offset of the first batch of a new producer, which has its id from this broker.
-    let first_write = |cluster: &Cluster, broker| {
-        let id =
-            until("an id", || cluster.wire(broker).init_producer_id().ok().filter(|id| id.error_code == 0));
-        let mut batch = BatchBuilder::new(0).producer(id.producer_id.0, 0, 0);
-        batch.push_pair(now_ms(), None, Some(b"v"));
-        let batch = batch.build().freeze();
-        let write = || cluster.wire(1).produce("t", 0, batch.clone()).ok();
-        until("a write", || write().filter(|(error, _)| *error == ErrorCode::NONE)).1
-    };
     let mut cluster = three_brokers(mode);
     cluster.create_assigned(1, "t", &[&[1]]);
     let backup = back_up(&metadata_dir(&mut cluster));
-    assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker)), [0, 1, 2]);
+    assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker, "t", 1)), [0, 1, 2]);
     restore_metadata(&mut cluster, &backup);
     cluster.start_all();
     cluster.produce("t", 0, "without a producer id");
-    assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker)), [4, 5, 6]);
+    assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker, "t", 1)), [4, 5, 6]);
 }
 
 in_both_modes!(
@@ -174,6 +184,106 @@ in_both_modes!(
     a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others,
     producer_ids_are_not_granted_again_after_a_restore,
 );
+
+#[test]
+fn a_broker_does_not_grant_producer_ids_that_only_another_broker_has_in_its_logs() {
+    let mut cluster = three_brokers(Mode::KRAFT);
+    cluster.create_assigned(1, "one", &[&[1]]);
+    cluster.create_assigned(1, "two", &[&[2]]);
+    let backup = back_up(&metadata_dir(&mut cluster));
+    assert_eq!([first_write(&cluster, 1, "one", 1), first_write(&cluster, 2, "two", 2)], [0, 0]);
+    restore_metadata(&mut cluster, &backup);
+    announce_restore(&cluster);
+    [CONTROLLER, 1].into_iter().for_each(|id| cluster.node_mut(id).start());
+    cluster.produce("one", 0, "without a producer id");
+    cluster.start_all();
+    cluster.produce("two", 0, "without a producer id");
+    assert_eq!([2, 1].map(|broker| first_write(&cluster, broker, "two", 2)), [2, 3]);
+}
+
+#[test]
+fn the_producer_id_of_an_idle_transactional_id_is_not_granted_again() {
+    let init = |cluster: &Cluster, id| {
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(TransactionalId(text(id))))
+            .with_transaction_timeout_ms(60_000);
+        until("an id", || cluster.wire(1).call(4, &request).ok().filter(|id| id.error_code == 0)).producer_id
+    };
+    let mut cluster = three_brokers(Mode::KRAFT);
+    cluster.create_assigned(1, "__transaction_state", &[&[1]]);
+    let backup = back_up(&metadata_dir(&mut cluster));
+    let old = init(&cluster, "old");
+    restore_metadata(&mut cluster, &backup);
+    announce_restore(&cluster);
+    cluster.start_all();
+    assert_eq!(init(&cluster, "old"), old);
+    assert_ne!(init(&cluster, "new"), old);
+}
+
+/// No record has the later leader epochs. Only the share coordinator knows them.
+#[test]
+fn a_share_partition_does_not_stay_fenced_after_a_restore() {
+    let mut cluster = three_brokers(Mode::KRAFT);
+    for topic in ["__consumer_offsets", "__share_group_state"] {
+        cluster.create_assigned(1, topic, &[&[1]]);
+    }
+    cluster.create_assigned(1, "t", &[&[2, 3]]);
+    cluster.produce("t", 0, "before the backup");
+    let backup = back_up(&metadata_dir(&mut cluster));
+    for id in [2, 3].repeat(4) {
+        cluster.node_mut(id).restart();
+        cluster.wait_partition(id, "t", 0, |view| view.isr == [2, 3]);
+    }
+    let join = ShareGroupHeartbeatRequest::default()
+        .with_group_id(GroupId(text("g")))
+        .with_member_id(text("m"))
+        .with_subscribed_topic_names(Some(vec![name("t")]));
+    until("an assignment", || cluster.wire(1).call(1, &join).ok()?.assignment?.topic_partitions.pop());
+    let topic_id = metadata(&mut cluster.wire(1), "t").unwrap().topics[0].topic_id;
+    let request = ShareFetchRequest {
+        group_id: Some("g".to_owned()),
+        member_id: Some("m".to_owned()),
+        max_wait_ms: 500,
+        min_bytes: 1,
+        max_records: 10,
+        topics: vec![FetchTopic { topic_id, partitions: vec![FetchPartition::default()] }],
+        ..ShareFetchRequest::default()
+    };
+    let fetch = |cluster: &Cluster| {
+        [2, 3].into_iter().find_map(|id| {
+            let mut topic = cluster.wire(id).call(1, &request).ok()?.responses.pop()?;
+            topic.partitions.pop().filter(|partition| partition.error_code == 0)
+        })
+    };
+    until("a fetch", || fetch(&cluster));
+    let before = cluster.log_bytes(2, "t", 0);
+    restore_metadata(&mut cluster, &backup);
+    announce_restore(&cluster);
+    cluster.start_all();
+    assert_continues(&cluster, "t", &[2, 3], &before);
+    assert_eq!(until("the new record", || fetch(&cluster)?.acquired_records.pop()).first_offset, 1);
+    assert_continues(&cluster, "t", &[2, 3], &before);
+}
+
+#[test]
+fn a_damaged_leader_epoch_on_a_stale_replica_is_not_taken_for_a_restore() {
+    let mut cluster = three_brokers(Mode::KRAFT);
+    cluster.create_assigned(1, "t", &[&BROKERS]);
+    cluster.produce("t", 0, "whole");
+    let last = cluster.wait_identical(&BROKERS, "t", 0).len();
+    cluster.produce("t", 0, "damaged");
+    let mut log = cluster.wait_identical(&BROKERS, "t", 0);
+    cluster.node_mut(3).stop();
+    cluster.produce("t", 0, "only on the others");
+    let before = cluster.log_bytes(1, "t", 0);
+    let dir = cluster.node(3).data().join("t-0");
+    protocol::batch::patch_leader_epoch(&mut log[last..], 256);
+    fs::write(dir.join("00000000000000000000.log"), log).unwrap();
+    // A start that ends before it gets the metadata leaves this file.
+    fs::write(dir.join("leader-epoch-checkpoint"), "0\n2\n0 0\n256 1\n").unwrap();
+    cluster.start_all();
+    assert_continues(&cluster, "t", &BROKERS, &before);
+}
 
 /// Runs one of Kafka's tools against node 1, and returns its output.
 fn tool(cluster: &Cluster, tool: &str, options: &str) -> String {

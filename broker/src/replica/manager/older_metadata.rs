@@ -49,6 +49,11 @@ impl ReplicaManager {
              records, and waits until the controller has raised the epoch",
             partition.name
         );
+        self.raise_epoch_above(partition, leader_epoch);
+    }
+
+    /// Reports a leader epoch that the partition has had. The controller acts only if its own is lower.
+    pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
             leader_epoch,
@@ -83,9 +88,14 @@ impl ReplicaManager {
             found.loss = Loss::Suspected(found.log.log_end_offset());
         }
         for (id, _) in found.log.producers().producers() {
-            let last_of_block = (id - id % BLOCK).saturating_add(BLOCK - 1);
-            self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));
+            self.note_producer_id(id);
         }
+    }
+
+    /// Notes a producer id that must not be granted again.
+    pub(crate) fn note_producer_id(&self, id: i64) {
+        let last_of_block = (id - id % BLOCK).saturating_add(BLOCK - 1);
+        self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));
     }
 
     /// The last id of each block of producer ids that the logs used before this start. It grows while logs are opened.
