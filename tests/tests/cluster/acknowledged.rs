@@ -200,7 +200,8 @@ fn the_last_copy_of_a_record_is_not_thrown_away() {
     let mut found = Vec::new();
     for id in 2..=4 {
         let folder = cluster.node(id).data().join("t-0");
-        let files = fs::read_dir(folder).expect("the folder of the replica").flatten();
+        let folders = [folder.join("replaced.1.quarantined"), folder];
+        let files = folders.iter().flat_map(fs::read_dir).flatten().flatten();
         files.for_each(|file| found.extend(fs::read(file.path()).unwrap_or_default()));
     }
     for n in 0..30 {

@@ -137,7 +137,7 @@ fn a_process_with_a_copied_file_is_refused() {
         .node(2)
         .set("advertised.listeners", Some(&format!("PLAINTEXT://{}", cluster.node(1).bootstrap())));
     let (_, said) = cluster.node_mut(2).try_start().expect_err("the copy ends");
-    assert!(said.contains("another broker with the id 1 runs at"), "{said}");
+    assert!(said.contains("another broker with the id 1 is running at"), "{said}");
     assert_eq!(epoch(&cluster), before);
 }
 

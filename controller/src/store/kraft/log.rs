@@ -240,12 +240,7 @@ fn header_timestamp(path: &Path) -> io::Result<Option<i64>> {
 pub(super) fn read_quorum_state(dir: &Path) -> io::Result<Option<QuorumState>> {
     match fs::read_to_string(dir.join(raft::quorum_state::FILE_NAME)) {
         Ok(text) if text.trim().is_empty() => Ok(None),
-        Ok(text) => QuorumState::decode(&text).map(Some).map_err(|error| {
-            io::Error::other(format!(
-                "cannot read {}: {error}",
-                dir.join(raft::quorum_state::FILE_NAME).display()
-            ))
-        }),
+        Ok(text) => QuorumState::decode(&text).map(Some).map_err(io::Error::other),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         Err(error) => Err(error),
     }
