@@ -284,7 +284,9 @@ mod tests {
         assert_eq!(line("localhost:2888:3888;33600"), Ok((String::new(), 33600)));
         assert_eq!(line("localhost:2888:3888:participant;127.0.0.1:1"), Ok(("127.0.0.1".to_owned(), 1)));
         assert_eq!(line("localhost:2888:3888;[::1]:1"), Ok(("::1".to_owned(), 1)));
-        assert!(line("localhost:2888:3888;x").unwrap_err().contains("for server.1: after the semicolon"));
+        assert!(
+            line("localhost:2888:3888;x").unwrap_err().contains("for server.1: expected the client port")
+        );
         let both =
             |port| listens(&[("server.1", "a:2:3;1"), ("clientPort", port), ("clientPortAddress", "b")]);
         assert_eq!(both("1"), Ok(("b".to_owned(), 1)));

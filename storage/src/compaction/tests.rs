@@ -201,7 +201,8 @@ impl Bench {
     fn check_names(&self) {
         let names = fs::read_dir(&self.dir).unwrap().map(|e| e.unwrap().file_name().into_string().unwrap());
         for name in names {
-            let known = FileKind::parse(&name).is_some() || name == "leader-epoch-checkpoint";
+            let known = FileKind::parse(&name).is_some()
+                || ["leader-epoch-checkpoint", crate::names::MANIFEST_FILE].contains(&&*name);
             assert!(known, "{name}");
         }
     }

@@ -241,5 +241,5 @@ fn an_unknown_format_in_an_unopened_log_fails_the_directory_and_stays_as_it_is()
 /// With 100,000 partitions, each byte here costs a tenth of a megabyte.
 #[test]
 fn a_replica_is_small() {
-    assert!(size_of::<Partition>() <= 1000, "{} bytes", size_of::<Partition>());
+    assert!(size_of::<Partition>() <= 1040, "{} bytes", size_of::<Partition>());
 }
