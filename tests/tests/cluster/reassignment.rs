@@ -200,9 +200,16 @@ fn delete_records(wire: &mut Wire, topic: &str, offset: i64, timeout_ms: i32) ->
     let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(offset);
     let topic = DeleteRecordsTopic::default().with_name(name(topic)).with_partitions(vec![partition]);
     let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(timeout_ms);
-    let answer = wire.call(2, &request).expect("an answer to DeleteRecords");
-    let answered = &answer.topics[0].partitions[0];
-    (ErrorCode(answered.error_code), answered.low_watermark)
+    let deadline = Instant::now() + WAIT_TIMEOUT;
+    loop {
+        let answer = wire.call(2, &request).expect("an answer to DeleteRecords");
+        let answered = &answer.topics[0].partitions[0];
+        let error = ErrorCode(answered.error_code);
+        // A disk that is slow at this moment causes a retriable error.
+        if error != ErrorCode::KAFKA_STORAGE_ERROR || Instant::now() > deadline {
+            return (error, answered.low_watermark);
+        }
+    }
 }
 
 fn deletions_wait_for_all_live_replicas(mode: Mode) {

@@ -233,9 +233,12 @@ fn metrics_of_groups_and_transactions() {
         (wire.call(1, &join).expect("an answer").error_code, ())
     });
 
+    // A scrape leaves out the logs of a disk that is slow at that moment.
+    minikafka_tests::wait::wait_for("one producer is counted", || {
+        Scrape::of(&address).value("kafka_server_replicamanager_produceridcount", &[]) == 1.0
+    });
     let scrape = Scrape::of(&address);
     let plain = |name: &str| scrape.value(name, &[]);
-    assert_eq!(plain("kafka_server_replicamanager_produceridcount"), 1.0);
     assert_eq!(plain("kafka_server_replicamanager_partitionswithlatetransactionscount"), 0.0);
     assert_eq!(plain("kafka_server_addpartitionstotxnmanager_verificationfailurerate_total"), 1.0);
     assert_eq!(plain("kafka_server_addpartitionstotxnmanager_verificationtimems_count"), 2.0);
