@@ -381,6 +381,8 @@ impl Broker {
     /// Stops the broker cleanly. After this, the directories can be opened without recovery.
     pub async fn stop(self) {
         let has_left = self.hand_over().await || self.lifecycle.is_leaving();
+        // Producers that wait for a sync get their responses, so that they need not send the records again.
+        let _ = tokio::time::timeout(STOP_GRACE, group_commit::settled(&self.ctx.replicas)).await;
         let running = self.serving.stop(STOP_GRACE).await;
         if running > 0 {
             tracing::warn!("{running} connections did not close in time");

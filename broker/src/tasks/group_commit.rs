@@ -34,6 +34,19 @@ pub(crate) async fn run(
     }
 }
 
+/// Waits for the syncs that are needed now.
+pub(crate) async fn settled(replicas: &ReplicaManager) {
+    let mut ack = None;
+    let wait = |partition: &Arc<Partition>| {
+        let state = partition.try_enter()?;
+        partition.await_sync(&state, state.log.log_end_offset(), &mut ack)
+    };
+    let _places: Vec<_> = replicas.all().iter().filter(|it| !it.is_offline()).filter_map(wait).collect();
+    if let Some(ack) = ack {
+        ack.settled().await;
+    }
+}
+
 async fn sync_while_needed(
     replicas: Arc<ReplicaManager>,
     partition: Arc<Partition>,

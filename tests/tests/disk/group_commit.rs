@@ -2,7 +2,7 @@
 //! count syncs, hold them or let them fail.
 
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use minikafka_tests::cluster::{Cluster, Mode, Role, log_bytes, text};
 use minikafka_tests::faults::Injection;
@@ -11,6 +11,7 @@ use minikafka_tests::node::output::Output;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Node, Target, WAIT_TIMEOUT};
 use minikafka_tests::scrape::{Scrape, get};
+use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::ErrorCode;
 use protocol::batch::BatchBuilder;
@@ -101,14 +102,6 @@ fn assert_waits(wire: &mut Wire) {
     assert!(!wire.is_answered(SILENCE).expect("the connection stays"), "a response before the sync");
 }
 
-fn wait_until(what: &str, mut is_reached: impl FnMut() -> bool) {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !is_reached() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        std::thread::sleep(Duration::from_millis(5));
-    }
-}
-
 #[test]
 fn requests_of_many_connections_and_of_one_share_their_syncs() {
     let it = Synced::start("1");
@@ -130,7 +123,7 @@ fn a_log_is_synced_every_so_many_messages() {
     };
     assert_eq!((1..7).map(syncs_after).collect::<Vec<_>>(), [0, 1, 1, 1, 2, 2]);
     assert_eq!(it.wire().set_config((TOPIC, "t"), "flush.messages", Some("1")), ErrorCode::NONE);
-    wait_until("the new setting syncs the last record of both partitions", || it.syncs() == 4);
+    wait_for("the new setting syncs the last record of both partitions", || it.syncs() == 4);
 }
 
 #[test]
@@ -154,7 +147,20 @@ fn neither_a_batch_nor_its_duplicates_are_acknowledged_or_visible_before_the_syn
     for (mut wire, id) in waiting {
         assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
     }
-    wait_until("the record is visible", is_visible);
+    wait_for("the record is visible", is_visible);
+}
+
+#[test]
+fn a_shutdown_answers_the_requests_that_wait_for_a_sync() {
+    let mut it = Synced::start("1");
+    let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
+    let ids = [1, -1].map(|acks| send(&mut wire, 0, acks));
+    wait_for("both are appended", || log_bytes(&it.node.data(), "t", 0).len() == 3 * batch(&["value"]).len());
+    it.node.terminate();
+    assert_waits(&mut wire);
+    drop(held);
+    assert_eq!(ids.map(|id| wire.produced(id).expect("a response")), [1, 2].map(|at| (ErrorCode::NONE, at)));
+    assert_eq!(it.node.wait_end(), Some(143));
 }
 
 #[test]
@@ -177,7 +183,7 @@ fn an_offset_commit_waits_for_its_sync() {
     let topic = OffsetCommitRequestTopic::default().with_name(name("t")).with_partitions(vec![partition]);
     let commit = OffsetCommitRequest::default().with_group_id(GroupId(text("g"))).with_topics(vec![topic]);
     let mut wire = it.wire();
-    wait_until("the group has a coordinator", || {
+    wait_for("the group has a coordinator", || {
         wire.call(3, &FindCoordinatorRequest::default().with_key(text("g"))).expect("a response");
         wire.call(8, &commit).expect("a response").topics[0].partitions[0].error_code == 0
     });
@@ -204,11 +210,11 @@ fn a_sync_that_hangs_stalls_only_its_own_directory() {
     let readiness = || get(&it.metrics, "/health/ready").expect("a response");
     let (mut wire, held) = (it.wire(), hold_syncs(&it.node, "t-0"));
     let id = send(&mut wire, 0, 1);
-    wait_until("the directory is stalled", || readiness().body.contains("data does not respond"));
+    wait_for("the directory is stalled", || readiness().body.contains("data does not respond"));
     assert_eq!(it.produce(1), (ErrorCode::NONE, 1));
     drop(held);
     assert_eq!(wire.produced(id).expect("a response"), (ErrorCode::NONE, 1));
-    wait_until("the node is ready", || readiness().status == 200);
+    wait_for("the node is ready", || readiness().status == 200);
 }
 
 #[test]
@@ -230,7 +236,7 @@ fn a_commit_waits_for_the_syncs_of_the_leader_and_of_the_follower() {
     for (node, offset) in [(1, 1), (2, 2)] {
         let (mut wire, before, held) = (cluster.wire(1), copied(), hold_syncs(cluster.node(node), "t-0"));
         let id = send(&mut wire, 0, -1);
-        wait_until("the follower has the record", || copied() > before);
+        wait_for("the follower has the record", || copied() > before);
         // Longer than a fetch of the follower waits for a sync.
         (0..3).for_each(|_| assert_waits(&mut wire));
         drop(held);

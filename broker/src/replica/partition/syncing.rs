@@ -137,8 +137,8 @@ impl<L: ReplicaLog> Partition<L> {
     pub(crate) fn end_sync(&self, appends: usize, took: Duration) -> NextSync {
         // If the directory was given up meanwhile, another replica may lead now, without these records.
         let Some(mut state) = self.enter().ok().filter(|_| !self.is_offline()) else { return NextSync::None };
-        self.sync_acks.committed(state.sync_limit());
         self.commit_what_can_be(&mut state);
+        self.sync_acks.committed(state.sync_limit());
         let needs_sync = state.needs_sync();
         if !needs_sync && state.sync.appends > 0 {
             // No sync will begin for the latest appends, and wake the followers.
