@@ -24,6 +24,7 @@ mod manifest;
 mod missing;
 mod offset_set;
 mod open;
+mod overlaps;
 mod producers;
 mod read;
 mod recovery;
@@ -87,8 +88,6 @@ pub struct Log {
     listed_to: i64,
     /// The open has found a manifest.
     had_manifest: bool,
-    /// The manifest says that the log was rolled.
-    has_rolled: bool,
     /// Old segments are set aside ([`Log::begin_replacement`]).
     is_replacing: bool,
     /// Number of truncations.

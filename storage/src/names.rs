@@ -89,8 +89,9 @@ pub fn marked_dir_name(partition: &TopicPartition, id: Uuid, mark: &str) -> Stri
     format!("{}{tail}", &partition.topic[..end])
 }
 
-/// The one file in a replica's folder that Apache Kafka does not have.
-pub const MANIFEST_FILE: &str = "minikafka-manifest";
+/// The one file in a replica's folder that Apache Kafka does not have. Because of its suffix, Apache Kafka and earlier releases
+/// remove it when they open the log, so it cannot outlive their changes.
+pub const MANIFEST_FILE: &str = "minikafka-manifest.may-be.deleted";
 
 /// The offset in `<first missing offset>.missing`, the file with which data formats 2 and 3 remember a loss.
 pub(crate) fn missing_offset(name: &OsStr) -> Option<i64> {

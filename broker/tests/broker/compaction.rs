@@ -86,7 +86,9 @@ async fn the_last_value_of_every_key_stays() {
     let checkpoint = std::fs::read_to_string(broker.data().join("cleaner-offset-checkpoint")).unwrap();
     assert_eq!(checkpoint, "0\n1\nt 0 6\n");
     let old = std::fs::read_dir(broker.data().join("t-0")).unwrap().map(|e| e.unwrap().file_name());
-    let old: Vec<_> = old.filter(|name| name.to_string_lossy().ends_with(".deleted")).collect();
+    let old: Vec<_> = old
+        .filter(|name| name != storage::names::MANIFEST_FILE && name.to_string_lossy().ends_with(".deleted"))
+        .collect();
     assert!(old.is_empty(), "{old:?}");
     broker.stop().await;
 }

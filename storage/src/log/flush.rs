@@ -183,8 +183,7 @@ impl Log {
         if (has_entries || self.manifest.is_some())
             && let Some(listing) = self.listing(i64::MAX)
         {
-            self.has_rolled = false;
-            listing.write_last(self.recovery_point.min(self.active().base_offset()))?;
+            listing.write(self.recovery_point.min(self.active().base_offset()))?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Finds gaps between two segments without reading the records, and decides what a gap means.
 //!
 //! A segment normally ends where the next one begins. The [manifest](super::manifest) lists each exception before the
-//! exception exists. So any other gap is a hole, unless another program has written the log.
+//! exception exists. So any other gap is a hole. Without a manifest, another program may have compacted the log.
 
 use std::ops::Range;
 
@@ -43,27 +43,18 @@ pub(super) enum Verdict {
     LostWrite,
     /// Records that were on the disk are gone.
     Hole,
-    /// The same, unless another program has compacted the log.
+    /// The same, unless a compaction that the manifest does not show has removed them.
     SuspectedHole,
 }
 
 /// Decides what a gap means. `manifest` is the file that the open has found.
 pub(super) fn judge(gap: &Range<i64>, trace: Trace, manifest: Option<&Entries>, args: &OpenArgs) -> Verdict {
     let synced_to = synced_to(manifest, args);
-    // Our cleaner never goes beyond what the manifest calls synced.
-    let is_cleaned_by_other = |manifest: &Entries| {
-        (args.clean_shutdown || !manifest.has_rolled)
-            && args.clean_offset > manifest.synced_to
-            && gap.end <= args.clean_offset
-    };
     match manifest {
         Some(manifest) if manifest.has_gap(gap) => Verdict::Expected,
         _ if trace == Trace::Orphan => Verdict::Hole,
-        Some(manifest) if manifest.has_rolled && gap.start >= synced_to && trace != Trace::Cleaning => {
-            Verdict::LostWrite
-        }
+        Some(_) if gap.start >= synced_to && trace != Trace::Cleaning => Verdict::LostWrite,
         _ if trace == Trace::Indexed => Verdict::Hole,
-        Some(manifest) if is_cleaned_by_other(manifest) => Verdict::Expected,
         None if gap.end <= synced_to => Verdict::Expected,
         _ => Verdict::SuspectedHole,
     }

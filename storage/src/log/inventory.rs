@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use super::error::OpenError;
 use crate::durable;
 use crate::error::StorageError;
-use crate::names::FileKind;
+use crate::names::{FileKind, MANIFEST_FILE};
 use crate::scan::{BatchScan, Depth, Step};
 use crate::segment::doom_file;
 use crate::segment_file::SegmentFile;
@@ -49,6 +49,7 @@ impl Inventory {
     ) -> Result<Inventory, OpenError> {
         let mut inventory = Inventory::default();
         let mut doomed = BTreeSet::new();
+        names.retain(|name| name != MANIFEST_FILE);
         if names.iter().any(is_unfinished) {
             doomed = logs_named(&names, ".deleted");
             let replaced = &doomed & &logs_named(&names, "");

@@ -1,18 +1,17 @@
-//! The file `minikafka-manifest`: what recovery needs to know about a log, and Kafka's own files do not say.
+//! The manifest ([`MANIFEST_FILE`]): what recovery needs to know about a log, and Kafka's own files do not say.
 //!
 //! ```text
 //! 0                     version
 //! synced 900            the segments below this offset were synced
-//! rolled 1              minikafka has begun a segment since it last closed the log
 //! gap 410 420           offsets between two segments that are absent on purpose, usually after compaction
 //! segment 420 9000 68   a base offset, with the sizes of its .log and .txnindex
 //! missing 650 700       records in this range were lost, and the replica has not caught up since
 //! crc 3735928559        CRC32C of everything above
 //! ```
 //!
-//! A log gets the file when it first has something to record. Apache Kafka ignores it. Without the file, or with a damaged one,
-//! recovery accepts the transaction indexes that it finds, and the synced gaps of a compacted topic,
-//! as Kafka does. A stale file makes it rebuild an index or fetch records again without need.
+//! A log gets the file when it first has something to record, and loses it when another program opens the log. Without the
+//! file, or with a damaged one, recovery accepts the transaction indexes that it finds, and the synced gaps of a compacted topic,
+//! as Kafka does.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -38,7 +37,6 @@ pub(super) const MUST_REBUILD: [u64; 2] = [0, 1];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Entries {
     pub(super) synced_to: i64,
-    pub(super) has_rolled: bool,
     /// The start of each gap, by its end: the base offset of the segment after it.
     pub(super) gaps: BTreeMap<i64, i64>,
     /// The sizes of `.log` and `.txnindex`, by base offset. The active segment is here only if it has the latter.
@@ -80,7 +78,6 @@ impl Entries {
             match (name, &numbers[..]) {
                 ("synced", &[offset]) => entries.synced_to = offset,
                 ("gap", &[start, end]) => _ = entries.gaps.insert(end, start),
-                ("rolled", &[flag]) => entries.has_rolled = flag != 0,
                 ("segment", &[base_offset, log, txn_index]) => {
                     entries.segments.insert(base_offset, [log, txn_index].map(i64::cast_unsigned));
                 }
@@ -92,8 +89,7 @@ impl Entries {
     }
 
     fn encode(&self) -> String {
-        let mut body =
-            format!("{VERSION}\nsynced {}\nrolled {}\n", self.synced_to, u8::from(self.has_rolled));
+        let mut body = format!("{VERSION}\nsynced {}\n", self.synced_to);
         body.extend(self.gaps.iter().map(|(end, start)| format!("gap {start} {end}\n")));
         body.extend(self.segments.iter().map(|(base, [log, txn])| format!("segment {base} {log} {txn}\n")));
         body.extend(self.missing.iter().map(|range| format!("missing {} {}\n", range.start, range.end)));
@@ -128,12 +124,19 @@ pub(super) struct Manifest {
     entries: Mutex<Entries>,
     /// Whether the file has `entries`.
     is_written: AtomicBool,
+    /// See [`Log::detach`]. Locked during each write.
+    is_detached: Mutex<bool>,
 }
 
 impl Manifest {
     pub(super) fn new(dir: &Path, entries: Entries, is_written: bool) -> Arc<Self> {
         let path = dir.join(MANIFEST_FILE);
-        Arc::new(Self { path, entries: Mutex::new(entries), is_written: AtomicBool::new(is_written) })
+        Arc::new(Self {
+            path,
+            entries: Mutex::new(entries),
+            is_written: AtomicBool::new(is_written),
+            is_detached: Mutex::new(false),
+        })
     }
 
     pub(super) fn is_written(&self) -> bool {
@@ -146,6 +149,10 @@ impl Manifest {
 
     /// Changes the entries, and syncs the file. After an error they are unchanged.
     pub(super) fn update(&self, change: impl FnOnce(&mut Entries)) -> Result<(), StorageError> {
+        let is_detached = self.is_detached.lock();
+        if *is_detached {
+            return Err(StorageError::of("write", &self.path)(io::Error::other("the log was deleted")));
+        }
         let mut entries = self.entries.lock();
         let mut changed = entries.clone();
         change(&mut changed);
@@ -184,14 +191,6 @@ impl Listing {
         self.manifest.update(|entries| self.apply(entries, synced_to))
     }
 
-    /// The same when the log is closed. Another program may open it next.
-    pub(super) fn write_last(&self, synced_to: i64) -> Result<(), StorageError> {
-        self.manifest.update(|entries| {
-            self.apply(entries, synced_to);
-            entries.has_rolled = false;
-        })
-    }
-
     fn apply(&self, entries: &mut Entries, synced_to: i64) {
         entries.synced_to = entries.synced_to.max(synced_to);
         entries.gaps.retain(|end, _| *end > self.end || self.logs.contains_key(end));
@@ -227,17 +226,19 @@ impl Log {
     }
 
     /// Prepares for a new segment after `gap`, which is usually empty. Only a manifest lets recovery tell a lost write from
-    /// a gap that Kafka's cleaner has left, so the first roll after an open waits for the file.
+    /// a gap that Kafka's cleaner has left, so the first roll waits for the file.
     pub(super) fn record_roll(&mut self, gap: &Range<i64>) -> Result<(), StorageError> {
-        if self.kind == Kind::Metadata || gap.is_empty() && self.has_rolled {
+        if self.kind == Kind::Metadata || gap.is_empty() && self.manifest().is_written() {
             return Ok(());
         }
-        self.manifest().update(|entries| {
-            entries.add_gap(gap);
-            entries.has_rolled = true;
-        })?;
-        self.has_rolled = true;
-        Ok(())
+        self.manifest().update(|entries| entries.add_gap(gap))
+    }
+
+    /// Must precede the rename of a deleted log's folder. A new log may get the same path, and a flush or a cleaning that
+    /// is still running must not change its files.
+    pub fn detach(&mut self) {
+        self.generation += 1;
+        *self.manifest().is_detached.lock() = true;
     }
 }
 
@@ -251,11 +252,7 @@ mod tests {
         entries.add_gap(&(410..420));
         entries.segments.insert(420, [9000, 68]);
         let text = entries.encode();
-        assert!(
-            text.starts_with(
-                "0\nsynced 900\nrolled 0\ngap 410 420\nsegment 420 9000 68\nmissing 650 700\ncrc "
-            )
-        );
+        assert!(text.starts_with("0\nsynced 900\ngap 410 420\nsegment 420 9000 68\nmissing 650 700\ncrc "));
         assert_eq!(Entries::parse(&text), Some(entries));
         for at in 0..text.len() - 1 {
             assert_eq!(Entries::parse(&text[..at]), None, "cut at {at}");

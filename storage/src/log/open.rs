@@ -17,6 +17,7 @@ use super::error::OpenError;
 use super::holes::{self, End, Trace, Verdict};
 use super::inventory::{Inventory, list, logs_named, remove};
 use super::manifest::{Entries, Manifest};
+use super::overlaps;
 use super::producers::Producers;
 use super::recovery::{self, Checked, Damage};
 use super::replacement;
@@ -60,8 +61,12 @@ impl Log {
         let mut opening = Opening::new(dir, config, args, &names, manifest)?;
         let epochs = Epochs::load(dir)?;
         let epoch_start = epochs.as_ref().and_then(Epochs::start);
-        let inventory = Inventory::take(dir, names, epoch_start.filter(|_| !args.clean_shutdown))?;
-        opening.add_segments(&inventory);
+        let mut inventory = Inventory::take(dir, names, epoch_start.filter(|_| !args.clean_shutdown))?;
+        opening.set_segments(&inventory);
+        if !args.clean_shutdown && Kind::of(&args) == Kind::Replica {
+            overlaps::fill_gaps(&mut opening.segments, &mut inventory)?;
+            opening.set_segments(&inventory);
+        }
         let mut found_epochs = Vec::new();
         // Without the file of leader epochs, an index that has lost its segment still tells where the log began.
         let had_from = if epochs.is_some() { epoch_start } else { inventory.orphans.iter().copied().min() };
@@ -150,7 +155,7 @@ impl Opening {
         })
     }
 
-    fn add_segments(&mut self, inventory: &Inventory) {
+    fn set_segments(&mut self, inventory: &Inventory) {
         let existing =
             |(&base, &size)| Segment::existing(&self.dir, base, size, &self.config, self.args.now_ms);
         self.segments = inventory.logs.iter().map(existing).collect();
@@ -206,7 +211,6 @@ impl Opening {
             holes: holes.into(),
             listed_to: 0,
             had_manifest: self.found.is_some(),
-            has_rolled: false,
             is_replacing: false,
             generation: 0,
             // In a copy of a running node, the checkpoint may be newer than the segments. The cleaner would then remove a

@@ -300,13 +300,13 @@ fn a_stale_manifest_costs_no_record() {
     (0..11).for_each(|offset| follow(&mut short, offset, 0));
     let dir = written(temp.path());
     clean_with_a_gap(&dir);
-    for (is_clean, suspected) in [(true, None), (false, Some(9..10))] {
+    for is_clean in [true, false] {
         fs::copy(short.dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
         // The second open has lost the cleaner's checkpoint too.
         for (clean_offset, is_clean) in [(30, is_clean), (0, false)] {
             let args = OpenArgs { clean_offset, recovery_point: 0, ..stopped(is_clean) };
             let (log, report) = open(&dir, &compacted(), args);
-            assert_eq!((&report.suspected_hole, log.log_end_offset()), (&suspected, 40));
+            assert_eq!((report.suspected_hole, log.log_end_offset()), (Some(9..10), 40));
         }
     }
 }
@@ -446,8 +446,16 @@ fn an_empty_transaction_index_is_rebuilt_without_a_manifest_too() {
     assert_eq!(assert_whole(&dir, &config(), stopped(true)).aborted_transactions(0, 40).unwrap().len(), 6);
 }
 
+/// What Apache Kafka and earlier releases do first when they open a log.
+fn tidy_like_kafka(dir: &Path) {
+    let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    files
+        .filter(|file| file.extension() == Some("deleted".as_ref()))
+        .for_each(|file| fs::remove_file(file).unwrap());
+}
+
 #[test]
-fn an_interrupted_cleaning_of_another_program_is_no_lost_write() {
+fn an_interrupted_cleaning_that_the_manifest_does_not_show_is_no_lost_write() {
     for leftover in
         [None, Some(FileKind::Log.name(10) + ".cleaned"), Some(FileKind::Log.name(0) + ".deleted")]
     {
@@ -456,11 +464,11 @@ fn an_interrupted_cleaning_of_another_program_is_no_lost_write() {
         (0..11).for_each(|offset| follow(&mut short, offset, 0));
         let dir = written(temp.path());
         clean_with_a_gap(&dir);
+        fs::copy(short.dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
         match leftover {
             Some(name) => fs::write(dir.join(name), []).unwrap(),
-            None => short.seal().unwrap(),
+            None => tidy_like_kafka(&dir),
         }
-        fs::copy(short.dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
         for _ in 0..2 {
             let (log, _) = open(&dir, &compacted(), OpenArgs { recovery_point: 0, ..stopped(false) });
             assert_eq!(log.log_end_offset(), 40);
@@ -493,4 +501,34 @@ fn a_copy_made_during_a_cleaning_knows_its_aborted_transactions() {
     fs::copy(log.borrow().dir().join(MANIFEST_FILE), dir.join(MANIFEST_FILE)).unwrap();
     txn_indexes(&dir).iter().for_each(|index| fs::remove_file(index).unwrap());
     assert_eq!(assert_whole(&dir, &config(), stopped(false)).aborted_transactions(0, 40).unwrap().len(), 6);
+}
+
+/// The second segment was copied before a cleaning merged the first three, and the first one afterwards.
+#[test]
+fn a_copy_with_a_merged_segment_and_some_old_ones_has_all_records() {
+    for recovery_point in [0, 40] {
+        let temp = temp_dir();
+        let dir = written(temp.path());
+        let segments = [0, 10, 20, 30].map(|base| fs::read(path(&dir, FileKind::Log, base)).unwrap());
+        fs::write(path(&dir, FileKind::Log, 0), segments[..3].concat()).unwrap();
+        remove_segment(&dir, 20);
+        for _ in 0..2 {
+            let (log, _) = open(&dir, &compacted(), OpenArgs { recovery_point, ..stopped(false) });
+            assert!(read_all(&log, 0, 1 << 20) == segments.concat());
+        }
+    }
+}
+
+#[test]
+fn a_late_flush_of_a_deleted_log_leaves_the_new_log_of_that_name_alone() {
+    let temp = temp_dir();
+    let dir = temp.path().join("t-0");
+    let (mut old, _) = open(&dir, &config(), OpenArgs::new_log(NOW));
+    (0..25).for_each(|offset| follow(&mut old, offset, 0));
+    let flush = old.prepare_flush(25).unwrap().unwrap();
+    old.detach();
+    fs::rename(&dir, temp.path().join("t-0.delete")).unwrap();
+    let _new = open(&dir, &config(), OpenArgs::new_log(NOW));
+    assert!(flush.run().is_err());
+    assert!(!dir.join(MANIFEST_FILE).exists());
 }

@@ -97,7 +97,11 @@ fn advances_add_up_and_new_records_are_new(mode: &[&str]) {
     assert_eq!([0, 1].map(|partition| log_start(&kafka, partition)), [1, 0]);
     for node in 1..=3 {
         let dir = data.path().join(format!("{node}/{TOPIC}-0"));
-        assert_eq!([".log", "0.log", ".deleted"].map(|suffix| files(&dir, suffix)), [1, 0, 0], "node {node}");
+        assert_eq!(
+            [".log", "0.log", ".log.deleted"].map(|suffix| files(&dir, suffix)),
+            [1, 0, 0],
+            "node {node}"
+        );
     }
     produce(&mut leaders[0], 0, "new", Some(""));
     produce(&mut leaders[1], 1, "after segment.ms", Some(""));

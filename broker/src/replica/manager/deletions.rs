@@ -159,6 +159,9 @@ impl ReplicaManager {
         let _visit = self.begin_visit(written_dir, [name], turn);
         // After this, nobody appends, and no move can change the directory.
         partition.lose_role();
+        if let Ok(mut state) = partition.enter() {
+            state.log.detach();
+        }
         let at = partition.log_dir();
         self.dirs[at].remove_replica();
         // If a move has ended meanwhile, a new log in that directory may have made a stray of the folder.

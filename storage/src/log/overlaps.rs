@@ -1,0 +1,66 @@
+//! Recovers the records of a segment that overlaps later ones.
+//!
+//! A cleaning merges segments under the name of the first. A copy of a running node can therefore have the merged segment, and
+//! only some of the old ones that it replaced. Recovery ends each segment where the next one begins, so the batches that no
+//! old segment has are first copied to segments of their own. Nothing is removed here: a damaged offset looks like an overlap too.
+
+use std::fs;
+use std::io;
+use std::ops::Range;
+
+use super::holes;
+use super::inventory::Inventory;
+use super::recovery::write_ranges;
+use crate::durable;
+use crate::error::StorageError;
+use crate::names::FileKind;
+use crate::scan::{BatchScan, Depth, Step};
+use crate::segment::Segment;
+use crate::segment_file::SegmentFile;
+
+/// Fills each gap between `segments` from an earlier segment that reaches into it, and adds the new files to `inventory`.
+pub(super) fn fill_gaps(segments: &mut [Segment], inventory: &mut Inventory) -> Result<(), StorageError> {
+    // The end offset and the index of the segment that reaches furthest.
+    let mut furthest = (i64::MIN, 0);
+    for at in 0..segments.len().saturating_sub(1) {
+        let end = holes::end_of(&segments[at]);
+        segments[at].release()?;
+        // The recovery that follows reports a segment that cannot be read.
+        let Ok(Some(end)) = end else { continue };
+        let gap = end.next_offset..segments[at + 1].base_offset();
+        if !gap.is_empty() && furthest.0 > gap.start {
+            fill(&gap, &segments[furthest.1], inventory)?;
+        }
+        furthest = furthest.max((end.next_offset, at));
+    }
+    Ok(())
+}
+
+fn fill(gap: &Range<i64>, merged: &Segment, inventory: &mut Inventory) -> Result<(), StorageError> {
+    let file = merged.file()?;
+    let bytes = batches_in(gap, &file, merged.size()).map_err(merged.failed("read", FileKind::Log))?;
+    let Some(bytes) = bytes else { return Ok(()) };
+    let source = merged.path(FileKind::Log);
+    let path = source.with_file_name(FileKind::Log.name(gap.start));
+    tracing::warn!("Rebuilding {} from {}, which overlaps later segments", path.display(), source.display());
+    inventory.logs.insert(gap.start, bytes.end - bytes.start);
+    inventory.without_index.insert(gap.start);
+    let temporary = path.with_added_extension("tmp");
+    write_ranges(&temporary, &file, &[bytes])?;
+    fs::rename(&temporary, &path).map_err(StorageError::of("rename", &temporary))?;
+    path.parent().map_or(Ok(()), durable::sync_dir)
+}
+
+/// The bytes of the first run of batches that lie within `offsets`.
+fn batches_in(offsets: &Range<i64>, file: &SegmentFile, size: u64) -> io::Result<Option<Range<u64>>> {
+    let mut scan = BatchScan::new(file, 0, size, Depth::Header);
+    let mut bytes = None;
+    while let Step::Batch(header) = scan.step()? {
+        if header.base_offset >= offsets.start && header.next_offset() <= offsets.end {
+            bytes.get_or_insert(scan.position()..size).end = scan.next_position();
+        } else if bytes.is_some() {
+            break;
+        }
+    }
+    Ok(bytes)
+}
