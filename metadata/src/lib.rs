@@ -18,6 +18,7 @@ pub mod local;
 pub mod partition;
 pub mod quotas;
 pub mod replay;
+pub mod restore;
 pub mod snapshot;
 pub mod tokens;
 pub mod zookeeper;

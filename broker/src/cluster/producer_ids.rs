@@ -1,16 +1,19 @@
 //! Producer ids. The controller grants them to the broker in blocks of a thousand (KIP-730).
 //!
 //! A controller that was restored from a backup grants blocks a second time. A partition would then acknowledge the first
-//! batch of a new producer as a duplicate, without storing it. So a broker that starts asks for blocks until they are above
-//! the ids in its logs. That moves the controller's counter for all brokers.
+//! batch of a new producer as a duplicate, without storing it. So a broker that knows of a restore accepts only ids in the
+//! range of that restore ([`metadata::restore`]). In case nobody has announced it, a broker that starts also asks for blocks
+//! until they are above the ids in its logs. Both move the controller's counter for all brokers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use metadata::restore::Restore;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
-use protocol::messages::{AllocateProducerIdsRequest, BrokerId};
+use protocol::messages::alter_partition_request::{PartitionData, TopicData};
+use protocol::messages::{AllocateProducerIdsRequest, AlterPartitionRequest, BrokerId};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -39,6 +42,7 @@ pub(crate) struct ProducerIds {
     lifecycle: Arc<Lifecycle>,
     controller: Arc<dyn ControllerChannel>,
     block: Mutex<Block>,
+    restore: Option<Restore>,
     /// The last id of each block that the logs used before this start.
     used: watch::Receiver<BTreeSet<i64>>,
 }
@@ -48,9 +52,9 @@ impl ProducerIds {
         node_id: i32,
         lifecycle: Arc<Lifecycle>,
         controller: Arc<dyn ControllerChannel>,
-        used: watch::Receiver<BTreeSet<i64>>,
+        (restore, used): (Option<Restore>, watch::Receiver<BTreeSet<i64>>),
     ) -> Self {
-        Self { node_id, lifecycle, controller, block: Mutex::default(), used }
+        Self { node_id, lifecycle, controller, block: Mutex::default(), restore, used }
     }
 
     /// Returns a unique producer id. Without a controller, the error makes clients try again.
@@ -71,7 +75,9 @@ impl ProducerIds {
         let (mut used, mut counter) = (self.used.clone(), None);
         loop {
             let is_in_doubt = match counter {
-                None => self.used.borrow().last().is_some_and(|last| *last >= granted),
+                None => {
+                    self.restore.is_some() || self.used.borrow().last().is_some_and(|last| *last >= granted)
+                }
                 Some(next) => self.is_behind_logs(next),
             };
             if is_in_doubt {
@@ -120,8 +126,23 @@ impl ProducerIds {
         asked
     }
 
+    /// Asks the controller to move its counter to the range of the restore. The report names no partition, because this broker
+    /// may have none. The next block shows whether it has worked.
+    async fn report(&self, restore: Restore) {
+        let report =
+            PartitionData::default().with_partition_epoch(-1).with_leader_epoch(restore.first_epoch());
+        let request = AlterPartitionRequest::default()
+            .with_broker_id(BrokerId(self.node_id))
+            .with_broker_epoch(self.lifecycle.epoch())
+            .with_topics(vec![TopicData::default().with_partitions(vec![report])]);
+        let _ = send(&*self.controller, Origin::Broker, 3, &self.node_id.to_string(), &request).await;
+    }
+
     /// The first id of a new block, and the id after its last one.
     async fn allocate(&self) -> Option<(i64, i64)> {
+        if let Some(restore) = self.restore {
+            self.report(restore).await;
+        }
         let request = AllocateProducerIdsRequest::default()
             .with_broker_id(BrokerId(self.node_id))
             .with_broker_epoch(self.lifecycle.epoch());
@@ -130,6 +151,12 @@ impl ProducerIds {
         match sent.await {
             Ok((response, _)) if response.error_code == 0 && response.producer_id_len > 0 => {
                 let next = response.producer_id_start.0;
+                if self.restore.is_some_and(|restore| next < restore.first_producer_id()) {
+                    tracing::warn!(
+                        "cannot get producer ids: the controller has not raised them since the restore"
+                    );
+                    return None;
+                }
                 Some((next, next + i64::from(response.producer_id_len)))
             }
             Ok((response, _)) => {

@@ -40,6 +40,7 @@ use self::deletions::Deletions;
 use self::hosted::HostedTopic;
 use self::load::{ClosedLog, Loaded};
 use self::moves::Move;
+use self::older_metadata::Announcement;
 use self::settings::SettingsOfTopics;
 use self::stall_probe::StallProbe;
 use self::task_channels::TaskSenders;
@@ -105,6 +106,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) elsewhere: Traffic,
     /// Whether the administrator has announced that the metadata is from a backup.
     pub(crate) is_metadata_restored: bool,
+    announcement: Option<Announcement>,
     /// The last id of each block of producer ids that the logs used before this start.
     used_producer_ids: watch::Sender<BTreeSet<i64>>,
     /// The number of directories that have failed.
@@ -141,6 +143,7 @@ impl ReplicaManager {
     ) -> Self {
         let checkpoints = Checkpoints::new(dirs.len());
         let deletions = Mutex::new(Deletions::new(dirs.len()));
+        let announcement = Announcement::read(&dirs, &loaded);
         let home = Home {
             node_id,
             metadata,
@@ -149,7 +152,8 @@ impl ReplicaManager {
         };
         Self {
             node_id,
-            is_metadata_restored: older_metadata::is_announced(&dirs),
+            is_metadata_restored: announcement.is_some(),
+            announcement,
             dirs,
             by_name: DashMap::default(),
             by_id: DashMap::default(),

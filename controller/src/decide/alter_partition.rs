@@ -1,15 +1,17 @@
 //! AlterPartition: a leader proposes a new ISR.
 //!
-//! With the partition epoch -1, which no leader sends, a replica reports the last leader epoch of its log instead. It does
-//! so if the metadata has a lower one, because it was restored from a backup. Apache Kafka refuses such a request.
+//! With the partition epoch -1, which no leader sends, a broker reports a leader epoch that the metadata must exceed, because
+//! it was restored from a backup. The report also moves the producer ids to the range of that restore ([`metadata::restore`]),
+//! even if it names no existing partition. Repeating it changes nothing. Apache Kafka refuses such a request.
 
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
+use metadata::restore::Restore;
 use metadata::snapshot::partition_record_version;
 use protocol::ErrorCode;
 use protocol::messages::alter_partition_request::{BrokerState, PartitionData};
 use protocol::messages::alter_partition_response::{PartitionData as PartitionResult, TopicData};
 use protocol::messages::{AlterPartitionRequest, AlterPartitionResponse, BrokerId};
-use protocol::records::Record;
+use protocol::records::{ProducerIdsRecord, Record};
 
 use super::View;
 use super::partition_change::PartitionChange;
@@ -21,7 +23,7 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
     if let Err(error) = view.broker_with_epoch(broker, request.broker_epoch) {
         return Decision::reply(AlterPartitionResponse::default().with_error_code(error.code()));
     }
-    let mut records = Vec::new();
+    let mut records = Vec::from_iter(skip_producer_ids(view, request));
     let mut response = AlterPartitionResponse::default();
     let resolver = Resolver::new(view);
     for topic in &request.topics {
@@ -41,6 +43,20 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
         response.topics.push(TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions));
     }
     Decision::write(records, response)
+}
+
+fn skip_producer_ids(view: View<'_>, request: &AlterPartitionRequest) -> Option<Record> {
+    let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    let reports =
+        partitions.filter(|partition| partition.partition_epoch == -1 && partition.leader_epoch < i32::MAX);
+    let next_producer_id =
+        Restore::of_epoch(reports.map(|report| report.leader_epoch).max()?).first_producer_id();
+    let record = ProducerIdsRecord {
+        broker_id: request.broker_id.0,
+        broker_epoch: request.broker_epoch,
+        next_producer_id,
+    };
+    (next_producer_id > view.image.next_producer_id).then_some(Record::ProducerIds(record))
 }
 
 fn alter_one(
@@ -88,19 +104,19 @@ fn alter_one(
     Ok(state_of(&after))
 }
 
-/// The partition with a leader epoch above that of the log on `broker`. The old ISR says nothing about the records written
+/// The partition with a leader epoch above the one that `broker` reports. The old ISR says nothing about the records written
 /// since, so this is an unclean election of `broker`, which hands over if another replica has more records.
 fn overtake(
     view: View<'_>,
     broker: i32,
     partition: &PartitionRegistration,
-    epoch_of_log: i32,
+    reported: i32,
 ) -> Option<PartitionRegistration> {
     let registration = view.image.cluster.broker(broker).filter(|_| partition.replicas.contains(&broker))?;
     let is_online = partition.directory(broker).is_none_or(|dir| registration.has_online_directory(dir));
     Some(PartitionRegistration {
         leader: if registration.is_active() && is_online { broker } else { NO_LEADER },
-        leader_epoch: epoch_of_log.checked_add(1)?,
+        leader_epoch: reported.checked_add(1)?,
         partition_epoch: partition.partition_epoch.checked_add(1)?,
         leader_recovery_state: LeaderRecoveryState::Recovering,
         isr: vec![broker],

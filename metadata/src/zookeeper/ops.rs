@@ -88,7 +88,9 @@ pub fn ops(delta: &MetadataDelta, writer: &Writer<'_>) -> Vec<Vec<Op>> {
 fn producer_ids(delta: &MetadataDelta, ops: &mut Ops<'_>) {
     let (before, after) = (delta.before().next_producer_id, delta.after().next_producer_id);
     if before != after {
-        let block = ProducerIdBlockZnode { broker_id: ops.writer.broker_id, first: before, last: after - 1 };
+        // A restore skips many ids, and Apache Kafka keeps the size of a block in 32 bits.
+        let first = before.max(after.saturating_sub(i32::MAX.into()));
+        let block = ProducerIdBlockZnode { broker_id: ops.writer.broker_id, first, last: after - 1 };
         ops.set(ProducerIdBlockZnode::PATH.to_owned(), block.encode());
     }
 }

@@ -153,7 +153,7 @@ fn a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others(mod
     for (topic, before) in topics.iter().zip(logs) {
         assert_continues(&cluster, topic, &BROKERS, &before);
     }
-    assert!(!signals.iter().any(|signal| signal.exists()));
+    wait_for("the removal of the files", || !signals.iter().any(|signal| signal.exists()));
     cluster.create_assigned(1, "new", &[&BROKERS, &BROKERS]);
     assert_continues(&cluster, "new", &BROKERS, &[]);
 }
@@ -179,7 +179,67 @@ fn producer_ids_are_not_granted_again_after_a_restore(mode: Mode) {
     assert_eq!(BROKERS.map(|broker| first_write(&cluster, broker, "t", 1)), [4, 5, 6]);
 }
 
+/// The same backup is restored twice, and broker 1 has no log that could tell it so.
+fn producer_ids_of_an_absent_broker_are_not_granted_again(mode: Mode) {
+    let mut cluster = three_brokers(mode);
+    cluster.create_assigned(1, "t", &[&[3]]);
+    let backup = back_up(&metadata_dir(&mut cluster));
+    assert_eq!(first_write(&cluster, 1, "t", 3), 0);
+    for number in [1, 2] {
+        restore_metadata(&mut cluster, &backup);
+        for signal in announce_restore(&cluster) {
+            fs::write(signal, format!("{number}\n")).unwrap();
+        }
+        start_without_broker_3(&mut cluster);
+        let id = until("an id", || cluster.wire(1).init_producer_id().ok().filter(|id| id.error_code == 0));
+        assert_eq!(id.producer_id.0 / 1_000_000_000_000, number);
+        cluster.start_all();
+        assert_eq!(first_write(&cluster, 1, "t", 3), number);
+        cluster.wait_partition(3, "t", 0, |view| i64::from(view.epoch) / 1_000_000 == number);
+    }
+}
+
+fn start_without_broker_3(cluster: &mut Cluster) {
+    if !cluster.has_zookeeper() {
+        cluster.node_mut(CONTROLLER).start();
+    }
+    [1, 2].into_iter().for_each(|id| cluster.node_mut(id).start());
+}
+
+fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) {
+    let roles = [Role::Broker, Role::Broker, Role::Broker, Role::Controller];
+    let settings = [("broker.heartbeat.interval.ms", "200"), ("unclean.leader.election.enable", "true")];
+    let mut cluster = Cluster::start(Target::Ours, &roles, mode, &settings);
+    let topics = ["t", "empty"];
+    for topic in topics {
+        cluster.create_assigned(1, topic, &[&BROKERS]);
+    }
+    cluster.produce("t", 0, "before the backup");
+    let backup = back_up(&metadata_dir(&mut cluster));
+    [1, 2].into_iter().for_each(|id| cluster.node_mut(id).stop());
+    for _ in 0..4 {
+        cluster.node_mut(3).restart();
+        for topic in topics {
+            cluster.produce(topic, 0, "only on broker 3");
+        }
+    }
+    restore_metadata(&mut cluster, &backup);
+    announce_restore(&cluster);
+    start_without_broker_3(&mut cluster);
+    // The leaders wait 30 seconds for broker 3.
+    assert_eq!(topics.map(|topic| cluster.produce(topic, 0, "while broker 3 is absent")), [1, 0]);
+    let logs = topics.map(|topic| cluster.wait_identical(&[1, 2], topic, 0));
+
+    cluster.start_all();
+    for (topic, before) in topics.iter().zip(logs) {
+        assert_continues(&cluster, topic, &BROKERS, &before);
+    }
+    wait_for("the warning", || cluster.node(3).output().text(0).contains("t-0: discarding offsets 1 to 4"));
+}
+
 in_both_modes!(
+    a_late_broker_does_not_replace_records_written_since_the_restore,
+    producer_ids_of_an_absent_broker_are_not_granted_again,
     logs_with_later_epochs_than_the_restored_metadata_keep_their_records,
     a_replica_that_left_the_isr_after_the_backup_does_not_truncate_the_others,
     producer_ids_are_not_granted_again_after_a_restore,
@@ -220,7 +280,7 @@ fn the_producer_id_of_an_idle_transactional_id_is_not_granted_again() {
     assert_ne!(init(&cluster, "new"), old);
 }
 
-/// No record has the later leader epochs. Only the share coordinator knows them.
+/// Nobody announces the restore, and no record has the later leader epochs. Only the share coordinator knows them.
 #[test]
 fn a_share_partition_does_not_stay_fenced_after_a_restore() {
     let mut cluster = three_brokers(Mode::KRAFT);
@@ -258,7 +318,6 @@ fn a_share_partition_does_not_stay_fenced_after_a_restore() {
     until("a fetch", || fetch(&cluster));
     let before = cluster.log_bytes(2, "t", 0);
     restore_metadata(&mut cluster, &backup);
-    announce_restore(&cluster);
     cluster.start_all();
     assert_continues(&cluster, "t", &[2, 3], &before);
     assert_eq!(until("the new record", || fetch(&cluster)?.acquired_records.pop()).first_offset, 1);

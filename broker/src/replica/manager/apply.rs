@@ -10,7 +10,6 @@ use metadata::partition::PartitionRegistration;
 use storage::dirs::write_partition_metadata;
 use storage::{TopicPartition, is_shortage};
 
-use super::older_metadata::awaited_epoch;
 use super::settings::SettingsOfTopics;
 use super::{DirAssignment, LeadershipChange, ReplicaError, ReplicaManager, Turn};
 use crate::config::TopicSettings;
@@ -67,6 +66,7 @@ impl ReplicaManager {
         if !delta.changes.configs.is_empty() {
             self.reconfigure(delta);
         }
+        self.remove_signal_file();
         std::mem::take(&mut *self.changes.lock())
     }
 
@@ -108,7 +108,7 @@ impl ReplicaManager {
             partition.resign();
             return Ok(Some(LeadershipChange { partition, leads: false, is_deleted: false }));
         }
-        if let Some(epoch) = awaited_epoch(&partition, &mine.state) {
+        if let Some(epoch) = self.awaited_epoch(&partition, &mine.state) {
             self.report_epoch(partition, epoch);
             return Ok(None);
         }
@@ -192,7 +192,7 @@ impl ReplicaManager {
                 if found.topic_id.is_none() {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }
-                self.compare_with_metadata(&mut found, &mine.state);
+                self.compare_with_metadata(&name, &mut found, mine);
                 found
             }
             None => self.create_log(mine, &name, &settings)?,

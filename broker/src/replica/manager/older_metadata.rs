@@ -1,21 +1,28 @@
 //! Logs that are newer than the metadata, because ZooKeeper or the controllers were restored from a backup.
 //!
-//! A replica whose log has a later leader epoch than the metadata takes no role: as a leader it would write epochs that go
-//! backwards, and as a follower it would truncate. It reports its epoch with AlterPartition. The controller elects it in a
-//! higher epoch, and it compares its log with the others before it serves ([`crate::replica::recovery`]).
+//! The administrator announces a restore with [`SIGNAL_FILE`]. A log with a later leader epoch than the metadata reveals one
+//! too. The replica then takes no role until the partition's epoch is in the range of the restore ([`metadata::restore`]),
+//! and asks for that with AlterPartition. The controller elects the first replica that asks, which compares its log with the
+//! others before it serves ([`crate::replica::recovery`]).
 //!
-//! A restart raises epochs too, and an ISR can shrink within an epoch, so the epochs do not reveal every restore. The
-//! administrator therefore announces it with [`SIGNAL_FILE`], which makes all replicas compare their logs.
+//! Invariant: records written after the restore have higher epochs than all older ones. So a replica that returns late is an
+//! ordinary follower, and truncates where its log differs.
 //!
 //! The logs also have producer ids that the controller would grant again ([`crate::cluster::producer_ids`]).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use metadata::local::LocalPartition;
 use metadata::partition::PartitionRegistration;
-use storage::Log;
+use metadata::restore::Restore;
+use storage::{Log, TopicPartition};
 use tokio::sync::watch;
+use uuid::Uuid;
 
+use super::load::Loaded;
 use super::{DirState, ReplicaManager};
 use crate::replica::log::Loss;
 use crate::replica::partition::{FoundLog, IsrProposal, Partition};
@@ -23,36 +30,82 @@ use crate::replica::partition::{FoundLog, IsrProposal, Partition};
 /// The number of producer ids in a block of the controller.
 const BLOCK: i64 = 1_000;
 
-/// The administrator creates this file in a log directory. The next complete start removes it.
+/// The administrator creates this file in a log directory. It has the number of the restore.
 const SIGNAL_FILE: &str = "metadata-restored";
 
-/// Whether the administrator has announced a restore.
-pub(super) fn is_announced(dirs: &[DirState]) -> bool {
-    dirs.iter().any(|dir| !dir.is_offline() && dir.dir.path().join(SIGNAL_FILE).exists())
+/// A restore that the administrator has announced.
+pub(super) struct Announcement {
+    restore: Restore,
+    /// The same, or a later one if the logs show that the number was used before.
+    of_producer_ids: Restore,
+    /// The logs that were on the disk at startup, with their topic ids. All others are newer than the restore.
+    logs: HashSet<(TopicPartition, Option<Uuid>)>,
+    /// Whether the broker has started, and has not removed the file yet.
+    is_ending: AtomicBool,
 }
 
-/// The last leader epoch of the log, if the metadata has not reached it.
-fn later_epoch(log: &Log, state: &PartitionRegistration) -> Option<i32> {
-    log.latest_epoch().filter(|epoch| *epoch > state.leader_epoch)
+impl Announcement {
+    pub(super) fn read(dirs: &[DirState], loaded: &Loaded) -> Option<Self> {
+        let read = |path: PathBuf| {
+            std::fs::read_to_string(&path).ok().and_then(|text| Restore::parse(&text)).unwrap_or_else(|| {
+                tracing::error!("Cannot read a number from 1 to 1000 from {}: assuming 1", path.display());
+                Restore::FIRST
+            })
+        };
+        let restore = signal_files(dirs).map(read).max()?;
+        tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
+        let logs = || loaded.logs.iter().flat_map(|(name, logs)| logs.iter().map(move |found| (name, found)));
+        let epochs = logs().filter_map(|(_, found)| found.log.latest_epoch());
+        // A damaged epoch may have no range above it.
+        let later = epochs.map(Restore::after_epoch).filter(|later| later.first_epoch() < i32::MAX);
+        Some(Self {
+            restore,
+            of_producer_ids: later.fold(restore, Restore::max),
+            logs: logs().map(|(name, found)| (name.clone(), found.topic_id)).collect(),
+            is_ending: AtomicBool::new(false),
+        })
+    }
 }
 
-/// The same for a replica that has had no role yet.
-pub(super) fn awaited_epoch(partition: &Partition, state: &PartitionRegistration) -> Option<i32> {
-    later_epoch(&partition.enter().ok().filter(|own| own.leader_epoch < 0)?.log, state)
+fn signal_files(dirs: &[DirState]) -> impl Iterator<Item = PathBuf> {
+    let online = dirs.iter().filter(|dir| !dir.is_offline());
+    online.map(|dir| dir.dir.path().join(SIGNAL_FILE)).filter(|path| path.exists())
 }
 
 impl ReplicaManager {
-    /// Asks the controller for a leader epoch above that of the log.
+    /// The restore that has happened since this log was written, if any.
+    fn restore_since(
+        &self,
+        name: &TopicPartition,
+        topic_id: Uuid,
+        log: &Log,
+        state: &PartitionRegistration,
+    ) -> Option<Restore> {
+        let announced = self.announcement.as_ref().filter(|announced| {
+            [Some(topic_id), None].into_iter().any(|id| announced.logs.contains(&(name.clone(), id)))
+        });
+        let old_epoch = log.latest_epoch().filter(|epoch| announced.is_some() || *epoch > state.leader_epoch);
+        old_epoch.map(Restore::after_epoch).max(announced.map(|announced| announced.restore))
+    }
+
+    /// The leader epoch that the partition must reach before this replica takes its first role.
+    pub(super) fn awaited_epoch(&self, partition: &Partition, state: &PartitionRegistration) -> Option<i32> {
+        let own = partition.enter().ok().filter(|own| own.leader_epoch < 0)?;
+        let restore = self.restore_since(&partition.name, partition.topic_id, &own.log, state)?;
+        Some(restore.first_epoch()).filter(|epoch| *epoch > state.leader_epoch)
+    }
+
+    /// Asks the controller for the awaited epoch.
     pub(super) fn report_epoch(&self, partition: Arc<Partition>, leader_epoch: i32) {
         tracing::warn!(
-            "{}: the log has leader epoch {leader_epoch}, so the metadata is older than the log. This replica keeps its \
-             records, and waits until the controller has raised the epoch",
+            "{}: the metadata is older than the log. This replica keeps its records, and waits until a minikafka \
+             controller has raised the leader epoch above {leader_epoch}",
             partition.name
         );
         self.raise_epoch_above(partition, leader_epoch);
     }
 
-    /// Reports a leader epoch that the partition has had. The controller acts only if its own is lower.
+    /// Reports a leader epoch that the partition may have had. The controller acts only if its own is lower.
     pub(crate) fn raise_epoch_above(&self, partition: Arc<Partition>, leader_epoch: i32) {
         self.propose_isr(IsrProposal {
             partition,
@@ -62,12 +115,23 @@ impl ReplicaManager {
         });
     }
 
-    /// Removes the [`SIGNAL_FILE`], so that the next start trusts the metadata again. This blocks.
+    /// Notes that the broker has started, and so knows its replicas. This blocks.
     pub(crate) fn end_restore(&self) {
-        tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
-        for path in
-            self.dirs.iter().filter(|dir| !dir.is_offline()).map(|dir| dir.dir.path().join(SIGNAL_FILE))
-        {
+        if let Some(announced) = &self.announcement {
+            announced.is_ending.store(true, Ordering::SeqCst);
+        }
+        self.remove_signal_file();
+    }
+
+    /// Removes the [`SIGNAL_FILE`] once no replica awaits its epoch, so that the next start trusts the metadata again.
+    pub(super) fn remove_signal_file(&self) {
+        let Some(Announcement { is_ending, .. }) = &self.announcement else { return };
+        let waits = |partition: &Arc<Partition>| partition.enter().is_ok_and(|own| own.leader_epoch < 0);
+        if !is_ending.load(Ordering::SeqCst) || self.all().iter().any(waits) {
+            return;
+        }
+        is_ending.store(false, Ordering::SeqCst);
+        for path in signal_files(&self.dirs) {
             if let Err(error) = std::fs::remove_file(&path)
                 && path.exists()
             {
@@ -77,11 +141,13 @@ impl ReplicaManager {
     }
 
     /// Notes the producers of a log that was found on the disk, and whether the metadata may be older than the log.
-    pub(super) fn compare_with_metadata(&self, found: &mut FoundLog, state: &PartitionRegistration) {
-        // A log without epochs may belong to a topic that was created after the restore.
-        let is_announced =
-            self.is_metadata_restored && (found.log.latest_epoch().is_some() || state.partition_epoch > 0);
-        if (is_announced || later_epoch(&found.log, state).is_some())
+    pub(super) fn compare_with_metadata(
+        &self,
+        name: &TopicPartition,
+        found: &mut FoundLog,
+        mine: &LocalPartition,
+    ) {
+        if self.restore_since(name, mine.topic_id, &found.log, &mine.state).is_some()
             && matches!(found.loss, Loss::None | Loss::Possible)
         {
             // Nobody knows whether this replica was in sync.
@@ -98,8 +164,12 @@ impl ReplicaManager {
         self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));
     }
 
-    /// The last id of each block of producer ids that the logs used before this start. It grows while logs are opened.
-    pub(crate) fn used_producer_ids(&self) -> watch::Receiver<BTreeSet<i64>> {
-        self.used_producer_ids.subscribe()
+    /// The announced restore, and the last id of each block of producer ids that the logs used before this start. The set
+    /// grows while logs are opened.
+    pub(crate) fn used_producer_ids(&self) -> (Option<Restore>, watch::Receiver<BTreeSet<i64>>) {
+        (
+            self.announcement.as_ref().map(|announced| announced.of_producer_ids),
+            self.used_producer_ids.subscribe(),
+        )
     }
 }

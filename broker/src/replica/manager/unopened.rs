@@ -22,7 +22,6 @@ use storage::TopicPartition;
 use storage::dirs::Checkpoint;
 
 use super::load::{ClosedLog, LoadError, may_wait};
-use super::older_metadata::awaited_epoch;
 use super::settings::SettingsOfTopics;
 use super::{ReplicaError, ReplicaManager};
 use crate::blocking::lock;
@@ -194,7 +193,7 @@ impl ReplicaManager {
         let of_topic = settings.of(&mine.topic);
         self.find_late(closed, &of_topic.log)?;
         let partition = self.new_replica(mine, of_topic)?;
-        if mine.state.replicas.len() == 1 && awaited_epoch(&partition, &mine.state).is_none() {
+        if mine.state.replicas.len() == 1 && self.awaited_epoch(&partition, &mine.state).is_none() {
             // No request may find the replica before it has its role.
             partition.apply(&mine.state).map_err(ReplicaError::from)?;
         }

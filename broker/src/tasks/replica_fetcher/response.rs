@@ -69,6 +69,14 @@ pub(super) fn take<L: ReplicaLog>(
                 "{}: truncating to offset {to}; the leader ends epoch {epoch} at {end_offset}",
                 partition.name
             );
+            if to < partition.high_watermark() {
+                tracing::warn!(
+                    "{}: discarding offsets {to} to {}, which include committed records. The leader does not have them, \
+                     as after an unclean election or a restore of older metadata",
+                    partition.name,
+                    state.log.log_end_offset() - 1
+                );
+            }
             truncate(host, partition, &mut state, Truncation::To(to))
         }
         // The replica goes on asking, because a leader that recovers must learn where its log ends.

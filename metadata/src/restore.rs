@@ -1,0 +1,44 @@
+//! The leader epochs and producer ids of a cluster whose metadata was restored from a backup.
+//!
+//! Nobody knows the highest values in use while a broker is absent. So restores are numbered, and each number has its own
+//! range of both, above all earlier ones.
+
+const EPOCHS: i32 = 1_000_000;
+const PRODUCER_IDS: i64 = 1_000_000_000_000;
+
+/// The number of a restore. It is 0 for a cluster that was never restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Restore(i32);
+
+impl Restore {
+    /// The first restore of a cluster.
+    pub const FIRST: Self = Self(1);
+
+    /// Parses a number from 1 to 1000. An empty text means 1.
+    pub fn parse(text: &str) -> Option<Self> {
+        match text.trim() {
+            "" => Some(Self::FIRST),
+            number => number.parse().ok().filter(|number| (1..=1000).contains(number)).map(Self),
+        }
+    }
+
+    /// The restore whose range has this leader epoch.
+    pub fn of_epoch(epoch: i32) -> Self {
+        Self(epoch / EPOCHS)
+    }
+
+    /// The first restore whose range is above this leader epoch.
+    pub fn after_epoch(epoch: i32) -> Self {
+        Self(epoch / EPOCHS + 1)
+    }
+
+    /// The start of its range of leader epochs.
+    pub fn first_epoch(self) -> i32 {
+        self.0.saturating_mul(EPOCHS)
+    }
+
+    /// The start of its range of producer ids.
+    pub fn first_producer_id(self) -> i64 {
+        i64::from(self.0) * PRODUCER_IDS
+    }
+}
