@@ -58,6 +58,11 @@ impl Page {
         self.timeline.lock().note(now_ms, delta);
     }
 
+    /// Forgets all events, at a reset. Their numbers keep rising.
+    pub fn clear_events(&self) {
+        self.timeline.lock().clear();
+    }
+
     /// The client that reads the cluster. Its first address is the one that the visitor has used.
     fn client(&self, reached: SocketAddr) -> client::Result<Client> {
         if let Some(client) = self.client.get() {

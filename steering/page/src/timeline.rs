@@ -40,6 +40,10 @@ impl Timeline {
         self.events.drain(..surplus);
     }
 
+    pub(crate) fn clear(&mut self) {
+        self.events.clear();
+    }
+
     pub(crate) fn events(&self) -> Vec<Event> {
         self.events.iter().cloned().collect()
     }
