@@ -30,6 +30,7 @@ mod coordinator;
 mod member_memory;
 mod modern;
 mod name_counts;
+mod observer;
 mod offsets;
 mod records;
 mod shard;
@@ -54,6 +55,7 @@ pub(crate) use consumer::Partitions;
 pub use consumer::{Assignor, Refused, Settings as ConsumerSettings};
 pub use coordinator::GroupCoordinator;
 use member_memory::MemberMemory;
+pub use observer::{ChangeCause, GroupChange, GroupObserver};
 pub use shard::{
     CommitRequest, DescribedGroup, DescribedMember, FetchedOffset, FetchedTopics, ListedGroup,
     PartitionCommit,

@@ -13,6 +13,7 @@ use crate::metadata_source::SourceRules;
 
 use super::consumer::Settings;
 use super::modern::View;
+use super::observer::GroupObserver;
 use super::topic_changes::{Followed, TopicChanges};
 use super::topic_identity::KnownTopics;
 use super::{Now, TopicLookup, share, streams};
@@ -26,6 +27,8 @@ pub(crate) struct ClusterView {
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
     /// Set only in a steered cluster.
     pub(super) ages: OnceLock<Arc<Ages>>,
+    /// Set only under `minikafka dev`.
+    pub(super) observer: OnceLock<Arc<dyn GroupObserver>>,
     /// The assignment intervals of consumer, share and streams groups that have none of their own, in ms.
     pub(super) assignment_intervals: [AtomicI32; 3],
     changes: RwLock<TopicChanges>,
@@ -48,6 +51,7 @@ impl ClusterView {
             rules,
             missing: OnceLock::new(),
             ages: OnceLock::new(),
+            observer: OnceLock::new(),
             topics,
             assignment_intervals: Default::default(),
             changes: RwLock::new(TopicChanges::new()),

@@ -25,6 +25,7 @@ use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncRepl
 use super::cluster_view::ClusterView;
 use super::consumer::{Refused, look_up};
 use super::member_memory::MemberMemory;
+use super::observer::ChangeCause;
 use super::shard::{
     CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, GroupCounts,
     ListedGroup, Shard, ShardResponse, Wait,
@@ -60,10 +61,18 @@ impl GroupCoordinator {
 /// Methods for the API handlers.
 impl GroupCoordinator {
     /// JoinGroup. The caller has checked the group id and the session timeout.
-    pub fn join(&self, group_id: &str, client: ClientContext<'_>, request: JoinRequest) -> Reply<JoinReply> {
+    pub fn join(
+        &self,
+        group_id: &str,
+        client: ClientContext<'_>,
+        request: JoinRequest,
+        reason: Option<&str>,
+    ) -> Reply<JoinReply> {
         let member_id = request.member_id.clone();
         let parked = self.parked(group_id, |shard, token, cx| {
-            shard.charge_and_join((group_id, client), request, token, cx)
+            shard.observed(group_id, ChangeCause::Join(reason), |shard| {
+                shard.charge_and_join((group_id, client), request, token, cx)
+            })
         });
         parked.map(move |answer| match answer {
             ShardResponse::Join(reply) => reply,
@@ -74,7 +83,9 @@ impl GroupCoordinator {
     /// SyncGroup.
     pub fn sync(&self, group_id: &str, client: ClientContext<'_>, request: SyncRequest) -> Reply<SyncReply> {
         let parked = self.parked(group_id, |shard, token, cx| {
-            shard.charge_and_sync((group_id, client), request, token, cx)
+            shard.observed(group_id, ChangeCause::AssignmentWrite, |shard| {
+                shard.charge_and_sync((group_id, client), request, token, cx)
+            })
         });
         parked.map(|answer| match answer {
             ShardResponse::Sync(reply) => reply,
@@ -101,15 +112,37 @@ impl GroupCoordinator {
     }
 
     /// LeaveGroup, with one result per member.
-    pub fn leave(&self, group_id: &str, members: Vec<LeaveRequest>) -> Result<Vec<LeaveResult>, ErrorCode> {
-        Ok(self.with_id(group_id, |shard, cx| (shard.leave(group_id, members, cx), None))?.0)
+    pub fn leave(
+        &self,
+        group_id: &str,
+        members: Vec<LeaveRequest>,
+        reason: Option<&str>,
+    ) -> Result<Vec<LeaveResult>, ErrorCode> {
+        let cause = ChangeCause::Leave(reason);
+        let left = self.with_id(group_id, |shard, cx| {
+            (shard.observed(group_id, cause, |shard| shard.leave(group_id, members, cx)), None)
+        });
+        Ok(left?.0)
     }
 
     /// Ends the sessions of members. The response comes when the log has committed that.
     pub(crate) fn end_sessions(&self, group_id: &str, member_ids: &[String]) -> Reply<Result<(), ErrorCode>> {
         let token = self.token();
         self.written(self.with_id(group_id, |shard, cx| {
-            parks(Ok(((), shard.end_sessions(group_id, member_ids, token, cx))), token)
+            let wait = shard.observed(group_id, ChangeCause::ControlApi, |shard| {
+                shard.end_sessions(group_id, member_ids, token, cx)
+            });
+            parks(Ok(((), wait)), token)
+        }))
+    }
+
+    /// Starts a rebalance for the control API.
+    pub(crate) fn rebalance(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            let started = shard
+                .observed(group_id, ChangeCause::ControlApi, |shard| shard.rebalance(group_id, token, cx));
+            parks(started.map(|wait| ((), wait)), token)
         }))
     }
 
@@ -121,7 +154,7 @@ impl GroupCoordinator {
         request: &ConsumerGroupHeartbeatRequest,
     ) -> Reply<Result<ConsumerGroupHeartbeatResponse, Refused>> {
         let (this, id, access) = (self.clone(), request.group_id.clone(), access.clone());
-        self.member_heartbeat(&request.group_id, |shard, token, cx| {
+        self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             let (beat, wait) = shard.consumer_heartbeat(request, client, token, cx)?;
             if !beat.look_up.is_empty() {
                 this.look_up(&id, beat.look_up, access);
@@ -139,9 +172,13 @@ impl GroupCoordinator {
             let found = blocking(move || look_up(&patterns, &metadata, sees)).await;
             // The group starts no other look-up until it has this result, so a busy shard is asked again. If this broker is
             // no longer the coordinator, another one looks them up.
-            let tell =
-                || this.with_id(&id, |shard, cx| (shard.looked_up(&id, found.clone(), cx), None)).err();
-            while tell() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
+            let tell = |shard: &mut Shard, cx: &mut Cx<'_>| {
+                shard.observed(&id, ChangeCause::Subscription, |shard| {
+                    shard.looked_up(&id, found.clone(), cx)
+                });
+                ((), None)
+            };
+            while this.with_id(&id, tell).err() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
                 tokio::time::sleep(BUSY_PAUSE).await;
             }
         });
@@ -265,12 +302,16 @@ impl GroupCoordinator {
     fn member_heartbeat<T: Send + 'static>(
         &self,
         group_id: &str,
+        member_epoch: i32,
         beat: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), Refused>,
     ) -> Reply<Result<T, Refused>> {
         let token = self.token();
-        let called = self.with_id(group_id, |shard, cx| match beat(shard, token, cx) {
-            Ok((answer, wait)) => (Ok(answer), (wait == Wait::Yes).then_some(token)),
-            Err(refused) => (Err(refused), None),
+        let cause = ChangeCause::of_heartbeat(member_epoch);
+        let called = self.with_id(group_id, |shard, cx| {
+            match shard.observed(group_id, cause, |shard| beat(shard, token, cx)) {
+                Ok((answer, wait)) => (Ok(answer), (wait == Wait::Yes).then_some(token)),
+                Err(refused) => (Err(refused), None),
+            }
         });
         match called {
             Err(error) => Reply::ready(Err(error.into())),

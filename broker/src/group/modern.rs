@@ -24,6 +24,15 @@ pub(in crate::group) trait ModernGroup {
     /// Whether the group has this member.
     fn has_member(&self, member_id: &str) -> bool;
 
+    /// The member id and the client id of each member, except static members that have left temporarily.
+    fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)>;
+
+    /// The group epoch.
+    fn epoch(&self) -> i32;
+
+    /// The record that bumps the group epoch, so that the assignment is computed again.
+    fn next_epoch_record(&self) -> OffsetsRecord;
+
     /// Applies a record of this group that is in the log.
     fn apply(&mut self, record: OffsetsRecord) -> Applied;
 

@@ -18,6 +18,7 @@ mod expiry;
 mod members;
 mod memory;
 mod modern;
+mod observed;
 mod shares;
 mod streams;
 #[cfg(test)]
@@ -39,6 +40,7 @@ pub use commits::{CommitRequest, FetchedOffset, FetchedTopics, PartitionCommit};
 use memory::Charges;
 use modern::ModernGroups;
 pub(super) use modern::{CLASSIC, CONSUMER, SHARE, STREAMS};
+use observed::AssignedAt;
 pub(super) use view::GroupCounts;
 pub use view::{DescribedGroup, DescribedMember, ListedGroup};
 
@@ -52,6 +54,7 @@ use super::cluster_view::ClusterView;
 use super::consumer::{ConsumerGroup, MemberTimer};
 use super::member_memory::MemberMemory;
 use super::modern::ModernGroup;
+use super::observer::ChangeCause;
 use super::offsets::Offsets;
 use super::share::ShareGroup;
 use super::streams::StreamsGroup;
@@ -117,6 +120,7 @@ pub struct Shard {
     shares: ModernGroups<ShareGroup>,
     streams: ModernGroups<StreamsGroup>,
     charges: Charges,
+    assigned_at: AssignedAt,
     offsets: Offsets,
     /// The topics whose offsets may be those of a deleted topic. `None` means all, as after the load.
     in_doubt: Option<BTreeSet<Arc<str>>>,
@@ -178,6 +182,7 @@ impl coordinator::Shard for Shard {
         self.consumers_loaded(cx.now);
         self.shares_loaded(cx.now);
         self.streams_loaded(cx.now);
+        self.assignments_loaded();
         self.expire_aged_soon(cx);
         self.arm_retention(cx.now);
     }
@@ -268,6 +273,7 @@ impl Shard {
             shares: ModernGroups::default(),
             streams: ModernGroups::default(),
             charges: Charges::new(memory),
+            assigned_at: AssignedAt::default(),
             offsets: Offsets::default(),
             in_doubt: None,
             without_id: WithoutId::new(),
@@ -309,14 +315,26 @@ impl Shard {
     fn fire(&mut self, timer: ShardTimer, cx: &mut Cx<'_>) {
         match timer {
             ShardTimer::Group(id, timer) => {
-                self.with_group(&id, cx, |group, now, settings, out| {
-                    group.expired(timer.clone(), now, settings, out)
+                let cause = match timer {
+                    Timer::Session(_) => ChangeCause::SessionTimeout,
+                    Timer::Join | Timer::Sync => ChangeCause::RebalanceTimeout,
+                };
+                self.observed(&id, cause, |shard| {
+                    shard.with_group(&id, cx, |group, now, settings, out| {
+                        group.expired(timer.clone(), now, settings, out)
+                    })
                 });
                 if let Timer::Session(member) = timer {
                     self.release(&id, &member);
                 }
             }
-            ShardTimer::Member(id, member, timer) => self.member_expired(&id, &member, timer, cx),
+            ShardTimer::Member(id, member, timer) => {
+                let cause = match timer {
+                    MemberTimer::Session => ChangeCause::SessionTimeout,
+                    _ => ChangeCause::RebalanceTimeout,
+                };
+                self.observed(&id, cause, |shard| shard.member_expired(&id, &member, timer, cx));
+            }
             ShardTimer::Deferred(id) => {
                 if let Some(deferred) = self.deferred.remove(&id) {
                     self.complete(deferred, Err(ErrorCode::REQUEST_TIMED_OUT), cx);
@@ -338,8 +356,10 @@ impl Shard {
             }
             Deferred::Group(id, after) => {
                 let outcome = outcome.map_err(write_error);
-                self.with_group(&id, cx, |group, now, settings, out| {
-                    group.written(after, outcome, now, settings, out);
+                self.observed(&id, ChangeCause::AssignmentWrite, |shard| {
+                    shard.with_group(&id, cx, |group, now, settings, out| {
+                        group.written(after, outcome, now, settings, out);
+                    })
                 });
             }
         }

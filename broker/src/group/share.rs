@@ -138,6 +138,18 @@ impl ModernGroup for ShareGroup {
         })
     }
 
+    fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
+        self.members.iter().map(|(id, member)| (id.clone(), member.metadata.client_id.clone()))
+    }
+
+    fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    fn next_epoch_record(&self) -> OffsetsRecord {
+        self.epoch_record(self.epoch + 1, self.metadata_hash)
+    }
+
     fn has_member(&self, member_id: &str) -> bool {
         self.members.contains_key(member_id)
     }

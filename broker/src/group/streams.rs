@@ -170,6 +170,19 @@ impl ModernGroup for StreamsGroup {
         })
     }
 
+    fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
+        let present = self.members.iter().filter(|(_, member)| member.current.epoch != leave::AWAY);
+        present.map(|(id, member)| (id.clone(), member.metadata.client_id.as_str().into()))
+    }
+
+    fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    fn next_epoch_record(&self) -> OffsetsRecord {
+        self.epoch_record(self.epoch + 1, self.basis)
+    }
+
     fn has_member(&self, member_id: &str) -> bool {
         self.members.contains_key(member_id)
     }

@@ -1,10 +1,16 @@
-//! Human-readable cluster events: metadata changes, node states, rules and other control API calls.
+//! Human-readable cluster events: metadata changes, node states, group membership, rules and other control API calls.
 //!
 //! Every node eventually applies each metadata change. The change is reported once, as the difference from the last
 //! reported image.
 
-use std::collections::VecDeque;
+mod membership;
 
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use broker::BrokerService;
+use broker::group::{ChangeCause, GroupChange, GroupObserver};
+use broker::journal::{Journal, Query};
 use hyper::Method;
 use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
@@ -29,6 +35,12 @@ pub struct Event {
     pub time: i64,
     /// A human-readable description. The wording may change between releases.
     pub text: String,
+    /// The group id, if the event is about a group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// What happened to the group: `joined`, `left`, `rebalance`, or through this API `offsets` or `deleted`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<&'static str>,
 }
 
 /// A list of recent events.
@@ -42,49 +54,107 @@ pub struct EventList {
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
-struct Since {
+struct EventFilter {
     /// Matches entries whose `seq` is at least this value.
     since: Option<u64>,
+    /// Matches the events of this group.
+    group: Option<String>,
 }
 
 pub(super) fn routes() -> Vec<Route> {
     vec![Route::new(
         (Method::GET, "/v1/events"),
         "List the latest 1,000 events",
-        |cluster, query: Since| async move { Ok(cluster.events(query.since.unwrap_or(0))) },
+        |cluster, filter: EventFilter| async move {
+            let mut list = cluster.events(filter.since.unwrap_or(0));
+            list.events.retain(|event| filter.group.is_none() || event.group == filter.group);
+            Ok(list)
+        },
     )]
 }
 
 #[derive(Default)]
 pub(super) struct Events {
-    newest: Mutex<VecDeque<Event>>,
+    newest: Arc<Mutex<Ring>>,
     /// The last image whose changes were told, and the node that it is from.
     told: Mutex<Option<(i32, MetadataImage)>>,
 }
 
-fn next_seq(newest: &VecDeque<Event>) -> u64 {
-    newest.back().map_or(0, |event| event.seq + 1)
+#[derive(Default)]
+struct Ring {
+    events: VecDeque<Event>,
+    next: u64,
+    is_muted: bool,
+    /// The nodes that began to start while events were muted. They may report that they run only afterwards.
+    muted_starts: BTreeSet<i32>,
+}
+
+impl Ring {
+    fn push(&mut self, text: &str, group: Option<&str>, kind: Option<&'static str>) {
+        if self.is_muted {
+            return;
+        }
+        let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES)].to_owned();
+        if self.events.len() == EVENTS {
+            self.events.pop_front();
+        }
+        let (seq, time) = (self.next, net::wall_ms());
+        self.events.push_back(Event { seq, time, text: cut(text), group: group.map(cut), kind });
+        self.next += 1;
+    }
+}
+
+struct Observer {
+    newest: Arc<Mutex<Ring>>,
+    journal: Arc<Journal>,
+}
+
+impl GroupObserver for Observer {
+    fn changed(&self, group: &str, changes: &[GroupChange<'_>], cause: ChangeCause<'_>) {
+        for (kind, text) in membership::describe(group, changes, cause) {
+            self.newest.lock().push(&text, Some(group), Some(kind));
+        }
+    }
+
+    fn next_request(&self) -> u64 {
+        self.journal.find(&Query { since: u64::MAX, ..Query::default() }).1
+    }
 }
 
 impl Cluster {
     /// The events from this `seq` on.
     pub fn events(&self, since: u64) -> EventList {
         let newest = self.events.newest.lock();
-        let events = newest.iter().filter(|event| event.seq >= since).cloned().collect();
-        EventList { events, next: next_seq(&newest) }
+        let events = newest.events.iter().filter(|event| event.seq >= since).cloned().collect();
+        EventList { events, next: newest.next }
     }
 
     /// Adds an event.
     pub fn note_event(&self, text: impl Into<String>) {
-        let text = text.into();
-        let text = text[..text.floor_char_boundary(TEXT_BYTES)].to_owned();
-        let mut newest = self.events.newest.lock();
-        let seq = next_seq(&newest);
-        if newest.len() == EVENTS {
-            newest.pop_front();
-        }
-        newest.push_back(Event { seq, time: net::wall_ms(), text });
+        self.events.newest.lock().push(&text.into(), None, None);
         self.changed.notify_waiters();
+    }
+
+    pub(super) fn note_group_event(&self, group: &str, kind: &'static str, text: &str) {
+        self.events.newest.lock().push(text, Some(group), Some(kind));
+        self.changed.notify_waiters();
+    }
+
+    /// Removes all events and drops new ones, until it is called with `false`. Sequence numbers are not reused.
+    pub fn mute_events(&self, is_muted: bool) {
+        let mut newest = self.events.newest.lock();
+        newest.is_muted = is_muted;
+        if is_muted {
+            newest.events.clear();
+        }
+    }
+
+    /// Turns the joins, leaves and rebalances at a broker into events.
+    pub(super) fn observe_groups(&self, broker: &BrokerService) {
+        broker.observe_groups(Arc::new(Observer {
+            newest: self.events.newest.clone(),
+            journal: self.journal.clone(),
+        }));
     }
 
     /// A node is about to apply a change of the metadata.
@@ -103,6 +173,9 @@ impl Cluster {
             offset(image) == offset(delta.before()) && (*teller == node || !self.setup.has_zookeeper)
         };
         let last = told.replace((node, delta.after().clone())).filter(|last| !goes_on(last));
+        if self.events.newest.lock().is_muted {
+            return;
+        }
         let step = last.map(|(_, image)| MetadataDelta::between(image, delta.after().clone()));
         let step = step.as_ref().unwrap_or(delta);
         self.page.note(net::wall_ms(), step);
@@ -119,6 +192,7 @@ impl Cluster {
 
     /// A node has a new state.
     pub(super) fn node_entered(&self, node: i32, state: NodeState) {
+        self.brokers().for_each(|(_, broker)| self.observe_groups(&broker));
         let news = match state {
             NodeState::Running => "is running",
             NodeState::Frozen => "is frozen",
@@ -127,7 +201,14 @@ impl Cluster {
             NodeState::Starting => "is starting",
             NodeState::Failed => "has failed",
         };
-        self.note_event(format!("Node {node} {news}"));
+        let mut newest = self.events.newest.lock();
+        if !(newest.muted_starts.remove(&node) && state == NodeState::Running) {
+            newest.push(&format!("Node {node} {news}"), None, None);
+        }
+        if newest.is_muted && state == NodeState::Starting {
+            newest.muted_starts.insert(node);
+        }
+        drop(newest);
         if self.slots.iter().all(|slot| slot.state().is_down()) {
             // The nodes may come back with other files, and lower offsets.
             *self.events.told.lock() = None;

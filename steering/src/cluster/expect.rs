@@ -18,8 +18,8 @@ use utoipa::ToSchema;
 pub use self::expectation::{Amount, Expectation};
 use self::expectation::{Found, Subject};
 use super::Cluster;
-use super::groups::total;
-use super::records::walk::{count_committed, has_records_from};
+use super::groups::{GroupOffset, lag_in, total};
+use super::records::walk::count_committed;
 use super::route::{NoParameters, Route};
 use super::topics::asking::{Changes, aside, check_partition, topic_in};
 use crate::duration::Span;
@@ -203,7 +203,6 @@ impl Cluster {
             wanted.topic.as_ref().is_none_or(|topic| *topic == offset.topic)
                 && wanted.partition.is_none_or(|partition| partition == offset.partition)
         });
-        let mut lags: Vec<_> = group.offsets.iter().map(|offset| offset.lag).collect();
         if let Some(name) = &wanted.topic {
             let topic = topic_in(&*self.newest_metadata()?, name)?;
             wanted.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
@@ -214,32 +213,52 @@ impl Cluster {
                     && group.offsets.binary_search_by_key(*index, |offset| offset.partition).is_err()
             };
             let left_out: Vec<i32> = topic.partitions.keys().filter(is_left_out).copied().collect();
-            lags.extend(self.lags_from_start(topic, left_out).await?);
+            group.offsets.extend(self.without_commits(topic, left_out).await?);
         }
         let committed = total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some));
+        let not_reading = match wanted.reading {
+            Some(_) => self.why_not_reading(id, wanted.topic.as_deref(), wanted.partition).await?,
+            None => None,
+        };
         Ok(Found {
             state: Some(group.state),
             members: i64::try_from(group.members.len()).ok(),
-            lag: total(lags.into_iter()),
+            // A negative lag must not cancel the lag of another partition.
+            lag: total(group.offsets.iter().map(|offset| offset.lag.filter(|lag| *lag >= 0))),
+            unknown_lag: group.offsets.iter().find_map(why_lag_is_unknown),
+            not_reading,
             // The offsets of a share group are at other nodes, which may be away.
             committed: committed.or((group.kind != "share").then_some(0)),
             ..Found::default()
         })
     }
 
-    async fn lags_from_start(
+    async fn without_commits(
         &self,
         topic: Arc<TopicImage>,
         partitions: Vec<i32>,
-    ) -> Result<Vec<Option<i64>>, Problem> {
+    ) -> Result<Vec<GroupOffset>, Problem> {
         if partitions.is_empty() {
             return Ok(Vec::new());
         }
         let logs = self.logs_of(std::slice::from_ref(&topic)).await;
-        let lag = move |index| {
-            let log = logs.get(&(topic.id, index))?;
-            Some(if has_records_from(log, log.start)? { log.end - log.start } else { 0 })
+        let row = move |partition| {
+            let log = logs.get(&(topic.id, partition));
+            let (end, lag) = (log.map(|log| log.end), log.and_then(|log| lag_in(log, None)));
+            GroupOffset { topic: topic.name.to_string(), partition, committed: None, end, lag }
         };
-        aside(move || partitions.into_iter().map(lag).collect()).await
+        aside(move || partitions.into_iter().map(row).collect()).await
     }
+}
+
+fn why_lag_is_unknown(offset: &GroupOffset) -> Option<String> {
+    let why = match (offset.lag, offset.committed, offset.end) {
+        (None, _, None) => "its leader is not running",
+        (None, None, _) => "nothing is committed, and its records are deleted or unavailable",
+        (Some(..0), Some(committed), Some(end)) => {
+            &format!("the committed offset {committed} is beyond the end offset {end}")
+        }
+        _ => return None,
+    };
+    Some(format!("{}-{}: {why}", offset.topic, offset.partition))
 }

@@ -1,4 +1,7 @@
-//! Shows groups, ends the sessions of their members, and fences producers.
+//! Shows, rebalances and deletes groups, ends the sessions of their members, and fences producers.
+
+mod offsets;
+mod reading;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,16 +9,19 @@ use std::time::Duration;
 
 use broker::BrokerService;
 use broker::reads::{
-    GROUPS_TOPIC, SeenGroup, SeenMember, SeenTransaction, TRANSACTIONS_TOPIC, partition_of_id,
+    GROUPS_TOPIC, LedLog, SeenGroup, SeenMember, SeenTransaction, TRANSACTIONS_TOPIC, partition_of_id,
 };
 use futures_util::future::join_all;
 use hyper::Method;
 use protocol::messages::share_groups::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
-use protocol::messages::{DescribeShareGroupOffsetsRequest, InitProducerIdRequest, TransactionalId};
+use protocol::messages::{
+    DeleteGroupsRequest, DescribeShareGroupOffsetsRequest, GroupId, InitProducerIdRequest, TransactionalId,
+};
 use protocol::{ErrorCode, StrBytes};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
+pub use self::offsets::{LogPosition, NewOffset, NewOffsets, TargetOffset};
 use super::Cluster;
 use super::records::walk::has_records_from;
 use super::route::{NoParameters, Route};
@@ -25,6 +31,7 @@ use crate::problem::{Problem, unknown};
 
 /// How long a look waits for a coordinator that loads its log.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(1);
+const NO_MEMBERS: &str = "the group has no members; wait for one with /v1/expect";
 
 /// The response to `GET /v1/groups`.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -49,7 +56,7 @@ pub struct GroupView {
     /// One entry for each partition that has a committed offset, or whose topic the members consume or consumed before
     /// leaving.
     pub offsets: Vec<GroupOffset>,
-    /// The total lag. Null if any partition's lag is unknown, or if the group has no known partitions.
+    /// The total lag. Null if any partition's lag is unknown or negative, or if the group has no known partitions.
     pub lag: Option<i64>,
 }
 
@@ -80,7 +87,8 @@ pub struct GroupOffset {
     /// The high watermark. Null if the leader is not running.
     pub end: Option<i64>,
     /// `end` minus `committed`, or minus the log start offset if nothing is committed. The lag is 0 if only transaction
-    /// markers and aborted records remain.
+    /// markers and aborted records remain, and negative if the commit is beyond the end. It is null if nothing is
+    /// committed and all records were deleted.
     pub lag: Option<i64>,
 }
 
@@ -124,6 +132,11 @@ struct GroupInPath {
     group: String,
 }
 
+/// A rebalance has no options.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct Rebalance {}
+
 pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::new((Method::GET, "/v1/groups"), "List groups", |cluster, _: NoParameters| async move {
@@ -133,6 +146,23 @@ pub(super) fn routes() -> Vec<Route> {
             (Method::GET, "/v1/groups/{group}"),
             "Get a group",
             |cluster, path: GroupInPath| async move { cluster.group(&path.group).await },
+        ),
+        Route::new(
+            (Method::DELETE, "/v1/groups/{group}"),
+            "Delete an empty group and its offsets",
+            |cluster, path: GroupInPath| async move { cluster.delete_group(&path.group).await },
+        ),
+        Route::with_body(
+            (Method::PUT, "/v1/groups/{group}/offsets"),
+            "Set the committed offsets of a group",
+            |cluster, path: GroupInPath, new: NewOffsets| async move {
+                cluster.set_offsets(&path.group, &new).await
+            },
+        ),
+        Route::with_body(
+            (Method::POST, "/v1/groups/{group}/rebalance"),
+            "Start a rebalance",
+            |cluster, path: GroupInPath, _: Rebalance| async move { cluster.rebalance(&path.group).await },
         ),
         Route::with_body(
             (Method::POST, "/v1/groups/{group}/expire"),
@@ -195,10 +225,9 @@ impl Cluster {
         }
         let with_lags = move || {
             let rows = rows.into_iter().map(|(row, log)| {
-                let lag = log.and_then(|log| {
-                    let from = row.committed.unwrap_or(log.start).max(log.start);
-                    Some(if has_records_from(&log, from)? { row.lag.unwrap_or(log.end - from) } else { 0 })
-                });
+                let lag = log.and_then(|log| lag_in(&log, row.committed));
+                // A share group knows which records after its start offset are acknowledged.
+                let lag = lag.map(|lag| row.lag.filter(|_| lag > 0).unwrap_or(lag));
                 GroupOffset { lag, ..row }
             });
             rows.collect::<Vec<_>>()
@@ -210,9 +239,41 @@ impl Cluster {
             state: seen.state,
             coordinator,
             members: seen.members.into_iter().map(member_view).collect(),
-            lag: total(offsets.iter().map(|offset| offset.lag)),
+            lag: total(offsets.iter().map(|offset| offset.lag.filter(|lag| *lag >= 0))),
             offsets,
         })
+    }
+
+    /// Starts a rebalance. The members learn of it with their next heartbeats.
+    pub async fn rebalance(&self, id: &str) -> Result<GroupView, Problem> {
+        let (coordinator, seen) = self.seen_group(id).await?;
+        if seen.members.is_empty() {
+            return Err(Problem::conflict(NO_MEMBERS));
+        }
+        let group = id.to_owned();
+        let asked = self.ask_node(coordinator, ORDER_TIMEOUT, |broker| async move {
+            broker.rebalance_group(&group).await
+        });
+        asked.await?.or_else(|error| check_code(error.code(), None))?;
+        self.changed.notify_waiters();
+        self.group(id).await
+    }
+
+    /// Deletes a group that has no members, with its offsets. Returns the group as it was.
+    pub async fn delete_group(&self, id: &str) -> Result<GroupView, Problem> {
+        let group = self.group(id).await?;
+        if !group.members.is_empty() {
+            return Err(Problem::conflict("the group has members; stop its consumers first"));
+        }
+        let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(id.to_owned().into())]);
+        let asked = self.ask_node(group.coordinator, ORDER_TIMEOUT, |broker| async move {
+            broker.request(2, request).await
+        });
+        for result in asked.await?.map_err(Problem::conflict)?.results {
+            check_code(result.error_code, None)?;
+        }
+        self.note_group_event(id, "deleted", &format!("Group {id} was deleted"));
+        Ok(group)
     }
 
     /// Removes members from a group, as if their sessions had ended. See [`MemberChoice`].
@@ -224,7 +285,7 @@ impl Cluster {
         let meant = seen.members.iter().filter(|member| names(member).any(|name| is_meant(name)));
         let expired: Vec<String> = meant.map(|member| member.id.clone()).collect();
         if seen.members.is_empty() {
-            return Err(Problem::conflict("the group has no members; wait for one with /v1/expect"));
+            return Err(Problem::conflict(NO_MEMBERS));
         }
         if expired.is_empty() {
             return Err(Problem::not_found(
@@ -360,6 +421,16 @@ impl Cluster {
         }
         Some(lags)
     }
+}
+
+/// See [`GroupOffset::lag`]. This reads the log.
+pub(super) fn lag_in(log: &LedLog, committed: Option<i64>) -> Option<i64> {
+    let from = committed.unwrap_or(log.start);
+    if !(log.start..=log.end).contains(&from) || has_records_from(log, from)? {
+        return Some(log.end - from);
+    }
+    // Without a commit, nothing shows that the group has read the deleted records.
+    (committed.is_some() || log.start == 0).then_some(0)
 }
 
 /// The sum of some numbers, if there are any and all are known.

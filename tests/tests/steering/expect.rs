@@ -70,6 +70,8 @@ fn a_failure_says_what_was_found() {
             case(json!({"topic": "order", "records": 0}), 409, "nearest: orders"),
             case(json!({"group": "billing", "lag": 0}), 409, "not a known group"),
             case(json!({"topic": "orders"}), 400, "no expected value"),
+            case(json!({"topic": "orders", "records": 0, "leader": null}), 400, "-1 for no leader"),
+            case(json!({"topic": "orders", "reading": true}), 400, "that[0].reading"),
             case(json!({"records": 0}), 400, "needs a subject"),
             case(json!({"topic": "orders", "lag": 0}), 400, "that[0].lag"),
             case(json!({"topic": "orders", "records": {}}), 400, "atLeast or atMost"),
@@ -205,6 +207,34 @@ async fn a_partition_without_a_commit_has_lag() {
 }
 
 #[test]
+fn the_lag_is_not_zero_for_records_that_were_not_read() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2, "configs": {"retention.ms": "3600000"}}));
+    kafka.post("topics/orders/records", json!([{}, {}, {}, {}]));
+    let at =
+        |partition: i32, offset: i64| json!({"topic": "orders", "partition": partition, "offset": offset});
+    let beyond = kafka.put("groups/beyond/offsets", json!({"offsets": [at(0, 3), at(1, 1)]}));
+    assert_eq!(column(&beyond["offsets"], "lag"), [-1, 1]);
+    assert_eq!(beyond["lag"], Value::Null);
+    kafka.put("groups/behind/offsets", json!({"offsets": [at(0, 2), at(1, 1)]}));
+    kafka.put("groups/partial/offsets", json!({"offsets": [at(0, 2)]}));
+    kafka.put("groups/done/offsets", json!({"offsets": [at(0, 2), at(1, 2)]}));
+    kafka.post("clock/advance", json!({"by": "2h"}));
+    kafka.post("expect", json!({"that": [{"topic": "orders", "records": 0}, {"group": "done", "lag": 0}]}));
+    let case = |group: &str, text| {
+        ("POST", "expect", json!({"that": [{"group": group, "topic": "orders", "lag": 0}]}), 409, text)
+    };
+    assert_refused(
+        &kafka,
+        &[
+            case("beyond", "orders-0: the committed offset 3 is beyond the end offset 2"),
+            case("behind", "lag is 1"),
+            case("partial", "orders-1: nothing is committed"),
+        ],
+    );
+}
+
+#[test]
 fn a_wait_ends_with_a_session_that_ends_by_itself() {
     let kafka = Steered::start(&["--override", "group.min.session.timeout.ms=100"]);
     kafka.put("topics/orders", json!({"partitions": 1}));
@@ -232,6 +262,7 @@ fn a_wait_ends_with_a_session_that_ends_by_itself() {
     assert_eq!(wire.call(1, &join(300)).unwrap().error_code, 0);
     wait_for(&kafka, json!([{"group": "g300", "members": 0, "state": "Empty"}]));
     assert_eq!(kafka.get("groups/g300")["lag"], Value::Null);
+    assert!(kafka.get("events?group=g300").to_string().contains("no heartbeat within its session timeout"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -55,7 +55,9 @@ pub(crate) fn handle(
         requires_member_id: version >= 4,
         can_skip_assignment: version >= 9,
     };
-    groups.join(&request.group_id, client, join).map(move |reply| response(version, reply))
+    groups
+        .join(&request.group_id, client, join, request.reason.as_deref())
+        .map(move |reply| response(version, reply))
 }
 
 /// The protocols that the member offers, copied from the frame. If a name occurs twice, the first one counts.

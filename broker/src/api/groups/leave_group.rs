@@ -28,7 +28,8 @@ pub(crate) fn handle(
         });
         members.collect()
     };
-    Reply::ready(match groups.leave(&request.group_id, leaving) {
+    let reason = request.members.iter().find_map(|member| member.reason.as_deref());
+    Reply::ready(match groups.leave(&request.group_id, leaving, reason) {
         Err(error) => failed(error),
         Ok(results) if version < 3 => failed(results.first().map_or(ErrorCode::NONE, |result| result.error)),
         Ok(results) => LeaveGroupResponse::default().with_members(results.iter().map(member).collect()),

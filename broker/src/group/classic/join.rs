@@ -405,7 +405,12 @@ impl ClassicGroup {
         }
     }
 
-    pub(super) fn prepare_rebalance(&mut self, now: Now, settings: &Settings, out: &mut Vec<Effect>) {
+    pub(in crate::group) fn prepare_rebalance(
+        &mut self,
+        now: Now,
+        settings: &Settings,
+        out: &mut Vec<Effect>,
+    ) {
         if self.state == State::CompletingRebalance {
             self.reset_assignments(ErrorCode::REBALANCE_IN_PROGRESS, now, out);
         }

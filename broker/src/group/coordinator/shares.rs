@@ -22,7 +22,7 @@ impl GroupCoordinator {
         client: ClientContext<'_>,
         request: &ShareGroupHeartbeatRequest,
     ) -> Reply<Result<Beat, Refused>> {
-        self.member_heartbeat(&request.group_id, |shard, token, cx| {
+        self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             shard.share_heartbeat(request, client, token, cx)
         })
     }

@@ -20,7 +20,7 @@ impl GroupCoordinator {
         request: &StreamsGroupHeartbeatRequest,
         if_missing: IfMissing,
     ) -> Reply<Result<Beat, Refused>> {
-        self.member_heartbeat(&request.group_id, |shard, token, cx| {
+        self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             shard.streams_heartbeat((request, client), if_missing, token, cx)
         })
     }

@@ -350,7 +350,7 @@ async fn join(coordinator: &GroupCoordinator, member_id: &str) -> JoinReply {
         requires_member_id: true,
         can_skip_assignment: true,
     };
-    coordinator.join("g", CLIENT, request).await
+    coordinator.join("g", CLIENT, request, None).await
 }
 
 /// Several threads commit while the high watermark moves. Every commit gets its response, and none hangs.

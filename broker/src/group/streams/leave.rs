@@ -13,7 +13,7 @@ use super::{Change, Current, Member, StreamsGroup, Tasks};
 use crate::group::consumer::{MemberTimer, Refused, When};
 
 /// The epoch of a static member that will come back.
-const AWAY: i32 = -2;
+pub(super) const AWAY: i32 = -2;
 
 impl StreamsGroup {
     pub(super) fn leave(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Change<Beat>, Refused> {

@@ -1,13 +1,14 @@
 //! The four kinds of groups in one form.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use protocol::ErrorCode;
 use protocol::guard::{self, Embedded};
 use protocol::messages::ConsumerProtocolAssignment;
 
-use crate::group::GroupCoordinator;
 use crate::group::classic::CONSUMER_PROTOCOL_TYPE;
+use crate::group::{GroupCoordinator, GroupObserver};
 use crate::server::BrokerService;
 
 /// A group, as its coordinator knows it.
@@ -25,6 +26,8 @@ pub struct SeenGroup {
     pub subscribed: BTreeSet<String>,
     /// The committed offsets. Those of a share group are not at this coordinator.
     pub committed: BTreeMap<(String, i32), i64>,
+    /// The sequence number of the first request that arrived after its last change.
+    pub assigned_at: u64,
 }
 
 /// A member of a group.
@@ -71,6 +74,8 @@ impl BrokerService {
         };
         let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
         group.subscribed.extend(subscribed);
+        // Read after the assignment, so that it is never that of an older one.
+        group.assigned_at = groups.with_id(id, |shard, _| (shard.assigned_at(id), None))?.0;
         for (topic, offsets) in groups.fetch(id, None, false).await? {
             let offsets = offsets.into_iter().filter(|fetched| fetched.offset >= 0);
             group
@@ -78,6 +83,20 @@ impl BrokerService {
                 .extend(offsets.map(|fetched| ((topic.to_string(), fetched.partition), fetched.offset)));
         }
         Ok(Some(group))
+    }
+
+    /// Reports all further joins, leaves and rebalances to `observer`. Only the first call has an effect.
+    pub fn observe_groups(&self, observer: Arc<dyn GroupObserver>) {
+        self.ctx.groups.shared.set_observer(observer);
+    }
+
+    /// Starts a rebalance.
+    ///
+    /// # Errors
+    ///
+    /// This broker does not coordinate the group now, or cannot commit the change.
+    pub async fn rebalance_group(&self, group: &str) -> Result<(), ErrorCode> {
+        self.ctx.groups.rebalance(group).await
     }
 
     /// Removes members from a group, as if their sessions had ended.

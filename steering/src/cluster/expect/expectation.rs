@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
@@ -57,44 +58,76 @@ impl Amount {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Expectation {
-    /// The topic whose `records`, `start`, `end`, `leader` or `isr` to check. With `group`, it restricts `lag` and
-    /// `committed` to this topic.
+    /// The topic whose `records`, `start`, `end`, `leader` or `isr` to check. With `group`, it restricts `lag`,
+    /// `committed` and `reading` to this topic.
     pub topic: Option<String>,
     /// Restricts the condition to one partition of `topic`. If omitted, numbers are summed over all partitions, and
     /// `leader` and `isr` must match in each.
     pub partition: Option<i32>,
     /// The number of records, excluding transaction markers and aborted or open transactions.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub records: Option<Amount>,
     /// The log start offset.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub start: Option<Amount>,
     /// The high watermark.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub end: Option<Amount>,
     /// The leader's node id, or -1 for no leader.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub leader: Option<i32>,
     /// The in-sync replicas, in any order.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub isr: Option<BTreeSet<i32>>,
-    /// The group whose `state`, `members`, `lag` or `committed` to check.
+    /// The group whose `state`, `members`, `lag`, `committed` or `reading` to check.
     pub group: Option<String>,
     /// The number of members.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub members: Option<Amount>,
     /// The consumer lag. For a partition without a committed offset, it is measured from the log start offset.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub lag: Option<Amount>,
     /// The committed offset. A partition without one counts as 0.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub committed: Option<Amount>,
+    /// Whether the group is stable and has fetched each partition since it was assigned, so that it gets the next record.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
+    pub reading: Option<bool>,
     /// The node whose `state` to check.
     pub node: Option<i32>,
     /// The transactional id whose `state` to check.
     pub transaction: Option<String>,
     /// The state of the group, node or transaction, such as `Stable`, `killed` or `CompleteAbort`.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub state: Option<String>,
     /// Selects the request log entries whose `count` to check.
     pub requests: Option<RequestFilter>,
     /// The number of matching requests.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub count: Option<Amount>,
     /// The id of the rule whose `hits` to check.
     pub rule: Option<String>,
     /// The number of times the rule has fired.
+    #[serde(default, deserialize_with = "not_null")]
+    #[schema(nullable = false)]
     pub hits: Option<Amount>,
+}
+
+/// Other routes show a missing leader or offset as null. As an expected value, it would silently check nothing.
+fn not_null<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+    let why = "an expected value must not be null; use -1 for no leader, and 0 for no committed offset";
+    Option::deserialize(deserializer)?.map(Some).ok_or_else(|| D::Error::custom(why))
 }
 
 #[derive(Clone, Copy)]
@@ -131,6 +164,10 @@ pub(super) struct Found {
     pub(super) isrs: Vec<Vec<i32>>,
     pub(super) members: Option<i64>,
     pub(super) lag: Option<i64>,
+    /// Why the lag is unknown.
+    pub(super) unknown_lag: Option<String>,
+    /// Why the group is not reading. `None` if it is.
+    pub(super) not_reading: Option<String>,
     pub(super) committed: Option<i64>,
     pub(super) count: Option<i64>,
     pub(super) hits: Option<i64>,
@@ -145,7 +182,7 @@ impl Expectation {
             Self { group: Some(id), .. } => (
                 Subject::Group(id),
                 &["group", "topic", "partition"],
-                &["state", "members", "lag", "committed"],
+                &["state", "members", "lag", "committed", "reading"],
                 GROUP_STATES,
             ),
             Self { topic: Some(name), .. } => (
@@ -192,8 +229,12 @@ impl Expectation {
         if self.partition.is_some() && self.topic.is_none() {
             return Err(Problem::invalid("partition", "partition requires topic"));
         }
-        if self.group.is_some() && self.topic.is_some() && self.lag.or(self.committed).is_none() {
-            return Err(Problem::invalid("topic", "with group, topic applies only to lag and committed"));
+        let uses_topic = self.lag.or(self.committed).is_some() || self.reading.is_some();
+        if self.group.is_some() && self.topic.is_some() && !uses_topic {
+            return Err(Problem::invalid(
+                "topic",
+                "with group, topic applies only to lag, committed and reading",
+            ));
         }
         match self.state.as_deref().filter(|state| !states.contains(state)) {
             Some(state) => Err(Problem::invalid("state", unknown(state, "not a valid state", states))),
@@ -207,7 +248,13 @@ impl Expectation {
         let mut note = |name: &str, wanted: Value, value: Value, holds: bool| {
             if !holds {
                 let shown = if value.is_null() { "unknown".to_owned() } else { value.to_string() };
-                misses.push(format!("{name} is {shown:.256}, expected {:.256}", wanted.to_string()));
+                let why = match name {
+                    "lag" => found.unknown_lag.as_ref(),
+                    "reading" => found.not_reading.as_ref(),
+                    _ => None,
+                };
+                let why = why.map(|why| format!(" ({why:.512})")).unwrap_or_default();
+                misses.push(format!("{name} is {shown:.256}{why}, expected {:.256}", wanted.to_string()));
             }
             values.insert(name.to_owned(), value);
         };
@@ -237,6 +284,10 @@ impl Expectation {
             let isrs: Vec<BTreeSet<i32>> =
                 found.isrs.iter().map(|isr| isr.iter().copied().collect()).collect();
             note("isr", json!(wanted), one_or_all(&isrs), isrs.iter().all(|isr| isr == wanted));
+        }
+        if let Some(wanted) = self.reading {
+            let is_reading = found.not_reading.is_none();
+            note("reading", json!(wanted), json!(is_reading), is_reading == wanted);
         }
         if let Some(wanted) = &self.state {
             note("state", json!(wanted), json!(found.state), found.state == self.state);

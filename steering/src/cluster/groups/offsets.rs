@@ -1,0 +1,216 @@
+//! Sets the offsets of a group, with the requests that Kafka's admin client uses.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker::BrokerService;
+use broker::reads::{GROUPS_TOPIC, SeenGroup};
+use protocol::ErrorCode;
+use protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use protocol::messages::{
+    AlterShareGroupOffsetsRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest, TopicName,
+};
+use serde::Deserialize;
+use utoipa::ToSchema;
+
+use super::GroupView;
+use crate::cluster::Cluster;
+use crate::cluster::topics::asking::{Changes, Logs, ORDER_TIMEOUT, check_partition, topic_in};
+use crate::cluster::topics::check_code;
+use crate::problem::Problem;
+
+const ENTRIES_MAX: usize = 10_000;
+
+/// The offsets to set. Other partitions keep theirs.
+#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct NewOffsets {
+    /// 1 to 10,000 entries. No two may cover the same partition.
+    #[serde(deserialize_with = "crate::cluster::route::at_most::<ENTRIES_MAX, _, _>")]
+    pub offsets: Vec<NewOffset>,
+    /// If true, the members are removed first, and rejoin at the new offsets. Otherwise the group must be empty.
+    #[serde(default)]
+    pub remove_members: bool,
+}
+
+/// The new offset of a partition.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewOffset {
+    /// The topic.
+    pub topic: String,
+    /// The partition. If omitted, all partitions of the topic.
+    pub partition: Option<i32>,
+    /// The offset of the next record to read.
+    pub offset: TargetOffset,
+}
+
+/// An offset, `earliest` or `latest`.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(untagged, expecting = "expected an integer >= 0, earliest or latest")]
+pub enum TargetOffset {
+    /// This offset, even if it is out of range.
+    Exact(i64),
+    /// One end of the log.
+    Named(LogPosition),
+}
+
+/// One end of a log.
+#[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum LogPosition {
+    /// The log start offset.
+    Earliest,
+    /// The high watermark.
+    Latest,
+}
+
+/// Offsets by topic and partition.
+type Offsets = BTreeMap<String, BTreeMap<i32, i64>>;
+
+impl Cluster {
+    /// Sets committed offsets, or the start offsets of a share group. Creates the group if it does not exist.
+    pub async fn set_offsets(&self, id: &str, new: &NewOffsets) -> Result<GroupView, Problem> {
+        let offsets = self.resolve_offsets(&new.offsets).await?;
+        let mut changes = Changes::within(self, ORDER_TIMEOUT);
+        loop {
+            let (coordinator, seen) = self.existing_or_new_group(id).await?;
+            if !seen.members.is_empty() && !new.remove_members {
+                return Err(Problem::conflict(
+                    "the group has members; stop its consumers, or set removeMembers",
+                ));
+            }
+            let write = |broker| write_offsets(broker, id.to_owned(), seen, offsets.clone());
+            let error = self.ask_node(coordinator, ORDER_TIMEOUT, write).await?.map_err(Problem::conflict)?;
+            let has_new_member = matches!(error, ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP);
+            if !(has_new_member && changes.next().await) {
+                check_code(error.code(), None)?;
+                break;
+            }
+        }
+        let each = offsets.iter().flat_map(|(topic, offsets)| {
+            offsets.iter().map(move |(partition, offset)| format!("{topic}-{partition} to {offset}"))
+        });
+        let text = format!("The offsets of group {id:.256} were set: {}", Vec::from_iter(each).join(", "));
+        self.note_group_event(id, "offsets", &text);
+        self.group(id).await
+    }
+
+    async fn resolve_offsets(&self, entries: &[NewOffset]) -> Result<Offsets, Problem> {
+        if entries.is_empty() {
+            return Err(Problem::invalid("offsets", "must contain at least one entry"));
+        }
+        let (image, mut offsets, mut logs) = (self.newest_metadata()?, Offsets::new(), Logs::new());
+        for (at, entry) in entries.iter().enumerate() {
+            let field = |name: &str| format!("offsets[{at}].{name}");
+            let in_entry =
+                |problem: Problem| Problem { field: problem.field.as_deref().map(field), ..problem };
+            let topic = topic_in(&image, &entry.topic).map_err(in_entry)?;
+            let partitions = match entry.partition {
+                Some(index) => check_partition(&topic, index).map(|()| vec![index]).map_err(in_entry)?,
+                None => topic.partitions.keys().copied().collect(),
+            };
+            let of_topic = offsets.entry(entry.topic.clone()).or_default();
+            if of_topic.is_empty() {
+                logs.extend(self.logs_of(std::slice::from_ref(&topic)).await);
+            }
+            for index in partitions {
+                let name = format!("{}-{index}", entry.topic);
+                let offset = match (entry.offset, logs.get(&(topic.id, index))) {
+                    (TargetOffset::Exact(..0), _) => {
+                        return Err(Problem::invalid(&field("offset"), "must not be negative"));
+                    }
+                    (TargetOffset::Exact(offset), _) => offset,
+                    (TargetOffset::Named(LogPosition::Earliest), Some(log)) => log.start,
+                    (TargetOffset::Named(LogPosition::Latest), Some(log)) => log.end,
+                    (_, None) => {
+                        return Err(Problem::conflict(format!("the leader of {name} is not running")));
+                    }
+                };
+                if of_topic.insert(index, offset).is_some() {
+                    return Err(Problem::invalid(&field("partition"), format!("{name} is given twice")));
+                }
+            }
+        }
+        Ok(offsets)
+    }
+
+    /// The coordinator of a group that need not exist, and what it knows.
+    async fn existing_or_new_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
+        let mut changes = Changes::within(self, ORDER_TIMEOUT);
+        loop {
+            let seen = self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move {
+                Ok(Some(broker.seen_group(&id).await?.unwrap_or_default()))
+            });
+            if let Some(seen) = seen.await? {
+                return Ok(seen);
+            }
+            // The first FindCoordinator request creates the offsets topic.
+            let node = self.brokers().next().map(|(slot, _)| slot.id());
+            let node = node.ok_or_else(|| Problem::conflict("no node is running; start one"))?;
+            let request = FindCoordinatorRequest::default().with_key(id.to_owned().into());
+            let asked =
+                self.ask_node(node, ORDER_TIMEOUT, |broker| async move { broker.request(3, request).await });
+            asked.await?.map_err(Problem::conflict)?;
+            if !changes.next().await {
+                return Err(Problem::conflict(format!(
+                    "{GROUPS_TOPIC} could not be created; start all nodes"
+                )));
+            }
+        }
+    }
+}
+
+/// Removes the members, and writes the offsets. Returns the first error.
+async fn write_offsets(
+    broker: Arc<BrokerService>,
+    id: String,
+    seen: SeenGroup,
+    offsets: Offsets,
+) -> Result<ErrorCode, String> {
+    let members: Vec<String> = seen.members.into_iter().map(|member| member.id).collect();
+    if let Err(error) = broker.expire_members(&id, &members).await {
+        return Ok(error);
+    }
+    let codes: Vec<i16> = if seen.kind == "share" {
+        let response = broker.request(0, share_request(id, offsets)).await?;
+        let partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        partitions.map(|partition| partition.error_code).chain([response.error_code]).collect()
+    } else {
+        let response = broker.request(9, commit_request(id, offsets)).await?;
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.map(|partition| partition.error_code).collect()
+    };
+    Ok(codes.into_iter().map(ErrorCode).find(|error| error.is_error()).unwrap_or_default())
+}
+
+fn commit_request(group: String, offsets: Offsets) -> OffsetCommitRequest {
+    let partition = |(index, offset)| {
+        OffsetCommitRequestPartition::default().with_partition_index(index).with_committed_offset(offset)
+    };
+    let topics = offsets.into_iter().map(|(topic, offsets)| {
+        OffsetCommitRequestTopic::default()
+            .with_name(TopicName(topic.into()))
+            .with_partitions(offsets.into_iter().map(partition).collect())
+    });
+    OffsetCommitRequest::default().with_group_id(GroupId(group.into())).with_topics(topics.collect())
+}
+
+fn share_request(group: String, offsets: Offsets) -> AlterShareGroupOffsetsRequest {
+    let partition = |(index, offset)| {
+        AlterShareGroupOffsetsRequestPartition::default()
+            .with_partition_index(index)
+            .with_start_offset(offset)
+    };
+    let topics = offsets.into_iter().map(|(topic, offsets)| {
+        AlterShareGroupOffsetsRequestTopic::default()
+            .with_topic_name(TopicName(topic.into()))
+            .with_partitions(offsets.into_iter().map(partition).collect())
+    });
+    AlterShareGroupOffsetsRequest::default()
+        .with_group_id(GroupId(group.into()))
+        .with_topics(topics.collect())
+}
