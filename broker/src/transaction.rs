@@ -20,6 +20,7 @@ pub(crate) mod markers;
 mod records;
 mod shard;
 pub(crate) mod state;
+pub(crate) mod survivors;
 #[cfg(test)]
 mod tests;
 
@@ -65,6 +66,8 @@ pub(crate) struct Transactions {
     orders: mpsc::UnboundedSender<Order>,
     /// Set only in a steered cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
+    /// Set only under `dev`.
+    pub(crate) survivors: OnceLock<Arc<survivors::Survivors>>,
     /// Gets the producer id of each record that is loaded. Set only after the metadata was restored from a backup.
     pub(crate) on_loaded_id: OnceLock<Box<dyn Fn(i64) + Send + Sync>>,
 }
@@ -113,10 +116,11 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    fn has(&self, transaction: &Transaction) -> bool {
+    fn has(&self, transaction: &Transaction, advances: &storage::Advances) -> bool {
+        let started_ms = transaction.started_ms.saturating_sub(advances.older_by(transaction.started_ms));
         self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
             && self.producer_ids.as_ref().is_none_or(|ids| ids.contains(&transaction.producer.id))
-            && self.began_before_ms.is_none_or(|limit| transaction.started_ms < limit)
+            && self.began_before_ms.is_none_or(|limit| started_ms < limit)
     }
 }
 
@@ -145,6 +149,7 @@ impl TransactionCoordinator {
             next_order: AtomicU64::new(0),
             orders,
             ages: OnceLock::new(),
+            survivors: OnceLock::new(),
             on_loaded_id: OnceLock::new(),
         };
         (Self::start(Arc::new(common), log, partitions, Codec::None), receiver)
@@ -201,11 +206,12 @@ impl TransactionCoordinator {
 
     /// The selected transactional ids of this broker, with their producer ids and states.
     pub(crate) fn list(&self, filter: &Filter) -> Result<Vec<(Arc<str>, i64, state::State)>, ErrorCode> {
+        let advances = self.shared.ages.get().map(|ages| ages.advances()).unwrap_or_default();
         let mut found = Vec::new();
         for cell in self.cells() {
             let listed = self.with(&cell, |shard, _| {
                 let all = shard.all().map(|all| {
-                    all.filter(|(_, transaction)| filter.has(transaction))
+                    all.filter(|(_, transaction)| filter.has(transaction, &advances))
                         .map(|(id, transaction)| (id.clone(), transaction.producer.id, transaction.state))
                         .collect::<Vec<_>>()
                 });

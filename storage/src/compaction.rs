@@ -65,6 +65,8 @@ pub struct Cleaned {
     pub bytes_before: u64,
     /// Bytes of the cleaned segments.
     pub bytes_after: u64,
+    /// The number of records that were removed, without transaction markers.
+    pub records_removed: u64,
 }
 
 /// Why a cleaning ended early. The log is complete in any case.

@@ -26,6 +26,8 @@ struct State {
     saved: SavedAges,
     /// The same as in `saved`, for all logs to share.
     advances: Advances,
+    /// Whether the latest advance lets running producers lose their transactional ids.
+    expires_producers: bool,
     holds_sessions: bool,
     released: Option<Instant>,
 }
@@ -112,11 +114,24 @@ impl Ages {
 
     /// A transactional id is deleted. `last` is its producer, if that has not really been idle for so long.
     pub(crate) fn id_expired(&self, id: &str, last: Option<ExpiredId>) {
-        let ids = &mut self.state.lock().saved.expired_ids;
-        match last {
+        let state = &mut *self.state.lock();
+        let ids = &mut state.saved.expired_ids;
+        match last.filter(|_| !state.expires_producers) {
             Some(last) => ids.insert(id.to_owned(), last),
             None => ids.remove(id),
         };
+    }
+
+    pub(crate) fn expire_producers(&self, expires: bool) {
+        let mut state = self.state.lock();
+        state.expires_producers = expires;
+        if expires {
+            state.saved.expired_ids.clear();
+        }
+    }
+
+    pub(crate) fn expires_producers(&self) -> bool {
+        self.state.lock().expires_producers
     }
 
     pub(crate) fn expired_id(&self, id: &str) -> Option<ExpiredId> {

@@ -88,6 +88,8 @@ pub(crate) struct SharePartitions {
     /// By group. No group is without a partition.
     open: DashMap<Arc<str>, OfGroup>,
     started: Instant,
+    /// How far the control API has advanced the clock of the locks.
+    advanced_ms: AtomicI64,
     /// When the next lock of each share partition ends.
     alarms: Mutex<Timers<ShareKey>>,
     alarm_changed: Notify,
@@ -128,6 +130,7 @@ impl SharePartitions {
             abandoned: tokio::sync::Mutex::new(abandoned),
             open: DashMap::new(),
             started: Instant::now(),
+            advanced_ms: AtomicI64::new(0),
             alarms: Mutex::new(Timers::new()),
             alarm_changed: Notify::new(),
             acknowledged: Acknowledged::default(),
@@ -176,7 +179,7 @@ impl SharePartitions {
             let next_ms = self.alarms.lock().next_ms();
             let alarm = async {
                 match next_ms {
-                    Some(at) => tokio::time::sleep_until(self.started + clock::millis(at)).await,
+                    Some(at) => tokio::time::sleep(clock::millis(at - self.now_ms())).await,
                     None => std::future::pending().await,
                 }
             };
@@ -190,7 +193,15 @@ impl SharePartitions {
     }
 
     fn now_ms(&self) -> i64 {
-        i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX)
+        let elapsed_ms = i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX);
+        elapsed_ms.saturating_add(self.advanced_ms.load(Ordering::Relaxed))
+    }
+
+    /// Ages the locks, and releases the records whose locks have expired. `advanced_ms` is the sum of all clock advances.
+    pub(crate) fn age_locks(self: &Arc<Self>, advanced_ms: i64) {
+        self.advanced_ms.fetch_max(advanced_ms, Ordering::Relaxed);
+        self.expire();
+        self.alarm_changed.notify_one();
     }
 
     fn expire(self: &Arc<Self>) {

@@ -1,6 +1,6 @@
 //! Advances the time of a cluster, and runs the jobs that depend on it without waiting for their timers.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -22,6 +22,7 @@ use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::tasks::{cleaner, maintenance};
+use crate::transaction::survivors::Survivors;
 
 /// The pause between two looks at work that a job waits for.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -32,6 +33,7 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub struct ClusterClock {
     ages: Arc<Ages>,
+    survivors: Arc<Survivors>,
     /// The replicas of each node, also while it is frozen or not ready.
     nodes: Mutex<BTreeMap<i32, Weak<ReplicaManager>>>,
 }
@@ -42,6 +44,8 @@ impl ClusterClock {
         ctx.replicas.ages.get_or_init(|| self.ages.clone());
         ctx.groups.shared.set_ages(self.ages.clone());
         ctx.transactions.shared.ages.get_or_init(|| self.ages.clone());
+        ctx.transactions.shared.survivors.get_or_init(|| self.survivors.clone());
+        ctx.shares.age_locks(self.ages.advanced_ms());
         self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
     }
 
@@ -54,6 +58,11 @@ impl ClusterClock {
         }
         // All that has the millisecond of the advance counts as made before it.
         std::thread::sleep(Duration::from_millis(1));
+    }
+
+    /// Sets whether running producers lose the transactional ids that advances have expired, or will expire.
+    pub fn expire_producers(&self, expires: bool) {
+        self.ages.expire_producers(expires);
     }
 
     /// The number of advances, and their sum in ms.
@@ -79,6 +88,7 @@ impl ClusterClock {
     /// Goes back to these ages. All nodes are down.
     pub fn restore(&self, saved: SavedAges) {
         self.nodes.lock().clear();
+        self.survivors.reset();
         self.ages.restore(saved);
     }
 }
@@ -86,13 +96,19 @@ impl ClusterClock {
 /// Work after an advance. All brokers finish one job before any begins the next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgeJob {
+    /// Waits up to this long for what would happen first: transaction markers are written, and group members reconnect.
+    Prepare(Duration),
+    /// The locks of share group members on their records expire.
+    ShareLocks,
+    /// Logs that are due are compacted.
+    Compaction,
     /// Leaders delete segments and forget producers.
     Retention,
     /// Late transactions are aborted, and unused ids are deleted.
     Transactions,
     /// Offsets expire. The aborts have ended those that were pending.
     Offsets,
-    /// Followers delete segments, logs are compacted up to where the aborts allow it, and deleted files go.
+    /// Followers delete segments, and deleted files go.
     Files,
     /// Delegation tokens end earlier. One broker does this for all.
     Tokens,
@@ -103,8 +119,8 @@ pub enum AgeJob {
 pub struct AgeReport {
     /// Segments that retention has deleted.
     pub segments: usize,
-    /// Partitions that were compacted.
-    pub compacted: usize,
+    /// Partitions from which compaction has removed records.
+    pub compacted: HashSet<(Uuid, i32)>,
     /// Producers that were forgotten, once for each of their partitions.
     pub producers: usize,
     /// Transactions that were aborted.
@@ -117,6 +133,8 @@ pub struct AgeReport {
     pub groups: usize,
     /// Delegation tokens that were removed.
     pub tokens: usize,
+    /// For each shard, the time until its next transaction or absent member times out.
+    pub timeouts_ms: Vec<i64>,
     /// The log starts that leaders have raised.
     log_starts: HashMap<(Uuid, i32), i64>,
 }
@@ -129,18 +147,20 @@ impl BrokerService {
         let ctx = self.ctx.clone();
         match job {
             AgeJob::Retention => blocking(move || age_led_logs(&ctx.replicas, &report)).await,
-            AgeJob::Transactions => {
+            AgeJob::Prepare(limit) => {
+                // Lets the runtime notice connections that were closed just before the call.
+                tokio::time::sleep(PAUSE).await;
                 let ended = in_each_shard(
                     &ctx.transactions,
-                    |shard, cx| shard.end_aged(cx),
-                    |shard, ids| ids.iter().all(|ids| shard.has_ended(ids)),
+                    |shard, _| Some(shard.ending()),
+                    |shard, ids| shard.has_ended(ids),
                 );
-                for [aborted, deleted] in ended.await {
-                    let mut report = report.lock();
-                    report.transactions += aborted.len();
-                    report.transactional_ids += deleted.len();
-                }
+                let _ = tokio::time::timeout(limit, ended).await;
             }
+            AgeJob::ShareLocks => {
+                ctx.shares.age_locks(ctx.replicas.ages.get().map_or(0, |ages| ages.advanced_ms()))
+            }
+            AgeJob::Transactions => age_transactions(&ctx, &report).await,
             AgeJob::Offsets => {
                 let expired = in_each_shard(
                     &ctx.groups,
@@ -155,19 +175,66 @@ impl BrokerService {
                 );
                 expired.await;
             }
+            AgeJob::Compaction => {
+                let compacted = cancellable(move |cancel| cleaner::clean_due(ctx, cancel)).await;
+                report.lock().compacted.extend(compacted);
+            }
             AgeJob::Files => {
-                let cancel = CancellationToken::new();
-                let _ends_with_the_job = cancel.clone().drop_guard();
-                blocking(move || {
-                    age_followed_logs(&ctx, &report);
-                    let compacted = cleaner::clean_now(ctx, cancel);
-                    report.lock().compacted += compacted;
-                })
-                .await;
+                blocking(move || age_followed_logs(&ctx, &report)).await;
                 self.ctx.replicas.remove_now().await;
             }
             AgeJob::Tokens => age_tokens(&ctx, &report).await,
         }
+    }
+
+    /// Rolls and compacts a replica. A follower first waits until it knows that `end` is committed. Returns the number of
+    /// records that a leader has removed, or the reason for a failure.
+    pub async fn compact(
+        self: Arc<Self>,
+        (topic, index): (Uuid, i32),
+        end: i64,
+    ) -> Result<u64, &'static str> {
+        const UNAVAILABLE: &str = "its log is offline, damaged or being moved; see the cluster's log";
+        let ctx = self.ctx.clone();
+        if !ctx.settings().log_cleaner_enable {
+            return Err("log.cleaner.enable is false");
+        }
+        let compact = move |cancel| {
+            ctx.replicas.open_unopened(|| true);
+            let partition = ctx.replicas.by_id(topic, index).map_err(|_| UNAVAILABLE)?;
+            if !partition.settings().log.cleanup_compact {
+                return Err("the topic's cleanup.policy does not include compact");
+            }
+            partition.waiters.tell_followers();
+            let deadline = Instant::now() + JOB_TIMEOUT;
+            while partition.high_watermark() < end && Instant::now() < deadline {
+                std::thread::sleep(PAUSE);
+            }
+            cleaner::roll_and_clean(ctx, cancel, &partition).ok_or(UNAVAILABLE)
+        };
+        cancellable(compact).await
+    }
+}
+
+/// Runs blocking work with a token that is cancelled when the caller stops waiting.
+async fn cancellable<T: Send + 'static>(work: impl FnOnce(CancellationToken) -> T + Send + 'static) -> T {
+    let cancel = CancellationToken::new();
+    let _guard = cancel.clone().drop_guard();
+    blocking(move || work(cancel)).await
+}
+
+async fn age_transactions(ctx: &Context, report: &Report) {
+    ctx.transactions.shared.expire_survivors();
+    let ended = in_each_shard(
+        &ctx.transactions,
+        |shard, cx| Some((shard.end_aged(cx)?, shard.next_timeout_ms(cx.now.wall_ms))),
+        |shard, (ids, _)| ids.iter().all(|ids| shard.has_ended(ids)),
+    );
+    for ([aborted, deleted], next_ms) in ended.await {
+        let mut report = report.lock();
+        report.transactions += aborted.len();
+        report.transactional_ids += deleted.len();
+        report.timeouts_ms.extend(next_ms);
     }
 }
 

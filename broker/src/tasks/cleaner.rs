@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 use net::tasks::Tasks;
 use parking_lot::Mutex;
 use storage::DoomedFiles;
-use storage::compaction::{CleanArgs, CleanError, Cleanable};
+use storage::compaction::{CleanArgs, CleanError, Cleanable, Cleaned};
 use storage::dirs::Checkpoint;
 use storage::log::clean;
 use tokio::runtime::Handle;
@@ -64,32 +64,38 @@ pub(crate) async fn run(ctx: Arc<Context>, tasks: Tasks) {
     }
 }
 
-/// Cleans each log that is due, and removes the expired tombstones of the others. Internal topics are left to the workers.
-/// Returns how many of the cleaned logs this broker leads. This blocks.
-pub(crate) fn clean_now(ctx: Arc<Context>, cancel: CancellationToken) -> usize {
+/// Cleans each log that is due, without waiting for `log.cleaner.backoff.ms`. Internal topics are left to the workers.
+/// Returns the logs that this broker leads and that have lost records. This blocks.
+pub(crate) fn clean_due(ctx: Arc<Context>, cancel: CancellationToken) -> Vec<LogId> {
     let mut logs = ctx.replicas.compacted.members();
     logs.retain(|log| {
         ctx.settings().log_cleaner_enable && !log.is_offline() && !is_internal(&log.name.topic)
     });
-    let (cleaner, mut led) = (Cleaner::new(ctx, cancel), 0);
-    for partition in logs {
-        // A directory that is slow would be left out.
-        while partition.is_stalled() && !partition.is_offline() && !cleaner.cancel.is_cancelled() {
-            std::thread::sleep(SHORTEST_PAUSE);
-        }
-        let Some((mut cleanable, view)) = cleanable(&cleaner.ctx, &partition) else { continue };
-        if !cleanable.is_due() {
-            if cleanable.clean_bytes == 0 || cleanable.first_dirty_offset > cleanable.first_uncleanable_offset
-            {
-                continue;
-            }
-            cleanable.first_uncleanable_offset = cleanable.first_dirty_offset;
-        }
-        let claim = Claim { partition, replicated_offset: Replicated::default().update(view) };
-        cleaner.clean_claimed(&claim, &cleanable);
-        led += usize::from(view.is_leader);
+    let cleaner = Cleaner::new(ctx, cancel);
+    logs.retain(|log| cleaner.clean_now(log, Cleanable::is_due).is_some_and(|removed| removed > 0));
+    logs.iter().map(|log| id_of(log)).collect()
+}
+
+/// Rolls the active segment and cleans the log, whatever its dirty ratio is. Returns the same as [`Cleaner::clean_now`].
+/// This blocks.
+pub(crate) fn roll_and_clean(
+    ctx: Arc<Context>,
+    cancel: CancellationToken,
+    partition: &Arc<Partition>,
+) -> Option<u64> {
+    let cleaner = Cleaner::new(ctx, cancel);
+    // A log that is being moved or recovered must not be rolled either.
+    cleaner.wait_for_cleanable(partition)?;
+    let rolled = partition.enter().ok()?.log.roll(clock::now_ms());
+    if let Err(error) = rolled {
+        cleaner.ctx.replicas.storage_failed(partition, &error);
+        return None;
     }
-    led
+    // A log without dirty records may still have expired tombstones.
+    cleaner.clean_now(partition, |log| {
+        log.cleanable_bytes > 0
+            || (log.clean_bytes > 0 && log.first_dirty_offset <= log.first_uncleanable_offset)
+    })
 }
 
 struct Cleaner {
@@ -170,18 +176,47 @@ impl Cleaner {
         true
     }
 
-    fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) {
+    /// Like [`cleanable`], but waits for a slow directory instead of skipping it.
+    fn wait_for_cleanable(&self, partition: &Partition) -> Option<(Cleanable, View)> {
+        while partition.is_stalled() && !partition.is_offline() && !self.cancel.is_cancelled() {
+            std::thread::sleep(SHORTEST_PAUSE);
+        }
+        cleanable(&self.ctx, partition)
+    }
+
+    /// Cleans a log if `is_wanted`, in as many passes as the offset map needs. Returns the number of removed records, which
+    /// only a leader counts, or `None` if the log cannot be cleaned.
+    fn clean_now(&self, partition: &Arc<Partition>, is_wanted: fn(&Cleanable) -> bool) -> Option<u64> {
+        let mut removed = 0;
+        loop {
+            let (cleanable, view) = self.wait_for_cleanable(partition)?;
+            if !is_wanted(&cleanable) {
+                return Some(removed);
+            }
+            let claim =
+                Claim { partition: partition.clone(), replicated_offset: Replicated::default().update(view) };
+            let cleaned = self.clean_claimed(&claim, &cleanable)?;
+            removed += if view.is_leader { cleaned.records_removed } else { 0 };
+            if cleaned.end_offset >= cleanable.first_uncleanable_offset {
+                return Some(removed);
+            }
+        }
+    }
+
+    fn clean_claimed(&self, claim: &Claim, cleanable: &Cleanable) -> Option<Cleaned> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         // A record must be on the disk before the one that it replaces is removed there. So must the marker that commits or
         // aborts it, which can be anywhere below the high watermark.
         let up_to = cleanable.first_uncleanable_offset.max(partition.high_watermark());
         maintenance::flush(replicas, &FlushRequest { partition: partition.clone(), up_to });
-        if partition.enter().is_ok_and(|state| state.log.recovery_point() >= up_to) {
-            self.clean(claim, cleanable);
+        let cleaned = if partition.enter().is_ok_and(|state| state.log.recovery_point() >= up_to) {
+            self.clean(claim, cleanable)
         } else {
-            self.failed(partition, &CleanError::Stale);
-        }
+            Err(CleanError::Stale)
+        };
+        let cleaned = cleaned.inspect_err(|error| self.failed(partition, error)).ok();
         maintenance::apply_retention_to(replicas, partition);
+        cleaned
     }
 
     fn claim_dirtiest(&self) -> Option<(Claim, Cleanable)> {
@@ -198,7 +233,7 @@ impl Cleaner {
         state.turns.take(logs, Instant::now())
     }
 
-    fn clean(&self, claim: &Claim, cleanable: &Cleanable) {
+    fn clean(&self, claim: &Claim, cleanable: &Cleanable) -> Result<Cleaned, CleanError> {
         let (replicas, partition) = (&self.ctx.replicas, &claim.partition);
         let settings = self.ctx.settings();
         let memory_bytes = u64::try_from(settings.log_cleaner_dedupe_buffer_size).unwrap_or(0);
@@ -224,20 +259,17 @@ impl Cleaner {
         let cleaned = clean(lock, cleanable, args, &mut doomed);
         let delay_ms = partition.settings().log.file_delete_delay_ms;
         doomed.paths.into_iter().for_each(|path| replicas.remove_later(path, delay_ms));
-        match cleaned {
-            Ok(cleaned) => {
-                tracing::info!(
-                    partition = %partition.name, from = cleanable.first_dirty_offset, to = cleaned.end_offset,
-                    bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after,
-                    replicated_to = replicated_offset, "compacted a log"
-                );
-                self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
-                replicas.write_checkpoint(Checkpoint::Cleaner);
-                self.state.lock().turns.succeeded(id_of(partition));
-                crate::hooks::changes::tell();
-            }
-            Err(error) => self.failed(partition, &error),
-        }
+        let cleaned = cleaned?;
+        tracing::info!(
+            partition = %partition.name, from = cleanable.first_dirty_offset, to = cleaned.end_offset,
+            bytes_before = cleaned.bytes_before, bytes_after = cleaned.bytes_after,
+            replicated_to = replicated_offset, "compacted a log"
+        );
+        self.ctx.metrics.cleaning.cleaned(began, (cleaned.bytes_before, cleaned.bytes_after));
+        replicas.write_checkpoint(Checkpoint::Cleaner);
+        self.state.lock().turns.succeeded(id_of(partition));
+        crate::hooks::changes::tell();
+        Ok(cleaned)
     }
 
     /// A follower knows the ISR only from its metadata, which may be old. The source of the metadata must confirm it.

@@ -197,6 +197,7 @@ impl TransactionShard {
         if let Err(error) = self.check_loaded() {
             return cx.answers.push((token, error.into()));
         }
+        self.revive(id, cx.now.wall_ms);
         let new = match (self.transactions.get(id), request.fresh_id) {
             (Some(_), _) => None,
             (None, Some(fresh_id)) => Some(Transaction::new(fresh_id)),
@@ -235,6 +236,7 @@ impl TransactionShard {
     /// Returns the id if the request is held.
     fn add_or_hold(&mut self, id: &str, request: Held, cx: &mut Cx<'_>) -> Option<Arc<str>> {
         let Held { token, producer, version, ref partitions, deadline_ms } = request;
+        self.revive(id, cx.now.wall_ms);
         self.take_back(id, producer, cx.now.wall_ms);
         let known = self.known(id);
         let next = known.and_then(|current| current.add(producer, partitions, version, cx.now.wall_ms));
@@ -251,6 +253,7 @@ impl TransactionShard {
 
     /// EndTxn.
     pub(super) fn end(&mut self, id: &str, request: End, token: Token, cx: &mut Cx<'_>) {
+        self.revive(id, cx.now.wall_ms);
         self.take_back(id, request.producer, cx.now.wall_ms);
         let known = self.known(id);
         let producer = known.map_or(request.producer, |current| current.producer);
@@ -346,6 +349,9 @@ impl TransactionShard {
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
         let appended = cx.append(&[records::entry(id, &next, self.common.version())?])?;
+        if let Some(survivors) = self.common.survivors.get() {
+            survivors.written(id, &next, self.common.version());
+        }
         if let Some(current) = self.transactions.get_mut(id) {
             current.is_changing = true;
         }
@@ -382,7 +388,14 @@ impl TransactionShard {
                 self.order_markers(&id, cx);
                 self.release(&id, cx);
             }
-            Change::Delete(ids) => ids.iter().for_each(|id| drop(self.transactions.remove(id))),
+            Change::Delete(ids) => {
+                for id in &ids {
+                    self.transactions.remove(id);
+                    if let Some(survivors) = self.common.survivors.get() {
+                        survivors.deleted(id);
+                    }
+                }
+            }
         }
         cx.answers.extend(write.answer);
     }

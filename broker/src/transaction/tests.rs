@@ -80,6 +80,7 @@ impl World {
         let (orders, receiver) = mpsc::unbounded_channel();
         let common = Arc::new(Transactions {
             ages: std::sync::OnceLock::new(),
+            survivors: std::sync::OnceLock::new(),
             on_loaded_id: std::sync::OnceLock::new(),
             config: CONFIG,
             version: AtomicI16::new(version),

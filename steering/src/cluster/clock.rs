@@ -2,6 +2,11 @@
 //!
 //! Heartbeats and timestamps are unaffected, because clients keep their own clocks. Ages are kept in memory, and are lost
 //! when the process exits unless they were saved in a snapshot.
+//!
+//! One timeout can start another: a group's offsets age once its last member has timed out, and a transactional id once its
+//! transaction is aborted. So an advance moves in steps, and stops wherever a session or a transaction times out.
+
+mod compact;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,27 +22,37 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use utoipa::ToSchema;
 
+pub use self::compact::Compacted;
 use super::Cluster;
 use super::node_state::NodeState;
 use super::route::{NoParameters, Route};
 use crate::duration::Span;
 use crate::problem::Problem;
 
-/// The most advances between two resets. Each may leave a note for each partition.
+/// The most steps of advances between two resets. Each may leave a note for each partition.
 const ADVANCES_MAX: usize = 10_000;
 /// How long an advance waits for its jobs.
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long an order waits for the jobs of a node that is back, or for a broker that may be cut off.
 const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The jobs in their order, and what each may wait for.
-const JOBS: [(AgeJob, &str); 5] = [
-    (AgeJob::Retention, "retention is still waiting for a disk"),
-    (AgeJob::Transactions, "a transaction is still waiting for its partitions' leaders and ISRs"),
-    (AgeJob::Offsets, "offset expiration is still waiting for the in-sync replicas of __consumer_offsets"),
-    (AgeJob::Files, "compaction or file deletion is still waiting for a disk"),
-    (AgeJob::Tokens, "delegation token expiration is still waiting for the controller"),
+/// How long an advance waits for group members to reconnect. It exceeds the default heartbeat interval of every protocol.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The jobs that start other timers. They run before each step.
+const STEP_JOBS: [AgeJob; 2] = [AgeJob::Transactions, AgeJob::Compaction];
+/// The jobs at the end of an advance, in their order.
+const JOBS: [AgeJob; 7] = [
+    AgeJob::Retention,
+    AgeJob::ShareLocks,
+    AgeJob::Transactions,
+    AgeJob::Offsets,
+    AgeJob::Compaction,
+    AgeJob::Files,
+    AgeJob::Tokens,
 ];
+
+type Report = Arc<Mutex<AgeReport>>;
 
 #[derive(Default)]
 pub(super) struct Clock {
@@ -54,6 +69,17 @@ pub enum Sessions {
     Running,
     /// Sessions never time out, and a rebalance waits for every member.
     Held,
+}
+
+/// Whether a running producer can still use a transactional id that an advance has expired (`keep`) or not (`expire`).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum IdleProducers {
+    /// The producer carries on, as if it had been active during that time.
+    #[default]
+    Keep,
+    /// The producer gets `INVALID_PRODUCER_ID_MAPPING`, as an idle one does in Kafka.
+    Expire,
 }
 
 /// The state of the simulated clock.
@@ -74,7 +100,7 @@ pub struct ClockView {
 pub struct Advanced {
     /// The number of segments deleted by retention.
     pub segments_deleted: usize,
-    /// The number of partitions compacted.
+    /// The number of partitions from which compaction removed records.
     pub partitions_compacted: usize,
     /// The number of committed offsets that expired.
     pub offsets_expired: usize,
@@ -100,6 +126,8 @@ struct ClockChange {
 #[serde(deny_unknown_fields)]
 struct Advance {
     by: Span,
+    #[serde(default)]
+    producers: IdleProducers,
 }
 
 pub(super) fn routes() -> Vec<Route> {
@@ -117,8 +145,11 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::POST, "/v1/clock/advance"),
             "Advance the clock, aging existing records, offsets and transactions",
-            |cluster, _: NoParameters, advance: Advance| async move { cluster.advance(advance.by.0).await },
+            |cluster, _: NoParameters, advance: Advance| async move {
+                cluster.advance_with(advance.by.0, advance.producers).await
+            },
         ),
+        compact::route(),
     ]
 }
 
@@ -140,6 +171,11 @@ impl Cluster {
 
     /// Makes all that exists older, and runs the jobs that depend on ages. An advance by zero only runs the jobs.
     pub async fn advance(&self, by: Duration) -> Result<Advanced, Problem> {
+        self.advance_with(by, IdleProducers::Keep).await
+    }
+
+    /// Like [`Cluster::advance`], with a choice of what happens to idle transactional producers.
+    pub async fn advance_with(&self, by: Duration, producers: IdleProducers) -> Result<Advanced, Problem> {
         let by_ms =
             i64::try_from(by.as_millis()).ok().filter(|_| by.subsec_nanos().is_multiple_of(1_000_000));
         let by_ms = by_ms.ok_or_else(|| Problem::invalid("by", "must be a whole number of milliseconds"))?;
@@ -147,19 +183,47 @@ impl Cluster {
         let is_busy =
             |_| Problem::conflict("the clock was not advanced: an earlier call is still in progress");
         let _jobs = timeout_at(deadline, self.clock.turn.lock()).await.map_err(is_busy)?;
-        if by_ms > 0 {
-            let clock = self.clock.of_brokers.clone();
-            if clock.advanced().0 >= ADVANCES_MAX {
-                let detail =
-                    format!("the limit of {ADVANCES_MAX} clock advances is reached. Reset the cluster");
-                return Err(Problem::conflict(detail));
-            }
-            // A node cannot start again while the advance looks at its replicas.
-            let _nodes = timeout_at(deadline, self.turn.lock()).await.map_err(is_busy)?;
-            let noted = timeout_at(deadline, spawn_blocking(move || clock.advance(by_ms))).await;
-            noted.map(drop).map_err(|_| unfinished("a log is still waiting for a disk"))?;
+        let (clock, report) = (&self.clock.of_brokers, Report::default());
+        if by_ms > 0 && clock.advanced().0 >= ADVANCES_MAX {
+            let detail = format!("the limit of {ADVANCES_MAX} clock advances is reached. Reset the cluster");
+            return Err(Problem::conflict(detail));
         }
-        self.run_age_jobs(deadline).await
+        // An advance by zero finishes the work of the previous one, so it keeps that one's choice.
+        if by_ms > 0 || producers == IdleProducers::Expire {
+            clock.expire_producers(producers == IdleProducers::Expire);
+        }
+        // After a job has timed out, the clock still moves all the way, and the last jobs report what is stuck.
+        let _ = self.run_age_jobs(&[AgeJob::Prepare(by.min(RECONNECT_TIMEOUT))], &report, deadline).await;
+        let mut passed_ms = 0;
+        while passed_ms < by_ms {
+            let done = self.run_age_jobs(&STEP_JOBS, &report, deadline).await;
+            let timeout_ms = report.lock().timeouts_ms.drain(..).min().filter(|_| done.is_ok());
+            let step_ms = next_step_ms(passed_ms, by_ms, timeout_ms);
+            let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + SHORT_TIMEOUT));
+            // A node cannot start again while the advance looks at its replicas.
+            let _nodes = timeout_at(limit, self.turn.lock()).await.map_err(|_| {
+                Problem::conflict(format!(
+                    "the clock was advanced by only {passed_ms}ms: another call is still in progress"
+                ))
+            })?;
+            let noted = timeout_at(limit, spawn_blocking(move || clock.advance(step_ms))).await;
+            passed_ms += step_ms;
+            if noted.is_err() && passed_ms == by_ms {
+                return Err(unfinished(AgeJob::Retention));
+            }
+        }
+        self.run_age_jobs(&JOBS, &report, deadline.max(Instant::now() + SHORT_TIMEOUT)).await?;
+        let report = report.lock();
+        Ok(Advanced {
+            segments_deleted: report.segments,
+            partitions_compacted: report.compacted.len(),
+            offsets_expired: report.offsets,
+            groups_deleted: report.groups,
+            transactions_aborted: report.transactions,
+            transactional_ids_expired: report.transactional_ids,
+            producers_expired: report.producers,
+            tokens_expired: report.tokens,
+        })
     }
 
     /// Runs the jobs that a node may have missed while it was down or frozen. Otherwise they would wait for their timers.
@@ -176,14 +240,13 @@ impl Cluster {
             let deadline = Instant::now() + 2 * SHORT_TIMEOUT;
             if let Ok(_jobs) = timeout_at(deadline, self.clock.turn.lock()).await {
                 // The node runs, even if the jobs wait for another one.
-                let _ = self.run_age_jobs(deadline).await;
+                let _ = self.run_age_jobs(&JOBS, &Report::default(), deadline).await;
             }
         }
     }
 
-    async fn run_age_jobs(&self, deadline: Instant) -> Result<Advanced, Problem> {
-        let report = Arc::new(Mutex::new(AgeReport::default()));
-        for (job, waits) in JOBS {
+    async fn run_age_jobs(&self, jobs: &[AgeJob], report: &Report, deadline: Instant) -> Result<(), Problem> {
+        for &job in jobs {
             // One broker changes the tokens. That of the controller cannot be cut off from it.
             let slots = match self.controller().filter(|_| job == AgeJob::Tokens) {
                 Some(slot) => std::slice::from_ref(slot),
@@ -195,20 +258,12 @@ impl Cluster {
             });
             let done = timeout_at(deadline, join_all(parts.collect::<Vec<_>>())).await;
             self.changed.notify_waiters();
-            done.map_err(|_| unfinished(waits))?;
+            done.map_err(|_| unfinished(job))?;
+            if job == AgeJob::Tokens {
+                self.wait_for_tokens().await;
+            }
         }
-        self.wait_for_tokens().await;
-        let report = report.lock();
-        Ok(Advanced {
-            segments_deleted: report.segments,
-            partitions_compacted: report.compacted,
-            offsets_expired: report.offsets,
-            groups_deleted: report.groups,
-            transactions_aborted: report.transactions,
-            transactional_ids_expired: report.transactional_ids,
-            producers_expired: report.producers,
-            tokens_expired: report.tokens,
-        })
+        Ok(())
     }
 
     /// Waits until the running brokers know the tokens as the broker of the controller does.
@@ -236,7 +291,20 @@ impl Cluster {
     }
 }
 
-fn unfinished(waits: &str) -> Problem {
+/// The length of the next step: up to the next timeout, if there is one. A growing minimum keeps the number of steps small.
+fn next_step_ms(passed_ms: i64, by_ms: i64, timeout_ms: Option<i64>) -> i64 {
+    timeout_ms.unwrap_or(i64::MAX).max(passed_ms / 8).max(1_000).min(by_ms - passed_ms)
+}
+
+fn unfinished(job: AgeJob) -> Problem {
+    let waits = match job {
+        AgeJob::Retention => "retention is still waiting for a disk",
+        AgeJob::Prepare(_) | AgeJob::ShareLocks => "a broker has still not responded",
+        AgeJob::Transactions => "a transaction is still waiting for its partitions' leaders and ISRs",
+        AgeJob::Offsets => "a group is still waiting for the in-sync replicas of __consumer_offsets",
+        AgeJob::Compaction | AgeJob::Files => "compaction or file deletion is still waiting for a disk",
+        AgeJob::Tokens => "delegation token expiration is still waiting for the controller",
+    };
     Problem::conflict(format!(
         "the clock has advanced, but after {ADVANCE_TIMEOUT:?} {waits}. Clear the fault, then advance by 0s to finish the work"
     ))

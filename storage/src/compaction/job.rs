@@ -72,6 +72,7 @@ pub(crate) struct CleanedGroup {
     pub(crate) has_txn_index: bool,
     /// The offset of the last transaction marker that the cleaned segment lacks.
     pub(crate) last_removed_marker: Option<i64>,
+    pub(crate) records_removed: u64,
 }
 
 impl CleaningJob {
@@ -221,7 +222,7 @@ impl Cleaning<'_> {
         let mut out =
             CleanedSegment::create(&job.dir, sources[0].base_offset, job.config.index_interval_bytes)?;
         let mut changed = sources.len() > 1;
-        let (mut modified, mut last_removed_marker) = (None, None);
+        let (mut modified, mut last_removed_marker, mut records_removed) = (None, None, 0);
         for source in &sources {
             let (mut failed, written) = (None, Cell::new(0));
             let stop = |read: usize| (args.stop)(read + written.take());
@@ -236,7 +237,10 @@ impl Cleaning<'_> {
                     CleanedBatch::Drop => None,
                 };
                 let records_left = left.map_or(0, |(header, _)| header.records_count);
-                if header.is_control() && records_left < header.records_count {
+                if !header.is_control() {
+                    records_removed +=
+                        u64::try_from(header.records_count.saturating_sub(records_left)).unwrap_or(0);
+                } else if records_left < header.records_count {
                     last_removed_marker = Some(header.last_offset());
                 }
                 written.set(left.map_or(0, |(_, bytes)| bytes.len()));
@@ -256,7 +260,16 @@ impl Cleaning<'_> {
         let gap = out.next_offset()..sources[sources.len() - 1].next_base_offset;
         let has_txn_index = out.finish(modified)?;
         let (dir, generation) = (job.dir.clone(), job.generation);
-        Ok(Some(CleanedGroup { dir, generation, sources, size, gap, has_txn_index, last_removed_marker }))
+        Ok(Some(CleanedGroup {
+            dir,
+            generation,
+            sources,
+            size,
+            gap,
+            has_txn_index,
+            last_removed_marker,
+            records_removed,
+        }))
     }
 }
 

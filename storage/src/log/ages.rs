@@ -5,7 +5,6 @@
 
 use super::Log;
 use crate::advances::Advances;
-use crate::error::StorageError;
 
 /// The records below an offset are older than they seem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,16 +53,6 @@ impl Log {
     /// The same for the last record of a segment.
     pub(super) fn segment_older_by(&self, at: usize) -> i64 {
         self.older_by(self.segments.get(at + 1).map_or(self.log_end_offset, |next| next.base_offset()) - 1)
-    }
-
-    /// Begins a new segment if an advance has made the active one older than `segment.ms`.
-    pub(super) fn roll_if_aged(&mut self, now_ms: i64) -> Result<(), StorageError> {
-        let (older_by, end) = (self.older_by(self.active().base_offset()), self.log_end_offset);
-        let (config, later_ms) = (self.config.clone(), now_ms.saturating_add(older_by));
-        if older_by > 0 && self.active_mut().should_roll(&config, 0, end, later_ms, later_ms)? {
-            self.roll_at(end, now_ms)?;
-        }
-        Ok(())
     }
 
     /// Forgets idle producers (`producer.id.expiration.ms`), and returns their number.

@@ -32,7 +32,7 @@ pub fn clean<G: DerefMut<Target = Log>>(
     let manifest = lock().manifest();
     let mut cleaning = job.start(args)?;
     let end_offset = cleaning.end_offset();
-    let mut cleaned = Cleaned { end_offset, bytes_before: 0, bytes_after: 0 };
+    let mut cleaned = Cleaned { end_offset, bytes_before: 0, bytes_after: 0, records_removed: 0 };
     while let Some(group) = cleaning.next_group()? {
         let begun = remove_outdated_snapshots(&lock, &group).and_then(|()| {
             manifest.update(|entries| entries.add_gap(&group.gap))?;
@@ -47,6 +47,7 @@ pub fn clean<G: DerefMut<Target = Log>>(
         durable::sync_dir(group.dir())?;
         cleaned.bytes_before += group.bytes_before();
         cleaned.bytes_after += group.size();
+        cleaned.records_removed += group.records_removed;
         let replaced = lock().complete_swap(&group)?;
         durable::sync_dir(group.dir())?;
         doomed.log_bytes += replaced.log_bytes;

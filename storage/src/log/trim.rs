@@ -158,9 +158,6 @@ impl Log {
     /// after `file.delete.delay.ms`.
     pub fn apply_retention(&mut self, now_ms: i64) -> Result<DoomedFiles, StorageError> {
         let mut doomed = DoomedFiles::default();
-        if self.ages.is_some() {
-            self.roll_if_aged(now_ms)?;
-        }
         if self.config.cleanup_delete {
             let limit = self.config.retention_ms;
             if limit >= 0 {

@@ -22,12 +22,14 @@ minikafka_tests::steered_in_both_modes!(
     the_ages_of_records_hold_for_nodes_that_were_away,
     a_node_that_was_alone_and_down_catches_up,
     compaction_follows_the_ages,
+    a_topic_is_compacted_on_request,
     offsets_expire_unless_their_group_lives,
     transactions_time_out_and_idle_producers_go_on,
     tokens_end_earlier,
 );
 
 const TOPIC: &str = "orders";
+const LOGIN: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="ann" password="a" user_ann="a";"#;
 
 fn start(brokers: &str, mode: &[&str], overrides: &[&str]) -> Steered {
     let few = ["offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1"];
@@ -159,16 +161,53 @@ fn compaction_follows_the_ages(mode: &[&str]) {
     for (key, value) in [("a", Some("1")), ("a", Some("2")), ("b", Some("1")), ("b", None)] {
         produce(&mut wire, 0, key, value);
     }
-    let mut left_after = |by| -> Vec<i64> {
+    assert_eq!(advance(&kafka, "90m")["partitionsCompacted"], 0, "the segment is active");
+    produce(&mut wire, 0, "c", Some("rolls the segment"));
+    assert_eq!(advance(&kafka, "1m")["partitionsCompacted"], 0, "min.compaction.lag.ms");
+    assert_eq!(advance(&kafka, "1h")["partitionsCompacted"], 1);
+    assert_eq!(offsets(&mut wire, TOPIC), [1, 3, 4]);
+    assert_eq!(advance(&kafka, "2d")["partitionsCompacted"], 0, "nothing is dirty");
+    assert_eq!(offsets(&mut wire, TOPIC), [1, 3, 4]);
+}
+
+/// The offsets of the batches with records in partition 0.
+fn offsets(wire: &mut Wire, topic: &str) -> Vec<i64> {
+    let (mut found, mut next) = (Vec::new(), 0);
+    loop {
+        let fetched = wire.fetch(topic, 0, next, 1 << 20).unwrap().2;
+        if fetched.is_empty() {
+            return found;
+        }
+        for header in batches(&fetched).map(|batch| batch.unwrap().header().unwrap()) {
+            found.extend((header.records_count > 0).then_some(header.base_offset));
+            next = header.next_offset();
+        }
+    }
+}
+
+fn a_topic_is_compacted_on_request(mode: &[&str]) {
+    let kafka = start("3", mode, &[]);
+    create(&kafka, NewTopic::new(TOPIC, 2, 3).config("cleanup.policy", "compact"));
+    let compact = || kafka.post("topics/orders/compact", json!({}))["recordsRemoved"].clone();
+    assert_eq!(compact(), 0);
+    let mut first = wire(&kafka, leader(&kafka, 0));
+    for (key, value) in [("a", Some("1")), ("a", Some("2")), ("b", Some("1")), ("b", None)] {
+        produce(&mut first, 0, key, value);
+    }
+    assert_eq!([compact(), compact()], [2, 0]);
+    produce(&mut first, 0, "a", Some("3"));
+    assert_eq!(compact(), 1, "the dirty ratio does not matter");
+    for node in 1..=3 {
+        kafka.put("topics/orders/partitions/0", json!({"leader": node}));
+        assert_eq!(offsets(&mut wire(&kafka, node), TOPIC), [3, 4], "node {node}");
+    }
+    for (by, removed) in [("23h", 0), ("1h", 1)] {
         advance(&kafka, by);
-        let fetched = wire.fetch(TOPIC, 0, 0, 1 << 20).unwrap().2;
-        let headers = batches(&fetched).map(|batch| batch.unwrap().header().unwrap());
-        headers.filter(|header| header.records_count > 0).map(|header| header.base_offset).collect()
-    };
-    assert_eq!(left_after("90m"), [0, 1, 2, 3], "min.compaction.lag.ms");
-    assert_eq!(left_after("1h"), [1, 3]);
-    assert_eq!(left_after("23h"), [1, 3], "delete.retention.ms counts from the cleaning");
-    assert_eq!(left_after("1h"), [1]);
+        assert_eq!(compact(), removed, "delete.retention.ms");
+    }
+    create(&kafka, NewTopic::new("plain", 1, 1));
+    let status = |topic| kafka.call("POST", &format!("topics/{topic}/compact"), &json!({})).0;
+    assert_eq!(["plain", "missing"].map(status), [409, 404]);
 }
 
 /// The coordinator of a group (`kind` 0) or of a transactional id (1), as node 1 knows it.
@@ -240,6 +279,11 @@ fn offsets_expire_unless_their_group_lives(mode: &[&str]) {
     commit(&mut second, &new, 2);
     set(&kafka, 2, "stopped");
     assert_eq!(committed(&kafka, &old), 2);
+    // The member finds its new coordinator while the advance is waiting for it.
+    let mut moved = coordinator(&kafka, &live, 0).1;
+    committed(&kafka, &live);
+    kafka.post("rules", json!({"when": {"api": "Heartbeat"}, "then": {"delay": "300ms"}, "times": 1}));
+    moved.send(3, &beat).unwrap();
     let done = advance(&kafka, "4d");
     assert_eq!([&done["offsetsExpired"], &done["groupsDeleted"]], [2, 1]);
     assert_eq!([&old, &new, &live].map(|group| committed(&kafka, group)), [0, 2, 2]);
@@ -256,9 +300,13 @@ struct Transactional {
 
 impl Transactional {
     fn new(kafka: &Steered, id: &str) -> Self {
-        let (mut coordinator, id) = (coordinator(kafka, id, 1).1, TransactionalId(text(id)));
+        Self::at(coordinator(kafka, id, 1).1, id, 600_000)
+    }
+
+    fn at(mut coordinator: Wire, id: &str, timeout_ms: i32) -> Self {
+        let id = TransactionalId(text(id));
         let request = InitProducerIdRequest::default().with_transactional_id(Some(id.clone()));
-        let request = request.with_transaction_timeout_ms(600_000);
+        let request = request.with_transaction_timeout_ms(timeout_ms);
         let producer =
             until("an id", || coordinator.call(4, &request).ok().filter(|got| got.error_code == 0));
         Self { id, producer, coordinator, sequence: 0 }
@@ -319,18 +367,34 @@ fn transactions_time_out_and_idle_producers_go_on(mode: &[&str]) {
 
     let done = advance(&kafka, "7d");
     let counts = ["transactionsAborted", "transactionalIdsExpired", "producersExpired", "segmentsDeleted"];
-    assert_eq!(counts.map(|count| &done[count]), [1, 1, 2, 1], "{done}");
+    assert_eq!(
+        counts.map(|count| &done[count]),
+        [1, 1, 3, 0],
+        "the abort marker is five minutes younger: {done}"
+    );
     assert_eq!([open.state(), idle.state()], ["CompleteAbort", ""]);
     assert_eq!(open.commit(), ErrorCode::PRODUCER_FENCED);
     assert_eq!(leader.produce(TOPIC, 0, numbered(1)).unwrap().0, ErrorCode::NONE);
     idle.send(&mut leader);
-    let done = advance(&kafka, "5m");
+    let done = advance(&kafka, "1m");
     assert_eq!(counts.map(|count| &done[count]), [0; 4], "{done}");
     assert_eq!(idle.commit(), ErrorCode::NONE);
+
+    until("the marker", || (idle.state() == "CompleteCommit").then_some(()));
+    advance(&kafka, "8d");
+    assert_eq!(open.commit(), ErrorCode::PRODUCER_FENCED, "it stays fenced when its id has expired");
+    kafka.post("clock/advance", json!({"by": "8d", "producers": "expire"}));
+    assert_eq!(idle.commit(), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+}
+
+fn logged_in(bootstrap: &str) -> Client {
+    let keys =
+        [("security.protocol", "SASL_PLAINTEXT"), ("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", LOGIN)];
+    let builder = Client::builder().bootstrap_servers(bootstrap);
+    keys.iter().fold(builder, |builder, (key, value)| builder.set(key, value).unwrap()).build().unwrap()
 }
 
 fn tokens_end_earlier(mode: &[&str]) {
-    const LOGIN: &str = r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="ann" password="a" user_ann="a";"#;
     let kafka = start(
         "3",
         &[mode, &["--steer", "loopback"]].concat(),
@@ -347,14 +411,7 @@ fn tokens_end_earlier(mode: &[&str]) {
     let never = json!({"when": {"api": "SaslAuthenticate"}, "then": {"close": true}});
     assert_eq!(kafka.call("POST", "rules", &never).1["field"], "when.api", "it could never fire");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let keys = [
-            ("security.protocol", "SASL_PLAINTEXT"),
-            ("sasl.mechanism", "PLAIN"),
-            ("sasl.jaas.config", LOGIN),
-        ];
-        let builder = Client::builder().bootstrap_servers(kafka.bootstrap());
-        let builder = keys.iter().fold(builder, |builder, (key, value)| builder.set(key, value).unwrap());
-        let admin = builder.build().unwrap().admin();
+        let admin = logged_in(kafka.bootstrap()).admin();
         let renewed = admin.create_delegation_token(None, &[], None).await.unwrap();
         admin.create_delegation_token(None, &[], None).await.unwrap();
         for (expired, why) in [(0, "a token lasts a day"), (1, "the other one was not renewed")] {
@@ -405,9 +462,14 @@ fn members_stay_while_sessions_are_held() {
 #[test]
 fn a_wrong_wish_changes_nothing() {
     let kafka = Steered::start(&[]);
-    for body in
-        [json!({}), json!({"by": "-1d"}), json!({"by": "1us"}), json!({"by": "101y"}), json!({"by": 7})]
-    {
+    for body in [
+        json!({}),
+        json!({"by": "-1d"}),
+        json!({"by": "1us"}),
+        json!({"by": "101y"}),
+        json!({"by": 7}),
+        json!({"by": "1d", "producers": "all"}),
+    ] {
         assert_eq!(kafka.call("POST", "clock/advance", &body).0, 400, "{body}");
     }
     assert_eq!(kafka.call("PUT", "clock", &json!({"sessions": "hold"})).0, 400);

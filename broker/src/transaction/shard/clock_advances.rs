@@ -4,9 +4,22 @@ use std::sync::Arc;
 
 use storage::Advances;
 
+use super::super::Transactions;
 use super::super::state::{Producer, Transaction};
 use super::{Cx, TransactionShard};
 use crate::clock::advances::ExpiredId;
+
+impl Transactions {
+    /// Lets an advance expire the ids that have not been used since the last reset, and that no shard has.
+    pub(crate) fn expire_survivors(&self) {
+        if let (Some(ages), Some(survivors)) = (self.ages.get(), self.survivors.get())
+            && ages.expires_producers()
+            && ages.advanced_ms() >= self.config.id_expiration_ms
+        {
+            survivors.expire();
+        }
+    }
+}
 
 impl TransactionShard {
     pub(super) fn advances(&self) -> Advances {
@@ -26,6 +39,26 @@ impl TransactionShard {
         (!must_wait).then(|| [self.abort_late(cx), self.delete_unused(cx)])
     }
 
+    /// The ids of the transactions that are committed or aborted, but whose markers are still being written.
+    pub(crate) fn ending(&self) -> Vec<Arc<str>> {
+        self.transactions
+            .iter()
+            .filter(|(_, known)| known.state.is_ending())
+            .map(|(id, _)| id.clone())
+            .collect()
+    }
+
+    /// The time until the next open transaction times out.
+    pub(crate) fn next_timeout_ms(&self, now_ms: i64) -> Option<i64> {
+        let advances = self.advances();
+        let left_ms = |open: &Transaction| {
+            let age_ms =
+                now_ms.saturating_sub(open.started_ms).saturating_add(advances.older_by(open.started_ms));
+            i64::from(open.timeout_ms).saturating_sub(age_ms)
+        };
+        self.open.iter().filter_map(|id| self.transactions.get(id)).map(left_ms).filter(|ms| *ms >= 0).min()
+    }
+
     /// Whether all that was begun for these ids is done, with the markers.
     pub(crate) fn has_ended(&self, ids: &[Arc<str>]) -> bool {
         let mut known = ids.iter().filter_map(|id| self.transactions.get(id));
@@ -38,6 +71,17 @@ impl TransactionShard {
         let is_early = last.updated_ms.saturating_add(self.common.config.id_expiration_ms) > now_ms;
         let (Producer { id: producer_id, epoch }, timeout_ms) = (last.producer, last.timeout_ms);
         ages.id_expired(id, is_early.then_some(ExpiredId { producer_id, epoch, timeout_ms }));
+    }
+
+    /// Gives an id the state that it had before the last reset, when a producer uses it again.
+    pub(super) fn revive(&mut self, id: &str, now_ms: i64) {
+        let Some(survivors) = self.common.survivors.get() else { return };
+        let last = survivors.newer_than(id, self.transactions.get(id));
+        if let Some(last) =
+            last.filter(|last| !last.is_unused_for(self.common.config.id_expiration_ms, now_ms))
+        {
+            self.transactions.insert(id.into(), Transaction { updated_ms: now_ms, ..last });
+        }
     }
 
     /// A producer that has lived through an advance was not idle for that long, and could not go on without its id.

@@ -1,0 +1,56 @@
+//! Compacts a topic on request, without waiting for its active segments to roll or for its dirty ratio.
+
+use hyper::Method;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::cluster::Cluster;
+use crate::cluster::route::Route;
+use crate::cluster::topics::TopicInPath;
+use crate::cluster::topics::asking::{ORDER_TIMEOUT, topic_in};
+use crate::problem::Problem;
+
+/// The result of compacting a topic.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Compacted {
+    /// The number of records removed. Replicas are not counted separately.
+    pub records_removed: u64,
+}
+
+pub(super) fn route() -> Route {
+    Route::new(
+        (Method::POST, "/v1/topics/{topic}/compact"),
+        "Roll a topic's active segments and compact it",
+        |cluster, path: TopicInPath| async move { cluster.compact(&path.topic).await },
+    )
+}
+
+impl Cluster {
+    /// Rolls and compacts every running in-sync replica of a topic.
+    pub async fn compact(&self, name: &str) -> Result<Compacted, Problem> {
+        let topic = topic_in(&*self.newest_metadata()?, name)?;
+        let logs = self.logs_of(std::slice::from_ref(&topic)).await;
+        let is_running = |node: &i32| self.slot(*node).is_ok_and(|slot| slot.running().is_some());
+        let mut replicas = Vec::new();
+        for (&index, partition) in topic.partitions.iter() {
+            let no_leader = || {
+                Problem::conflict(format!("{name}-{index} has no running leader; start one of its replicas"))
+            };
+            let end = logs.get(&(topic.id, index)).ok_or_else(no_leader)?.end;
+            // The leader comes first, because it tells its followers the high watermark.
+            let followers =
+                partition.isr.iter().copied().filter(|node| *node != partition.leader && is_running(node));
+            replicas.extend([partition.leader].into_iter().chain(followers).map(|node| (node, index, end)));
+        }
+        let mut records_removed = 0;
+        for (node, index, end) in replicas {
+            let removed =
+                self.ask_node(node, ORDER_TIMEOUT, |broker| broker.compact((topic.id, index), end)).await?;
+            records_removed += removed.map_err(|why| {
+                Problem::conflict(format!("node {node} cannot compact {name}-{index}: {why}"))
+            })?;
+        }
+        Ok(Compacted { records_removed })
+    }
+}
