@@ -2,8 +2,11 @@
 //!
 //! A cursor has one offset for each partition, so a walk by cursors shows each record once. First the partitions are merged
 //! by the timestamps of their records. Only the records of the page are then read for their content.
+//!
+//! Each partition first reads ahead only its share of the page, and more as its records are chosen. So the cost of a page
+//! grows with the sum of its records and the partitions, not with their product.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 
 use broker::reads::LedLog;
@@ -14,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::view::RecordView;
 use super::walk::{Batch, walk};
 use crate::cluster::Cluster;
-use crate::cluster::topics::asking::{aside, check_partition, topic_in};
+use crate::cluster::topics::asking::{LOOK_TIMEOUT, aside, check_partition, topic_in};
 use crate::problem::Problem;
 
 /// The usual and the largest value of `limit`, and of `maxBytes`.
@@ -27,6 +30,8 @@ const PAGE_BYTES: usize = 8 * 1024 * 1024;
 const WORK_BYTES: usize = 64 * 1024 * 1024;
 /// What one step in a partition should read. A step back is given up at eight times as much.
 const STEP_BYTES: usize = 256 * 1024;
+/// The length of a control character in JSON, such as `\u0000`.
+const ESCAPE_BYTES: usize = 6;
 
 /// Selects records. Use at most one of `before`, `after`, `offset` and `time`; the default is the newest records.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
@@ -89,6 +94,8 @@ struct Reader {
     /// The next one is in front.
     hits: VecDeque<Hit>,
     chosen: Vec<i64>,
+    /// The most hits that the next step collects.
+    lookahead: usize,
     /// The number of offsets of the next step back. A log can only be read forward.
     stride: i64,
     has_failed: bool,
@@ -102,42 +109,61 @@ struct Search {
     text: Option<String>,
 }
 
+/// The key, the value, and the keys and values of the headers.
+fn parts<'a>(record: &RecordRef<'a>) -> impl Iterator<Item = &'a [u8]> {
+    let headers = record.headers.flat_map(|header| [Some(header.key), header.value]);
+    [record.key, record.value].into_iter().chain(headers).flatten()
+}
+
 impl Search {
     fn hit(&self, batch: &Batch<'_>, offset: i64, record: &RecordRef<'_>) -> Option<Hit> {
         let is_wanted = self.text.as_deref().is_none_or(|text| {
-            let headers = record.headers.flat_map(|header| [Some(header.key), header.value]);
-            let mut parts = [record.key, record.value].into_iter().chain(headers).flatten();
-            parts.any(|part| part.utf8_chunks().any(|chunk| chunk.valid().contains(text)))
+            parts(record).any(|part| part.utf8_chunks().any(|chunk| chunk.valid().contains(text)))
         });
-        let (timestamp, bytes) = (batch.header.timestamp_of(record), record.size.min(3 * self.max_bytes));
-        is_wanted.then_some(Hit { timestamp, offset, bytes })
+        is_wanted.then(|| Hit {
+            timestamp: batch.header.timestamp_of(record),
+            offset,
+            bytes: self.shown_bytes(record),
+        })
+    }
+
+    /// Estimates the size of a record in the response. Escapes are counted only if such records could fill the page.
+    fn shown_bytes(&self, record: &RecordRef<'_>) -> usize {
+        let bytes = record.size.min(3 * self.max_bytes);
+        if bytes * ESCAPE_BYTES <= PAGE_BYTES / self.limit {
+            return bytes;
+        }
+        let escapes = |part: &[u8]| part.iter().take(self.max_bytes).filter(|byte| **byte < b' ').count();
+        bytes + (ESCAPE_BYTES - 1) * parts(record).map(escapes).sum::<usize>().min(bytes)
     }
 
     /// Chooses the records of the page. Returns them in the order of the page, and whether a limit has ended it early.
     fn merge(&self, readers: &mut [Reader]) -> (Vec<(i32, i64)>, bool) {
         let (mut order, mut shown, mut work, mut has_moved) = (Vec::new(), 0, 0, false);
+        // The next record of each reader in page order, and the readers whose next record is not yet among them.
+        let (mut heads, mut pending) = (BTreeSet::new(), VecDeque::from_iter(0..readers.len()));
         while order.len() < self.limit && shown < PAGE_BYTES {
-            // Each partition needs its next record. They take turns, so that a search goes equally far in all.
-            let mut is_hungry = false;
-            for reader in readers.iter_mut().filter(|reader| reader.hits.is_empty()) {
-                if !reader.is_done(self) && (work < WORK_BYTES || !has_moved) {
+            // Partitions take turns, so that a search goes equally far in all.
+            while let Some(index) = pending.pop_front() {
+                let reader = &mut readers[index];
+                if let Some(hit) = reader.hits.front() {
+                    heads.insert((hit.timestamp, hit.offset, index));
+                } else if !reader.is_done(self) && (work < WORK_BYTES || !has_moved) {
                     let before = reader.reached;
                     let read =
                         if self.is_forward { reader.step_forward(self) } else { reader.step_back(self) };
                     reader.has_failed = read.is_none();
+                    reader.lookahead = self.limit.min(4 * reader.lookahead);
                     work += read.unwrap_or(0);
                     has_moved |= reader.reached != before;
-                    is_hungry |= reader.hits.is_empty();
+                    pending.push_back(index);
                 }
             }
-            if is_hungry {
-                continue;
-            }
-            let heads = readers.iter_mut().filter_map(|reader| Some((*reader.hits.front()?, reader)));
-            let age = |(hit, reader): &(Hit, &mut Reader)| (hit.timestamp, hit.offset, reader.partition);
-            let next = if self.is_forward { heads.min_by_key(age) } else { heads.max_by_key(age) };
-            let Some((hit, reader)) = next else { break };
-            reader.hits.pop_front();
+            let next = if self.is_forward { heads.pop_first() } else { heads.pop_last() };
+            let Some((_, _, index)) = next else { break };
+            let reader = &mut readers[index];
+            let Some(hit) = reader.hits.pop_front() else { break };
+            pending.push_back(index);
             reader.chosen.push(hit.offset);
             order.push((reader.partition, hit.offset));
             shown += hit.bytes;
@@ -160,13 +186,14 @@ impl Reader {
     fn step_forward(&mut self, search: &Search) -> Option<usize> {
         let (from, mut to, mut work, mut hits) = (self.reached, self.log.end, 0, VecDeque::new());
         walk(&self.log, from..to, |batch| {
-            work += batch.each_record(|offset, record| {
-                if offset >= from && hits.len() < search.limit {
+            work += batch.records_while(|offset, record| {
+                if offset >= from {
                     hits.extend(search.hit(batch, offset, record));
                 }
+                hits.len() < self.lookahead
             })?;
             to = match hits.back() {
-                Some(last) if hits.len() == search.limit => last.offset + 1,
+                Some(last) if hits.len() == self.lookahead => last.offset + 1,
                 _ if work >= STEP_BYTES => batch.header.next_offset().min(to),
                 _ => return Some(ControlFlow::Continue(())),
             };
@@ -190,7 +217,7 @@ impl Reader {
                 if (self.log.start..to).contains(&offset) {
                     from = from.min(offset);
                     search.hit(batch, offset, record).into_iter().for_each(|hit| hits.push_front(hit));
-                    hits.truncate(search.limit);
+                    hits.truncate(self.lookahead);
                 }
             })?;
             Some(ControlFlow::Continue(()))
@@ -202,7 +229,7 @@ impl Reader {
         self.stride =
             if work < STEP_BYTES { self.stride.saturating_mul(2) } else { (self.stride / 2).max(1) };
         self.reached =
-            hits.back().filter(|_| hits.len() == search.limit).map_or(from, |oldest| oldest.offset);
+            hits.back().filter(|_| hits.len() == self.lookahead).map_or(from, |oldest| oldest.offset);
         self.hits = hits;
         Some(work)
     }
@@ -226,13 +253,14 @@ impl Reader {
             }
             walk(&self.log, wanted..wanted + 1, |batch| {
                 next = batch.header.next_offset();
-                batch.each_record(|offset, record| {
+                batch.records_while(|offset, record| {
                     if self.chosen.binary_search(&offset).is_ok() {
                         let (timestamp, transaction) = (batch.header.timestamp_of(record), batch.fate);
                         let content = RecordView::of(record, max_bytes);
                         let view = RecordView { partition, offset, timestamp, transaction, ..content };
                         views.insert((partition, offset), view);
                     }
+                    Some(&offset) < self.chosen.last()
                 })?;
                 Some(ControlFlow::Break(()))
             })?;
@@ -251,6 +279,12 @@ impl RecordQuery {
         if self.search.as_ref().is_some_and(|text| text.len() > SEARCH_BYTES) {
             return Err(Problem::invalid("search", format!("search must not exceed {SEARCH_BYTES} bytes")));
         }
+        if self.offset.is_some_and(i64::is_negative) {
+            return Err(Problem::invalid(
+                "offset",
+                "offset cannot be negative; omit it to get the newest records",
+            ));
+        }
         let bounded = |field, given: Option<usize>, [usual, most]: [usize; 2]| match given.unwrap_or(usual) {
             value if (1..=most).contains(&value) => Ok(value),
             _ => Err(Problem::invalid(field, format!("{field} must be between 1 and {most}"))),
@@ -264,21 +298,29 @@ impl RecordQuery {
     }
 
     /// A cursor is the offsets of the partitions, with dots between them. An offset that is not known is left out.
-    fn cursor(&self) -> Result<Vec<Option<i64>>, Problem> {
+    fn cursor(&self, partitions: usize) -> Result<Vec<Option<i64>>, Problem> {
         let (field, text) = match (&self.before, &self.after) {
             (Some(text), _) => ("before", text),
             (_, Some(text)) => ("after", text),
-            _ => return Ok(Vec::new()),
+            _ => return Ok(vec![None; partitions]),
         };
         let offsets = text.split('.').map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
-        offsets.collect::<Result<_, _>>().map_err(|_| {
-            Problem::invalid(field, "invalid cursor; use older or newer from a previous response")
-        })
+        match offsets.collect::<Result<Vec<Option<i64>>, _>>() {
+            Ok(mut cursor) if cursor.len() <= partitions && cursor.iter().flatten().all(|at| *at >= 0) => {
+                cursor.resize(partitions, None);
+                Ok(cursor)
+            }
+            _ => Err(Problem::invalid(
+                field,
+                "invalid cursor; use older or newer from a previous response for this topic",
+            )),
+        }
     }
 
     /// `logs` and `cursor` have an entry for each partition.
     fn page(&self, search: &Search, logs: Vec<Option<LedLog>>, cursor: Vec<Option<i64>>) -> RecordPage {
         let (mut readers, mut unavailable) = (Vec::new(), Vec::new());
+        let lookahead = search.limit / logs.iter().flatten().count().max(1) + 1;
         for ((partition, log), known) in (0..).zip(logs).zip(&cursor) {
             if self.partition.is_some_and(|wanted| wanted != partition) {
                 continue;
@@ -296,7 +338,8 @@ impl RecordQuery {
                     reached: began,
                     hits,
                     chosen,
-                    stride: 16,
+                    lookahead,
+                    stride: lookahead.min(16) as i64,
                     has_failed: false,
                 })
             });
@@ -332,13 +375,21 @@ impl RecordQuery {
 impl Cluster {
     /// Records of a topic, up to the high watermarks.
     pub async fn records(&self, query: RecordQuery) -> Result<RecordPage, Problem> {
-        let (search, mut cursor) = (query.search()?, query.cursor()?);
+        let search = query.search()?;
         let topic = topic_in(&*self.newest_metadata()?, &query.topic)?;
         query.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
-        let mut logs = self.logs_of(std::slice::from_ref(&topic)).await;
+        let cursor = query.cursor(topic.partitions.len())?;
+        let mut logs = match query.partition.and_then(|index| Some((index, topic.partition(index)?.leader))) {
+            None => self.logs_of(std::slice::from_ref(&topic)).await,
+            Some((index, leader)) => {
+                let key = (topic.id, index);
+                let asked = self
+                    .ask_node(leader, LOOK_TIMEOUT, |broker| async move { broker.led_logs(&[key]).await });
+                asked.await.into_iter().flatten().flatten().map(|log| (key, log)).collect()
+            }
+        };
         let logs: Vec<_> =
             (0..).take(topic.partitions.len()).map(|index| logs.remove(&(topic.id, index))).collect();
-        cursor.resize(logs.len(), None);
         aside(move || query.page(&search, logs, cursor)).await
     }
 }

@@ -34,22 +34,29 @@ pub(super) struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    /// Visits the records that are not deleted, with their offsets. Returns how many bytes they have.
+    /// Visits the records that are not deleted, with their offsets. Returns the decompressed size of the batch.
     pub(super) fn each_record(&self, mut visit: impl FnMut(i64, &RecordRef<'_>)) -> Option<usize> {
+        self.records_while(|offset, record| {
+            visit(offset, record);
+            true
+        })
+    }
+
+    /// Like [`Self::each_record`], but stops when `visit` returns false.
+    pub(super) fn records_while(&self, mut visit: impl FnMut(i64, &RecordRef<'_>) -> bool) -> Option<usize> {
         if self.header.is_control() {
             return Some(self.raw.bytes.len());
         }
-        let (mut unpacked, mut bytes) = (Vec::new(), 0);
+        let mut unpacked = Vec::new();
         let limit = max_decompressed(self.raw.bytes.len(), LOG_RATIO);
         for record in self.raw.open_records(limit, &mut unpacked).ok()? {
             let record = record.ok()?;
             let offset = self.header.base_offset.saturating_add(record.offset_delta.into());
-            bytes += record.size;
-            if offset >= self.log_start {
-                visit(offset, &record);
+            if offset >= self.log_start && !visit(offset, &record) {
+                break;
             }
         }
-        Some(bytes.max(self.raw.bytes.len()))
+        Some(unpacked.len().max(self.raw.bytes.len()))
     }
 
     /// The number of records from `offset` on. Mostly the header tells it.
