@@ -6,7 +6,7 @@
 //! connection with the longest idle time on the other listeners is closed. A connection above
 //! `max.connections.per.ip` is closed at once. If an address opens connections too fast, the next one is closed after a pause.
 //!
-//! Each open log takes one file from the connections, so that a log can always open its file.
+//! The brokers of one process also share a limit, because they share its file descriptors.
 //!
 //! Invariant: every connection is counted until its [`Admission`] is dropped.
 
@@ -15,7 +15,7 @@ mod addresses;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -27,6 +27,11 @@ use tokio::time::Instant;
 use addresses::{AddressLimits, AddressRates};
 
 use crate::dns::resolve;
+
+/// The connections of this process that count toward [`QuotaSettings::shared_connections`].
+static SHARED: AtomicUsize = AtomicUsize::new(0);
+/// Notified when any connection ends or any settings change.
+static CHANGED: Notify = Notify::const_new();
 
 /// The limits of one listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +47,8 @@ pub struct ListenerQuota {
 pub struct QuotaSettings {
     /// `max.connections`, or less if the process has too few files.
     pub connections: usize,
+    /// The limit for all roles in this process that have this setting, taken together.
+    pub shared_connections: Option<usize>,
     /// `max.connection.creation.rate`, per second.
     pub creation_rate: u32,
     /// The window of all rates. Only that of the first settings counts.
@@ -60,6 +67,7 @@ impl Default for QuotaSettings {
     fn default() -> Self {
         Self {
             connections: usize::MAX,
+            shared_connections: None,
             creation_rate: u32::MAX,
             window: Window::default(),
             per_ip: usize::MAX,
@@ -83,8 +91,6 @@ pub(crate) enum Rejection {
 /// Counts the connections on the listeners of one role.
 pub struct ConnectionQuotas {
     state: Mutex<State>,
-    /// Notified when a connection ends or the settings change.
-    changed: Notify,
     started: Instant,
 }
 
@@ -116,6 +122,7 @@ pub(crate) struct Admission {
     quotas: Arc<ConnectionQuotas>,
     id: u64,
     ip: IpAddr,
+    is_shared: bool,
     last_active_ms: Arc<AtomicU64>,
 }
 
@@ -132,7 +139,7 @@ impl ConnectionQuotas {
             connections: HashMap::new(),
             next_id: 0,
         };
-        Arc::new(Self { state: Mutex::new(state), changed: Notify::new(), started: Instant::now() })
+        Arc::new(Self { state: Mutex::new(state), started: Instant::now() })
     }
 
     /// Changes the limits. If there are too many connections for the new `max.connections`, those with the
@@ -142,7 +149,7 @@ impl ConnectionQuotas {
         state.settings = settings;
         state.close_excess();
         drop(state);
-        self.changed.notify_waiters();
+        CHANGED.notify_waiters();
     }
 
     /// Sets how many connections an address may open in a second: `connection_creation_rate` for each host, and for all
@@ -193,7 +200,7 @@ impl ConnectionQuotas {
             tokio::time::sleep_until(until).await;
         }
         loop {
-            let mut changed = std::pin::pin!(self.changed.notified());
+            let mut changed = std::pin::pin!(CHANGED.notified());
             changed.as_mut().enable();
             if let Some(admitted) = self.try_admit(listener, ip) {
                 return admitted;
@@ -224,8 +231,12 @@ impl ConnectionQuotas {
         let last_active_ms = Arc::new(AtomicU64::new(self.now_ms()));
         let entry = Entry { listener: listener.clone(), last_active_ms: last_active_ms.clone(), task: None };
         state.connections.insert(id, entry);
-        state.close_excess();
-        Some(Ok(Admission { quotas: self.clone(), id, ip, last_active_ms }))
+        let is_shared = state.settings.shared_connections.is_some();
+        SHARED.fetch_add(is_shared.into(), Ordering::SeqCst);
+        if state.is_exempt(listener) {
+            state.close_excess();
+        }
+        Some(Ok(Admission { quotas: self.clone(), id, ip, is_shared, last_active_ms }))
     }
 
     /// Milliseconds since these quotas were created.
@@ -258,11 +269,18 @@ impl State {
     fn has_room(&mut self, listener: &Arc<str>) -> bool {
         let own = self.settings.listeners.get(&**listener).map_or(usize::MAX, |quota| quota.connections);
         self.counts(listener).count < own
-            && (self.is_exempt(listener) || self.connections.len() < self.settings.connections)
+            && (self.is_exempt(listener) || self.connections.len() < self.limit())
+    }
+
+    /// How many connections this role may have, given those of the others in the process.
+    fn limit(&self) -> usize {
+        let others = SHARED.load(Ordering::SeqCst).saturating_sub(self.connections.len());
+        let left = self.settings.shared_connections.map_or(usize::MAX, |all| all.saturating_sub(others));
+        left.min(self.settings.connections)
     }
 
     fn excess(&self) -> usize {
-        self.connections.len().saturating_sub(self.settings.connections)
+        self.connections.len().saturating_sub(self.limit())
     }
 
     /// Closes connections on listeners that are not exempt, until no more than the allowed number are open.
@@ -312,11 +330,12 @@ impl Drop for Admission {
         if let Some(entry) = state.connections.remove(&self.id) {
             state.counts(&entry.listener).count -= 1;
         }
+        SHARED.fetch_sub(self.is_shared.into(), Ordering::SeqCst);
         match state.ips.get_mut(&self.ip) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(state.ips.remove(&self.ip)),
         }
         drop(state);
-        self.quotas.changed.notify_waiters();
+        CHANGED.notify_waiters();
     }
 }

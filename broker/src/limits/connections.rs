@@ -17,11 +17,13 @@ pub struct Capacity {
     pub request_bytes: usize,
     /// The largest number of open files for connections.
     pub files: usize,
+    /// The same for all brokers of the process together, if there can be several.
+    pub shared_files: Option<usize>,
 }
 
 impl Default for Capacity {
     fn default() -> Self {
-        Self { request_bytes: 256 * 1024 * 1024, files: usize::MAX }
+        Self { request_bytes: 256 * 1024 * 1024, files: usize::MAX, shared_files: None }
     }
 }
 
@@ -69,6 +71,7 @@ pub(crate) fn connection_quotas(
     };
     QuotaSettings {
         connections: count(settings.max_connections.into()).min(capacity.files),
+        shared_connections: capacity.shared_files,
         creation_rate: rate(settings.max_connection_creation_rate.into()),
         window: Window::new(settings.quota_window_num, settings.quota_window_size_seconds),
         per_ip: count(settings.max_connections_per_ip.into()),

@@ -28,6 +28,7 @@ pub(crate) fn capacity() -> Capacity {
     Capacity {
         request_bytes: usize::try_from(request_bytes).unwrap_or(usize::MAX),
         files: eighth * EIGHTHS_FOR_CONNECTIONS,
+        shared_files: None,
     }
 }
 
