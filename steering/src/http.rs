@@ -3,45 +3,54 @@
 //! It keeps up to 256 connections, and closes an idle one to make room for a new one. Each route allows 192 concurrent
 //! requests and returns 429 beyond that. Unless `--steer all` is set, other machines have a separate pool of 32
 //! connections and 24 requests per route, so they cannot crowd out local tests.
+//!
+//! One thread parses all requests and renders all responses, so only one response at a time exists outside the budgets of
+//! [`memory`]. Kafka's connections are accepted by another thread.
 
 mod guard;
+mod memory;
 mod openapi;
 mod places;
+mod transfer;
 
 use std::convert::Infallible;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Incoming};
 use hyper::header::{ALLOW, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use net::{Visit, Visitor};
-use tokio::sync::{Semaphore, mpsc};
-use tokio::task::{JoinError, spawn_blocking};
+use net::Visit;
+use tokio::sync::mpsc;
 
+use self::memory::{Lease, Memory};
 use self::places::{Place, Places};
-use crate::cluster::route::{JSON, Route};
+use self::transfer::{Socket, read_body};
+use crate::cluster::route::{JSON, NoParameters, Route, check_no_body, parse_query};
 use crate::cluster::{Cluster, Steer, routes};
 use crate::problem::{Problem, unknown};
 
-/// The most connections at the same time, from this machine and from all others. With `--steer all`, the first is for both.
-const VISITS_MAX: [usize; 2] = [256, 32];
-/// The longest time until a request is complete, and between two requests of a connection.
+/// The connections and the memory for clients on this machine, or for all clients with `--steer all`.
+const CONNECTIONS_MAX: usize = 256;
+const MEMORY_BYTES: u32 = 96 * 1024 * 1024;
+/// Other machines get one part in this many on top.
+const REMOTE_SHARE: u32 = 8;
+/// The longest time until the headers of the next request are complete.
 const REQUEST_TIME: Duration = Duration::from_secs(60);
 /// The most bytes of a request's first line and headers.
 const HEADER_BYTES: usize = 16 * 1024;
 /// The most bytes of a body.
 const BODY_BYTES: usize = 4 * 1024 * 1024;
-/// A body with more bytes is parsed on another thread, because that of steering also accepts Kafka's clients.
-const LARGE_BODY_BYTES: usize = 64 * 1024;
-/// So many of these are worked on at the same time. Parsed, a body may be fifty times as large.
-const LARGE_BODIES: usize = 4;
+/// The same for a route without a body, which only accepts an empty JSON value.
+const EMPTY_BODY_BYTES: usize = 1024;
+/// A parsed body can be this many times as large as its text. The limits on arrays keep large bodies below that ratio.
+const PARSED_RATIO: usize = 64;
+const PARSED_BYTES_MAX: usize = 10 * BODY_BYTES;
 /// How long the rest of a refused body is read. Many clients see the answer only when they have sent everything.
 const DISCARD_TIME: Duration = Duration::from_secs(5);
 
@@ -53,62 +62,77 @@ static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(routes);
 /// What the requests of one connection share.
 struct Connection {
     cluster: Arc<Cluster>,
-    visitor: Visitor,
+    /// Whether the client runs on this machine.
+    is_local: bool,
     place: Arc<Place>,
-    large_bodies: Arc<Semaphore>,
 }
+
+/// The memory of a request's body, as received and as parsed. It also covers the response until that has its own.
+type BodyLeases = [Lease; 2];
 
 /// Serves the visits of all ports, each in a task of its own.
 pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visit>) {
-    let [near, far] = VISITS_MAX.map(Places::new);
-    let large_bodies = Arc::new(Semaphore::new(LARGE_BODIES));
+    let most = CONNECTIONS_MAX.min(visits.max_capacity());
+    let [near, far] = [1, REMOTE_SHARE]
+        .map(|share| Places::new((most / share as usize).max(8), Memory::new(MEMORY_BYTES / share)));
     while let Some(visit) = visits.recv().await {
-        let visitor = visit.visitor();
-        let places =
-            if visitor.is_loopback() || cluster.setup.steer == Some(Steer::All) { &near } else { &far };
+        let is_local = visit.visitor().is_local();
+        let places = if is_local || cluster.setup.steer == Some(Steer::All) { &near } else { &far };
         // Any more are closed at once.
-        let (Some(place), Ok(visit)) = (places.take(), visit.on_this_runtime()) else { continue };
-        let lost = place.lost.clone();
-        let connection =
-            Connection { cluster: cluster.clone(), visitor, place, large_bodies: large_bodies.clone() };
+        let Some(place) = visit.on_this_runtime().ok().and_then(|visit| places.take(visit)) else { continue };
+        let connection = Connection { cluster: cluster.clone(), is_local, place };
         tokio::spawn(net::tasks::contained(async move {
-            lost.run_until_cancelled(serve_visit(&connection, visit)).await;
+            connection.place.lost.run_until_cancelled(serve_connection(&connection)).await;
         }));
     }
 }
 
-async fn serve_visit(connection: &Connection, visit: Visit) {
-    let service = service_fn(|request| async move { Ok::<_, Infallible>(answer(connection, request).await) });
+async fn serve_connection(connection: &Connection) {
+    let service =
+        service_fn(
+            |request| async move { Ok::<_, Infallible>(answer(connection, request).await.map(Full::new)) },
+        );
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(REQUEST_TIME)
         .max_buf_size(HEADER_BYTES)
-        .serve_connection(TokioIo::new(visit), service)
+        .half_close(true)
+        // Otherwise hyper copies each response into a buffer of its own, outside the budget.
+        .writev(true)
+        .serve_connection(TokioIo::new(Socket::of(&connection.place)), service)
         .await;
     if let Err(error) = served {
         tracing::debug!("an HTTP connection failed: {error}");
     }
 }
 
-async fn answer(connection: &Connection, request: Request<Incoming>) -> Response<Full<Bytes>> {
-    let (head, mut body) = request.into_parts();
-    let path = head.uri.path();
-    let answered = if path == "/v1" || path.starts_with("/v1/") {
-        let steered = steer(connection, &head, &mut body).await;
-        steered.map(|(content_type, body)| page::response(StatusCode::OK, content_type, body))
-    } else {
-        show_page(connection, &head).await
-    };
-    let problem = match answered {
-        Ok(response) => return response,
-        Err(problem) => problem,
+/// Produces the response, and waits until the budget has room for it.
+async fn answer(connection: &Connection, request: Request<Incoming>) -> Response<Bytes> {
+    let (mut head, mut body) = request.into_parts();
+    let (budget, mut reserved) = (&connection.place.memory().responses, Lease::default());
+    let (response, lease) = loop {
+        let mut leases = BodyLeases::default();
+        let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
+        let response = handled.unwrap_or_else(|problem| refusal(&problem, head.uri.path()));
+        let bytes = response.body().len();
+        match budget.try_resize(reserved, bytes) {
+            Some(lease) => break (response, lease),
+            None if !head.method.is_safe() => break (response, budget.take(bytes).await),
+            // A read can be repeated, so it holds nothing while it waits. The margin allows the data to grow meanwhile.
+            None => drop((response, leases)),
+        }
+        reserved = budget.take(bytes + bytes / 4).await;
     };
     if !body.is_end_stream() {
         let discard = async move { while let Some(Ok(_)) = body.frame().await {} };
         tokio::spawn(tokio::time::timeout(DISCARD_TIME, discard));
     }
+    response.map(|bytes| lease.attach(bytes))
+}
+
+fn refusal(problem: &Problem, path: &str) -> Response<Bytes> {
     let status = StatusCode::from_u16(problem.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    let text = serde_json::to_string(&problem).unwrap_or_default() + "\n";
+    let text = serde_json::to_string(problem).unwrap_or_default() + "\n";
     let mut response = page::response(status, PROBLEM, text);
     if status == StatusCode::METHOD_NOT_ALLOWED
         && let Ok(allowed) = HeaderValue::from_str(&methods_of(path))
@@ -118,66 +142,98 @@ async fn answer(connection: &Connection, request: Request<Incoming>) -> Response
     response
 }
 
-async fn show_page(connection: &Connection, head: &Parts) -> Result<Response<Full<Bytes>>, Problem> {
-    let Connection { cluster, visitor, place, .. } = connection;
-    let may_look = guard::check_visitor(&cluster.setup, visitor.is_loopback(), false).is_ok();
+async fn dispatch(
+    connection: &Connection,
+    head: &mut Parts,
+    body: &mut Incoming,
+    leases: &mut BodyLeases,
+) -> Result<Response<Bytes>, Problem> {
+    guard::settle_host(head)?;
+    let path = head.uri.path();
+    if head.method.is_safe() {
+        check_no_body(&read_body(&connection.place, body, EMPTY_BODY_BYTES).await?.0)?;
+    }
+    if path != "/v1" && !path.starts_with("/v1/") {
+        return show_page(connection, head).await;
+    }
+    let (content_type, body) = steer(connection, head, body, leases).await?;
+    Ok(page::response(StatusCode::OK, content_type, body))
+}
+
+async fn show_page(connection: &Connection, head: &Parts) -> Result<Response<Bytes>, Problem> {
+    let Connection { cluster, is_local, place } = connection;
+    let may_look = guard::check_visitor(&cluster.setup, *is_local, false).is_ok();
     let data = page::DATA_PATHS.into_iter().find(|path| *path == head.uri.path());
     if data.is_some() && !may_look {
-        guard::check_client_view(visitor.is_loopback())?;
+        guard::check_client_view(*is_local)?;
     }
-    let _under_way = data.map(|path| place.begin(("GET", path))).transpose()?;
-    Ok(Box::pin(page::answer(head, &cluster.page, visitor.local, may_look)).await)
+    let _under_way = match data {
+        Some(path) => Some(place.begin(("GET", path)).await?),
+        None => None,
+    };
+    let reached = place.visit.lock().visitor().local;
+    Ok(Box::pin(page::answer(head, &cluster.page, reached, may_look)).await)
 }
 
 async fn steer(
     connection: &Connection,
     head: &Parts,
     body: &mut Incoming,
+    leases: &mut BodyLeases,
 ) -> Result<(&'static str, Bytes), Problem> {
-    let Connection { cluster, visitor, place, large_bodies } = connection;
+    let Connection { cluster, is_local, place } = connection;
     guard::check_page(&head.headers, |host| cluster.page.is_own_host(host))?;
     let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
-    let path = head.uri.path();
+    let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
     if (&method, path) == (&Method::GET, OPENAPI) {
+        parse_query::<NoParameters>(query)?;
         return Ok((JSON, openapi::file(&ROUTES).into()));
     }
     let (route, in_path) = find(&method, path)?;
     // A file has all that the cluster keeps, so it is no mere look.
     let is_order = method != Method::GET || route.answer.0 != JSON;
-    guard::check_visitor(&cluster.setup, visitor.is_loopback(), is_order)?;
-    let body = match route.body {
-        Some(_) => {
-            guard::check_content_type(&head.headers)?;
-            read(body).await?
-        }
-        None => Bytes::new(),
+    guard::check_visitor(&cluster.setup, *is_local, is_order)?;
+    let limit = match route.body {
+        Some(_) => guard::check_content_type(&head.headers).map(|()| BODY_BYTES)?,
+        None => EMPTY_BODY_BYTES,
     };
-    let query = format!("{in_path}&{}", head.uri.query().unwrap_or_default());
-    let (_busy, under_way) = place.begin((route.method.as_str(), route.path))?;
-    let (cluster, is_large) = (cluster.clone(), body.len() > LARGE_BODY_BYTES);
-    let parse = move || (route.call)(cluster, &query, &body);
-    let failed = |error: JoinError| Problem::new(500, error.to_string());
-    let (answer, turn) = if is_large {
-        let turn = large_bodies.clone().acquire_owned().await.ok();
-        spawn_blocking(move || (parse(), turn)).await.map_err(failed)?
-    } else {
-        (parse(), None)
-    };
-    let answer = if is_order && !route.path.ends_with("/expect") {
+    let (body, received) = read_body(place, body, limit).await?;
+    let (_busy, under_way) = place.begin((route.method.as_str(), route.path)).await?;
+    let parsed = place.memory().parsed.take(PARSED_BYTES_MAX.min(PARSED_RATIO * body.len())).await;
+    let work = (route.call)(cluster.clone(), &format!("{in_path}&{query}"), &body)?;
+    drop(body);
+    let answer;
+    if is_order && !route.path.ends_with("/expect") {
         // An order is carried out to its end, even if its sender leaves.
-        let answer = answer?.inspect(move |_| drop((under_way, turn)));
-        tokio::spawn(net::tasks::contained(answer)).await.map_err(failed)?
+        let task = tokio::spawn(net::tasks::contained(async move {
+            let _under_way = under_way;
+            (work.await, [received, parsed])
+        }));
+        (answer, *leases) = task.await.map_err(|error| Problem::new(500, error.to_string()))?;
     } else {
-        // A wait may take minutes.
-        drop(turn);
-        answer?.await
-    };
+        // A wait may take minutes, but its conditions are few and so hardly larger than their text.
+        drop(parsed);
+        answer = tokio::select! {
+            biased;
+            answer = work => answer,
+            () = place.memory().received.reclaim(&received) => {
+                Err(Problem::new(429, "other requests need the memory of this large request; try again"))
+            }
+        };
+        leases[0] = received;
+    }
     Ok((route.answer.0, answer?))
 }
 
+/// The routes of the first path template that matches, each with the parameters in `path`.
+fn routes_at(path: &str) -> impl Iterator<Item = (&'static Route, String)> {
+    let template = ROUTES.iter().find(|route| route.matches(path).is_some()).map(|route| route.path);
+    let routes = ROUTES.iter().filter(move |route| Some(route.path) == template);
+    routes.filter_map(move |route| Some((route, route.matches(path)?)))
+}
+
 fn find(method: &Method, path: &str) -> Result<(&'static Route, String), Problem> {
-    let mut routes = ROUTES.iter().filter(|route| route.method == method);
-    routes.find_map(|route| Some((route, route.matches(path)?))).ok_or_else(|| match methods_of(path) {
+    routes_at(path).find(|(route, _)| route.method == method).ok_or_else(|| match methods_of(path) {
         methods if methods.is_empty() => {
             Problem::new(404, unknown(path, "not a known path", ROUTES.iter().map(|route| route.path)))
         }
@@ -186,20 +242,6 @@ fn find(method: &Method, path: &str) -> Result<(&'static Route, String), Problem
 }
 
 fn methods_of(path: &str) -> String {
-    let routes = ROUTES.iter().filter(|route| route.matches(path).is_some());
-    let methods = routes.map(|route| route.method.as_str()).chain((path == OPENAPI).then_some("GET"));
-    methods.collect::<Vec<_>>().join(", ")
-}
-
-async fn read(body: &mut Incoming) -> Result<Bytes, Problem> {
-    let too_large = || Problem::new(413, format!("the request body must not exceed {BODY_BYTES} bytes"));
-    if body.size_hint().lower() > BODY_BYTES as u64 {
-        return Err(too_large());
-    }
-    match tokio::time::timeout(REQUEST_TIME, Limited::new(body, BODY_BYTES).collect()).await {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(error)) => Err(Problem::new(400, format!("the body cannot be read: {error}"))),
-        Err(_) => Err(Problem::new(408, format!("the body was not received within {REQUEST_TIME:?}"))),
-    }
+    let methods = routes_at(path).map(|(route, _)| route.method.as_str());
+    methods.chain((path == OPENAPI).then_some("GET")).collect::<Vec<_>>().join(", ")
 }

@@ -1,10 +1,11 @@
 //! A cluster of `minikafka dev` that a test steers by HTTP, as the tests of an application do.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
+use crate::needs::Need;
 use crate::node::output::Output;
 use crate::node::process::dying_with_the_test;
 use crate::scrape::exchange;
@@ -41,8 +42,20 @@ impl Steered {
 
     /// Starts `dev` with these options on free ports of 127.0.0.1, and waits until it is ready.
     pub fn start(words: &[&str]) -> Self {
+        Self::run(dying_with_the_test(setup::minikafka()), words)
+    }
+
+    /// Like [`Self::start`], with a limit on open files.
+    pub fn with_open_files(files: usize, words: &[&str]) -> Self {
+        Need::Linux.require();
+        let mut command = dying_with_the_test("prlimit");
+        command.arg(format!("--nofile={files}:{files}")).arg(setup::minikafka());
+        Self::run(command, words)
+    }
+
+    fn run(mut command: Command, words: &[&str]) -> Self {
         let has_listeners = words.iter().any(|word| word.starts_with("listeners=") || *word == "--host");
-        let mut child = dying_with_the_test(setup::minikafka())
+        let mut child = command
             .args(["dev", "--port", "0", "--ready-json", "--until-stdin-closes"])
             .args(if has_listeners { &[][..] } else { &["--host", "127.0.0.1"] })
             .args(words)

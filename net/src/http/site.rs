@@ -3,8 +3,8 @@
 //! Four bytes tell them apart: read as the size of a frame, `GET ` is more than a gigabyte. So Kafka's clients pay nothing
 //! for it.
 
-use std::io;
-use std::net::SocketAddr;
+use std::io::{self, IoSlice};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -38,9 +38,24 @@ pub struct Visitor {
 }
 
 impl Visitor {
-    /// Whether the client has come over the loopback interface.
-    pub fn is_loopback(&self) -> bool {
-        self.peer.ip().to_canonical().is_loopback()
+    /// Whether the client has one of this machine's own addresses.
+    pub fn is_local(&self) -> bool {
+        let ip = self.peer.ip().to_canonical();
+        ip.is_loopback()
+            || self.peer.ip() == self.local.ip()
+            || self.source_for_peer().is_ok_and(|source| source == ip)
+    }
+
+    /// The address that the routing table selects for reaching the peer. No packet is sent. Binding the peer's address
+    /// would prove nothing, because a system can allow binding any address.
+    fn source_for_peer(&self) -> io::Result<IpAddr> {
+        let mut peer = self.peer;
+        peer.set_ip(peer.ip().to_canonical());
+        let any: IpAddr =
+            if peer.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let socket = UdpSocket::bind((any, 0))?;
+        socket.connect(peer)?;
+        Ok(socket.local_addr()?.ip())
     }
 }
 
@@ -60,6 +75,11 @@ impl Visit {
     /// Who has come, and where.
     pub fn visitor(&self) -> Visitor {
         self.visitor
+    }
+
+    /// Whether the client has closed the connection, or at least its sending side.
+    pub fn has_peer_closed(&self) -> bool {
+        self.transport.has_peer_closed()
     }
 
     /// Makes a plain connection independent of the runtime that has accepted it.
@@ -97,6 +117,17 @@ impl AsyncRead for Visit {
 impl AsyncWrite for Visit {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.transport).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match &mut self.transport {
+            Transport::Plain(socket) => Pin::new(socket).poll_write_vectored(cx, parts),
+            Transport::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, parts),
+        }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -96,16 +96,18 @@ pub(crate) async fn look(client: Client, events: Vec<Event>) -> client::Result<C
     let (cluster, topics, groups) =
         futures_util::join!(admin.describe_cluster(), admin.list_topics(), admin.list_groups());
     let (cluster, topics) = (cluster?, topics?);
+    // While a coordinator moves, the rest is still worth a look.
+    let mut looks = Vec::new();
+    for (at, group) in groups.unwrap_or_default().into_iter().enumerate() {
+        looks.push(read_group(&admin, group, at < GROUPS));
+    }
+    let groups = join_all(looks).await;
+    // The ends are read after the commits, so that a consumer that keeps up never seems to be beyond them.
     let (starts, ends) = futures_util::join!(
         offsets(&admin, &topics, OffsetAt::Earliest),
         offsets(&admin, &topics, OffsetAt::Latest)
     );
-    // While a coordinator moves, the rest is still worth a look.
-    let mut looks = Vec::new();
-    for (at, group) in groups.unwrap_or_default().into_iter().enumerate() {
-        looks.push(group_view(&admin, group, at < GROUPS, &ends));
-    }
-    let groups = join_all(looks).await;
+    let groups = groups.into_iter().map(|group| group_view(group, &ends)).collect();
     let broker = |node: &Node, is_fenced| BrokerView {
         id: node.id,
         address: format!("{}:{}", node.host, node.port),
@@ -183,11 +185,18 @@ async fn count_records(client: &Client, topics: &mut [TopicView]) -> client::Res
     Ok(())
 }
 
-async fn group_view(admin: &Admin, group: GroupListing, is_read: bool, ends: &Offsets) -> GroupView {
+/// A group with its members and offsets, as far as they are known.
+type Group = (GroupListing, Option<Vec<MemberView>>, Option<Offsets>);
+
+async fn read_group(admin: &Admin, group: GroupListing, is_read: bool) -> Group {
     let (members, places) = match is_read {
         true => futures_util::join!(members(admin, &group), places(admin, &group)),
         false => (None, None),
     };
+    (group, members, places)
+}
+
+fn group_view((group, members, places): Group, ends: &Offsets) -> GroupView {
     let lag = places.as_ref().and_then(|places| lag(places, ends));
     let offsets = places.unwrap_or_default().into_iter().map(|(partition, offset)| OffsetView {
         lag: behind(ends, &partition, offset),
@@ -245,15 +254,16 @@ async fn places(admin: &Admin, group: &GroupListing) -> Option<Offsets> {
     Some(committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect())
 }
 
+/// Negative if the group has committed beyond the end.
 fn behind(ends: &Offsets, partition: &TopicPartition, offset: i64) -> Option<i64> {
-    ends.get(partition).map(|end| end.saturating_sub(offset).max(0))
+    ends.get(partition).map(|end| end.saturating_sub(offset))
 }
 
-/// The lag in all partitions. Without the end of one of them, any sum would be too small.
+/// The lag in all partitions. If that of one is unknown or negative, any sum would be too small.
 fn lag(places: &Offsets, ends: &Offsets) -> Option<i64> {
     let mut places = places.iter();
     places.try_fold(0_i64, |sum, (partition, offset)| {
-        Some(sum.saturating_add(behind(ends, partition, *offset)?))
+        Some(sum.saturating_add(behind(ends, partition, *offset).filter(|lag| *lag >= 0)?))
     })
 }
 
@@ -270,7 +280,8 @@ mod tests {
 
     #[test]
     fn a_lag_that_is_not_known_is_not_zero() {
-        assert_eq!(lag(&offsets(&[2, 9]), &offsets(&[10, 7])), Some(8));
+        assert_eq!(lag(&offsets(&[2, 9]), &offsets(&[10, 9])), Some(8));
+        assert_eq!(lag(&offsets(&[2, 9]), &offsets(&[10, 7])), None);
         assert_eq!(lag(&offsets(&[10, 2]), &offsets(&[10])), None);
     }
 }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
-use http_body_util::Full;
-use hyper::header::{CONTENT_TYPE, HOST, HeaderName, HeaderValue};
+use hyper::header::{ALLOW, CONTENT_TYPE, HOST, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
 use serde::Serialize;
@@ -51,36 +50,38 @@ const RECORDS: &str = "/records.json";
 pub const DATA_PATHS: [&str; 2] = [CLUSTER, RECORDS];
 
 /// Answers a request that has come to `reached`. Events name topics whatever their ACLs, so not everybody gets them.
-pub async fn answer(
-    request: &Parts,
-    page: &Page,
-    reached: SocketAddr,
-    with_events: bool,
-) -> Response<Full<Bytes>> {
+pub async fn answer(request: &Parts, page: &Page, reached: SocketAddr, with_events: bool) -> Response<Bytes> {
     let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if !page.is_own_host(host) {
         let reason = "open the dashboard using an IP address or a hostname without dots, such as localhost\n";
         return response(StatusCode::FORBIDDEN, TEXT, reason);
     }
     if request.method != Method::GET && request.method != Method::HEAD {
-        return response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
+        let mut refusal = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n");
+        refusal.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
+        return refusal;
     }
+    let query = request.uri.query().unwrap_or_default();
     match request.uri.path() {
+        CLUSTER if !query.is_empty() => {
+            response(StatusCode::BAD_REQUEST, TEXT, "/cluster.json takes no parameters\n")
+        }
         CLUSTER => {
+            let _turn = page.turns.acquire().await;
             let events = if with_events { page.timeline.lock().events() } else { Vec::new() };
             match page.client(reached) {
                 Ok(client) => json(cluster::look(client, events).await),
                 Err(error) => failed(&error),
             }
         }
-        RECORDS => match Asked::parse(request.uri.query().unwrap_or_default()) {
+        RECORDS => match Asked::parse(query) {
             None => response(
                 StatusCode::BAD_REQUEST,
                 TEXT,
                 "use /records.json?topic=NAME&from=PARTITION:OFFSET,...\n",
             ),
             Some(Asked { topic, from }) => match page.client(reached) {
-                Ok(client) => json(records::look(client, topic, from).await),
+                Ok(client) => json(records::look(&client, &page.turns, &topic, from).await),
                 Err(error) => failed(&error),
             },
         },
@@ -103,7 +104,7 @@ pub(crate) fn is_own_host(host: &str) -> bool {
         None => host.rsplit_once(':').map_or(host, |(name, _)| name),
     };
     // Nobody can register a name below these two, such as host.docker.internal.
-    let is_reserved = [".localhost", ".internal"].iter().any(|end| name.ends_with(end));
+    let is_reserved = [".localhost", ".internal"].iter().any(|end| name.to_ascii_lowercase().ends_with(end));
     name.parse::<IpAddr>().is_ok() || !name.contains('.') || is_reserved
 }
 
@@ -118,11 +119,12 @@ struct Asked {
 impl Asked {
     fn parse(query: &str) -> Option<Self> {
         let (mut topic, mut from) = (None, None);
-        for (key, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
+        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+            let (key, value) = pair.split_once('=')?;
             match key {
                 // The names of topics have no characters that are encoded.
-                "topic" => topic = Some(value.to_owned()),
-                "from" => {
+                "topic" if topic.is_none() => topic = Some(value.to_owned()),
+                "from" if from.is_none() => {
                     let offset = |place: &str| {
                         let (partition, offset) = place.split_once(':')?;
                         Some((partition.parse().ok()?, offset.parse().ok()?))
@@ -136,7 +138,7 @@ impl Asked {
     }
 }
 
-fn json(looked: client::Result<impl Serialize>) -> Response<Full<Bytes>> {
+fn json(looked: client::Result<impl Serialize>) -> Response<Bytes> {
     match looked.map(|view| serde_json::to_string(&view)) {
         Ok(Ok(text)) => response(StatusCode::OK, JSON, text),
         Ok(Err(error)) => response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, format!("{error}\n")),
@@ -144,17 +146,13 @@ fn json(looked: client::Result<impl Serialize>) -> Response<Full<Bytes>> {
     }
 }
 
-fn failed(error: &client::Error) -> Response<Full<Bytes>> {
+fn failed(error: &client::Error) -> Response<Bytes> {
     response(StatusCode::BAD_GATEWAY, TEXT, format!("{error}\n"))
 }
 
 /// A response that no other site can show or guess the type of.
-pub fn response(
-    status: StatusCode,
-    content_type: &'static str,
-    body: impl Into<Bytes>,
-) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(body.into()));
+pub fn response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Bytes> {
+    let mut response = Response::new(body.into());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     for (name, value) in FIXED_HEADERS {
@@ -189,7 +187,9 @@ mod tests {
         let from = Some(BTreeMap::from([(0, 12), (3, 0)]));
         assert_eq!(Asked::parse("topic=t&from=0:12,3:0"), Some(Asked { topic: "t".to_owned(), from }));
         assert_eq!(Asked::parse("topic=t"), Some(Asked { topic: "t".to_owned(), from: None }));
-        for wrong in ["", "from=0:1", "topic=t&from=0", "topic=t&from=", "topic=t&x=1"] {
+        for wrong in
+            ["", "from=0:1", "topic=t&from=0", "topic=t&from=", "topic=t&x=1", "topic=t&x", "topic=t&topic=u"]
+        {
             assert_eq!(Asked::parse(wrong), None, "{wrong}");
         }
     }

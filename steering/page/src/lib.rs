@@ -24,6 +24,7 @@ use std::sync::{Arc, OnceLock};
 use client::Client;
 use metadata::delta::MetadataDelta;
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 pub use http::{DATA_PATHS, answer, response};
 use timeline::Timeline;
@@ -31,11 +32,15 @@ pub use timeline::told;
 
 /// How long the page waits for an answer of the cluster.
 const REQUEST_TIMEOUT_MS: &str = "3000";
+/// How many requests read the cluster at a time, and the size of their fetches. Together they bound the memory.
+const READERS: usize = 2;
+const FETCH_BYTES: &str = "1048576";
 
 /// The page of a cluster. All nodes of a process share it.
 pub struct Page {
     /// Made for the first visitor.
     client: OnceLock<Client>,
+    turns: Semaphore,
     timeline: Mutex<Timeline>,
     /// The host at which the user has made the cluster listen.
     host: String,
@@ -44,7 +49,12 @@ pub struct Page {
 impl Page {
     /// A page that nobody has looked at. Browsers may call it `host`, even if that name has dots.
     pub fn new(host: &str) -> Arc<Self> {
-        Arc::new(Self { client: OnceLock::new(), timeline: Mutex::default(), host: host.to_owned() })
+        Arc::new(Self {
+            client: OnceLock::new(),
+            turns: Semaphore::new(READERS),
+            timeline: Mutex::default(),
+            host: host.to_owned(),
+        })
     }
 
     /// Whether a request with this header `Host` may be answered.
@@ -71,6 +81,7 @@ impl Page {
         let made = Client::builder()
             .set("bootstrap.servers", &reached.to_string())?
             .set("client.id", "minikafka-page")?
+            .set("fetch.max.bytes", FETCH_BYTES)?
             .set("request.timeout.ms", REQUEST_TIMEOUT_MS)?
             .set("default.api.timeout.ms", REQUEST_TIMEOUT_MS)?
             .build()?;

@@ -13,7 +13,7 @@ const STEP: Duration = Duration::from_millis(20);
 
 /// A consumer, and the offsets that it is to read.
 pub(crate) struct Reader {
-    pub(crate) consumer: Consumer,
+    consumer: Consumer,
     ranges: BTreeMap<TopicPartition, Range<i64>>,
 }
 

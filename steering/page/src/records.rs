@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use client::{Client, OffsetAt, Received, TopicPartition};
 use serde::Serialize;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
 
 use crate::reader::Reader;
 
@@ -17,7 +19,9 @@ const NEWEST_OF_EACH: i64 = 2 * NEWEST as i64;
 const MOST: usize = 500;
 /// How long a browser waits for new records at most.
 const NEWS_WAIT: Duration = Duration::from_secs(20);
-/// Longer texts are cut off.
+/// How often it checks meanwhile. A waiting request keeps no consumer, which would hold connections and buffers.
+const NEWS_PAUSE: Duration = Duration::from_millis(250);
+/// Longer texts are cut off. The headers of a record share this limit.
 const TEXT_BYTES: usize = 4096;
 /// More headers of a record are only counted.
 const HEADERS: usize = 20;
@@ -42,31 +46,48 @@ struct RecordView {
 /// Reads a topic. Without `from`, returns its newest records at once. With the offsets of an earlier answer, waits for new
 /// records for a while.
 pub(crate) async fn look(
-    client: Client,
-    topic: String,
+    client: &Client,
+    turns: &Semaphore,
+    topic: &str,
     from: Option<BTreeMap<i32, i64>>,
 ) -> client::Result<RecordsView> {
-    let (is_first, most) = (from.is_none(), if from.is_none() { NEWEST } else { MOST });
-    let ranges = ranges(&client, &topic).await?;
-    let mut next = from.unwrap_or_default();
-    let moved = beginnings(&ranges, &next);
+    let (most, wait) = if from.is_none() { (NEWEST, Duration::ZERO) } else { (MOST, NEWS_WAIT) };
+    let (mut next, deadline) = (from.unwrap_or_default(), Instant::now() + wait);
+    loop {
+        let turn = turns.acquire().await;
+        let records = read(client, topic, &mut next, most).await?;
+        drop(turn);
+        if !records.is_empty() || Instant::now() >= deadline {
+            return Ok(RecordsView { records, next });
+        }
+        sleep(NEWS_PAUSE).await;
+    }
+}
+
+/// Returns the newest `most` records from `next` on, and advances it.
+async fn read(
+    client: &Client,
+    topic: &str,
+    next: &mut BTreeMap<i32, i64>,
+    most: usize,
+) -> client::Result<Vec<RecordView>> {
+    let ranges = ranges(client, topic).await?;
+    let moved = beginnings(&ranges, next);
     next.extend(moved);
     let wanted = next.iter().map(|(partition, at)| {
-        (TopicPartition::new(&topic, *partition), *at..ranges.get(partition).map_or(*at, |range| range.end))
+        (TopicPartition::new(topic, *partition), *at..ranges.get(partition).map_or(*at, |range| range.end))
     });
-    let mut reader = Reader::new(&client, wanted.collect())?;
-    let mut records: Vec<Received> = Vec::new();
-    let mut keep = |records: &mut Vec<Received>, more: Vec<Received>| {
+    let mut reader = Reader::new(client, wanted.collect())?;
+    let mut records: Vec<RecordView> = Vec::new();
+    let keep = |more: Vec<Received>| {
         next.extend(more.iter().map(|record| (record.partition, record.offset + 1)));
-        records.extend(more);
+        // A received record would keep its whole fetch response in memory.
+        records.extend(more.iter().map(record_view));
         records.sort_by_key(|record| (record.timestamp, record.partition, record.offset));
         records.drain(..records.len().saturating_sub(most));
     };
-    reader.read(|more| keep(&mut records, more)).await?;
-    if records.is_empty() && !is_first {
-        keep(&mut records, reader.consumer.poll(NEWS_WAIT).await?);
-    }
-    Ok(RecordsView { records: records.iter().map(record_view).collect(), next })
+    reader.read(keep).await?;
+    Ok(records)
 }
 
 /// The offsets that each partition has.
@@ -110,13 +131,16 @@ fn beginnings(ranges: &Ranges, from: &BTreeMap<i32, i64>) -> BTreeMap<i32, i64> 
 }
 
 fn record_view(record: &Received) -> RecordView {
-    let headers = record.headers().map(|header| (text(header.key), header.value.map(text)));
+    let share = TEXT_BYTES / record.headers().take(HEADERS).count().max(1);
+    let headers = record
+        .headers()
+        .map(|header| (text(header.key, share), header.value.map(|value| text(value, share))));
     RecordView {
         partition: record.partition,
         offset: record.offset,
         timestamp: record.timestamp,
-        key: record.key.as_deref().map(text),
-        value: record.value.as_deref().map(text),
+        key: record.key.as_deref().map(|bytes| text(bytes, TEXT_BYTES)),
+        value: record.value.as_deref().map(|bytes| text(bytes, TEXT_BYTES)),
         headers: few(headers),
     }
 }
@@ -130,8 +154,8 @@ fn few(mut headers: impl Iterator<Item = (String, Option<String>)>) -> Vec<(Stri
     few
 }
 
-fn text(bytes: &[u8]) -> String {
-    let shown = &bytes[..bytes.len().min(TEXT_BYTES)];
+fn text(bytes: &[u8], limit: usize) -> String {
+    let shown = &bytes[..bytes.len().min(limit)];
     let mut text = String::from_utf8_lossy(shown).into_owned();
     if shown.len() < bytes.len() {
         text.push_str(&format!("… ({} bytes)", bytes.len()));

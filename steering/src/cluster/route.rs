@@ -2,6 +2,8 @@
 //!
 //! The same types parse a request and describe it in the OpenAPI file, so the two cannot differ.
 
+mod unique_keys;
+
 use std::fmt;
 use std::future::Future;
 use std::marker::PhantomData;
@@ -18,6 +20,7 @@ use utoipa::openapi::path::{Parameter, ParameterIn};
 use utoipa::openapi::schema::Schema;
 use utoipa::{IntoParams, ToSchema};
 
+use self::unique_keys::UniqueKeys;
 use super::Cluster;
 use crate::problem::{Problem, unknown};
 
@@ -66,8 +69,10 @@ impl Route {
         A: Serialize + ToSchema + 'static,
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
-        let call: Call =
-            Box::new(move |cluster, query, _| Ok(handle(cluster, parse_query(query)?).map(json).boxed()));
+        let call: Call = Box::new(move |cluster, query, body| {
+            check_no_body(body)?;
+            Ok(handle(cluster, parse_query(query)?).map(json).boxed())
+        });
         let answer = (JSON, Some(describe::<A> as Describe));
         Self { method, path, summary, parameters: parameters::<P>, body: None, answer, call }
     }
@@ -85,6 +90,11 @@ impl Route {
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
         let call: Call = Box::new(move |cluster, query, body| {
+            // Serde would take the items of an array for the fields of a struct.
+            if body.trim_ascii_start().starts_with(b"[") && matches!(B::schema(), RefOr::T(Schema::Object(_)))
+            {
+                return Err(Problem::new(400, "the body must be a JSON object"));
+            }
             Ok(handle(cluster, parse_query(query)?, parse_body(body)?).map(json).boxed())
         });
         let answer = (JSON, Some(describe::<A> as Describe));
@@ -123,16 +133,30 @@ pub(crate) fn describe<T: ToSchema>(components: &mut Components) -> RefOr<Schema
 fn json<A: Serialize>(answer: Result<A, Problem>) -> Result<Bytes, Problem> {
     let mut text = serde_json::to_vec(&answer?).map_err(|error| Problem::new(500, error.to_string()))?;
     text.push(b'\n');
-    Ok(text.into())
+    Ok(text.into_boxed_slice().into())
 }
 
 pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem> {
+    if percent_encoding::percent_decode_str(query).decode_utf8().is_err() {
+        return Err(Problem::new(400, "the query is not valid UTF-8"));
+    }
     let pairs = serde_urlencoded::Deserializer::new(form_urlencoded::parse(query.as_bytes()));
     serde_path_to_error::deserialize(pairs).map_err(|error| refusal(error.path(), &error.inner().to_string()))
 }
 
-/// No body means the same as `{}`.
+/// Checks the body of a route that takes none. Some clients always send one, so `{}` and `null` are allowed.
+pub(crate) fn check_no_body(body: &[u8]) -> Result<(), Problem> {
+    let parsed = parse_json::<Option<NoParameters>>(body);
+    parsed.map(drop).map_err(|_| Problem::new(400, "this request does not take a body"))
+}
+
 fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
+    let parsed = parse_json(body)?;
+    parse_json(body).map(|UniqueKeys| parsed)
+}
+
+/// No body means the same as `{}`.
+fn parse_json<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
     let mut text = serde_json::Deserializer::from_slice(if body.is_empty() { b"{}" } else { body });
     let parsed = serde_path_to_error::deserialize(&mut text);
     let parsed = parsed.map_err(|error| refusal(error.path(), &error.inner().to_string()))?;

@@ -7,8 +7,10 @@
 //! | anybody, if the cluster has TLS, SASL or an authorizer | only those who may modify | as above, but only if `--steer` is given |
 //! | a cross-origin web page | no | no |
 
-use hyper::HeaderMap;
 use hyper::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN};
+use hyper::http::request::Parts;
+use hyper::http::uri::Authority;
+use hyper::{HeaderMap, Version};
 
 use crate::cluster::route::JSON;
 use crate::cluster::{Setup, Steer};
@@ -16,6 +18,24 @@ use crate::problem::Problem;
 
 fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
     headers.get(name).map(|value| value.to_str().unwrap_or_default())
+}
+
+/// Validates the Host header, and replaces it if the request target has its own host (RFC 9112, section 3.2).
+pub(super) fn settle_host(head: &mut Parts) -> Result<(), Problem> {
+    let is_host = |host: &[u8]| host.is_empty() || !host.contains(&b'@') && Authority::try_from(host).is_ok();
+    let target = head.uri.authority().map(Authority::as_str);
+    let mut hosts = head.headers.get_all(HOST).iter();
+    let is_valid = match (hosts.next(), hosts.next()) {
+        (None, _) => head.version < Version::HTTP_11,
+        (Some(host), second) => second.is_none() && is_host(host.as_bytes()),
+    };
+    if !is_valid || !target.is_none_or(|host| is_host(host.as_bytes())) {
+        return Err(Problem::new(400, "the request must have exactly one valid Host header"));
+    }
+    if let Some(host) = target.and_then(|host| host.parse().ok()) {
+        head.headers.insert(HOST, host);
+    }
+    Ok(())
 }
 
 /// Refuses what a browser sends for another site. That site may have given its own name to this address.
@@ -34,14 +54,14 @@ pub(super) fn check_page(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool
     }
 }
 
-pub(super) fn check_visitor(setup: &Setup, is_loopback: bool, is_order: bool) -> Result<(), Problem> {
+pub(super) fn check_visitor(setup: &Setup, is_local: bool, is_order: bool) -> Result<(), Problem> {
     let why = match setup.steer {
         _ if !is_order && !setup.is_protected => return Ok(()),
         None if setup.is_protected => {
             "the control API is disabled because it would bypass the cluster's TLS, SASL or authorizer. Enable it with --steer loopback"
         }
         Some(Steer::Off) => "this request is not allowed with --steer off",
-        None | Some(Steer::Loopback) if !is_loopback => {
+        None | Some(Steer::Loopback) if !is_local => {
             "this request came from another machine, which requires --steer all"
         }
         None | Some(Steer::Loopback | Steer::All) => return Ok(()),
@@ -51,10 +71,10 @@ pub(super) fn check_visitor(setup: &Setup, is_loopback: bool, is_order: bool) ->
 
 /// Who may not look gets from the page what a client without credentials sees. That client runs on this machine, where ACLs
 /// may allow more, and where it reaches listeners that other machines do not.
-pub(super) fn check_client_view(is_loopback: bool) -> Result<(), Problem> {
+pub(super) fn check_client_view(is_local: bool) -> Result<(), Problem> {
     let why =
         "the cluster uses TLS, SASL or an authorizer, so access from another machine requires --steer all";
-    if is_loopback { Ok(()) } else { Err(Problem::new(403, why)) }
+    if is_local { Ok(()) } else { Err(Problem::new(403, why)) }
 }
 
 /// A form of a web page cannot send this type.

@@ -1,10 +1,11 @@
 //! The OpenAPI file, made from the table of routes.
 
 use hyper::Method;
+use serde_json::{Value, json};
 use utoipa::openapi::path::{HttpMethod, Operation, OperationBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::{
-    ComponentsBuilder, Content, Info, OpenApiBuilder, Paths, Ref, Required, ResponseBuilder,
+    ComponentsBuilder, Content, Info, OpenApiBuilder, Paths, Ref, RefOr, Required, ResponseBuilder, Schema,
 };
 
 use crate::cluster::route::{Components, JSON, Route, describe};
@@ -25,7 +26,21 @@ pub(super) fn file(routes: &[Route]) -> String {
     let components = ComponentsBuilder::new().schemas_from_iter(components).schema("Problem", problem);
     let info = Info::new("minikafka control API", env!("CARGO_PKG_VERSION"));
     let file = OpenApiBuilder::new().info(info).paths(paths).components(Some(components.build())).build();
-    file.to_pretty_json().expect("the keys of its maps are text")
+    let mut file = json!(file);
+    mark_unsigned(&mut file);
+    format!("{file:#}")
+}
+
+/// utoipa describes `u64` as a non-negative `int64`, which covers only half of its range, and likewise `u32`.
+fn mark_unsigned(value: &mut Value) {
+    if let Some(format @ ("int32" | "int64")) = value["format"].as_str().filter(|_| value["minimum"] == 0) {
+        value["format"] = format!("u{format}").into();
+    }
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(mark_unsigned),
+        Value::Array(items) => items.iter_mut().for_each(mark_unsigned),
+        _ => {}
+    }
 }
 
 fn operation(route: &Route, components: &mut Components) -> Operation {
@@ -36,8 +51,13 @@ fn operation(route: &Route, components: &mut Components) -> Operation {
         }
     }
     let body = route.body.map(|describe| {
-        let content = Content::new(Some(describe(components)));
-        RequestBodyBuilder::new().content(JSON, content).required(Some(Required::True)).build()
+        let schema = describe(components);
+        // A missing body is read as `{}`.
+        let required = match &schema {
+            RefOr::T(Schema::Object(object)) if object.required.is_empty() => Required::False,
+            _ => Required::True,
+        };
+        RequestBodyBuilder::new().content(JSON, Content::new(Some(schema))).required(Some(required)).build()
     });
     let (content_type, answer) = route.answer;
     let answer = Content::new(answer.map(|describe| describe(components)));

@@ -2,15 +2,21 @@
 //!
 //! Invariants: an idle connection is evicted to make room for a new one. One route never uses all connections. A request
 //! counts toward the limit until its work is done, even if its sender has disconnected.
+//!
+//! A client that has left looks the same as one that has only closed its sending side and still expects a response. Such
+//! connections are served, but are evicted when a limit is reached.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
+use net::Visit;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::memory::Memory;
 use crate::problem::Problem;
 
 /// The method and the path of a route.
@@ -19,6 +25,7 @@ pub(super) type RouteName = (&'static str, &'static str);
 /// The places of one kind of visitors.
 pub(super) struct Places {
     most: usize,
+    memory: Memory,
     taken: Mutex<Vec<Weak<Place>>>,
     requests: Mutex<BTreeMap<RouteName, Arc<Semaphore>>>,
 }
@@ -26,8 +33,11 @@ pub(super) struct Places {
 /// The place of one connection.
 pub(super) struct Place {
     places: Arc<Places>,
-    /// Since when it waits for its client to send or to read. `None` while the cluster works for it.
-    idle_since: Mutex<Option<Instant>>,
+    pub(super) visit: Mutex<Visit>,
+    /// Whether the last read emptied the socket.
+    pub(super) is_drained: AtomicBool,
+    /// When the connection was opened or last got a response, and the route that is working for it now.
+    activity: Mutex<(Instant, Option<RouteName>)>,
     /// Is cancelled when another connection has got the place.
     pub(super) lost: CancellationToken,
 }
@@ -36,30 +46,53 @@ pub(super) struct Place {
 pub(super) struct Busy<'a>(&'a Place);
 
 impl Places {
-    pub(super) fn new(most: usize) -> Arc<Self> {
-        Arc::new(Self { most, taken: Mutex::default(), requests: Mutex::default() })
+    pub(super) fn new(most: usize, memory: Memory) -> Arc<Self> {
+        Arc::new(Self { most, memory, taken: Mutex::default(), requests: Mutex::default() })
     }
 
     /// A free place, or that of the connection that is idle for the longest time. `None` if all are busy.
-    pub(super) fn take(self: &Arc<Self>) -> Option<Arc<Place>> {
+    pub(super) fn take(self: &Arc<Self>, visit: Visit) -> Option<Arc<Place>> {
         let mut taken = self.taken.lock();
         taken.retain(|place| place.strong_count() > 0);
         if taken.len() >= self.most {
-            let idle =
-                |(at, place): (usize, &Weak<Place>)| Some(((*place.upgrade()?.idle_since.lock())?, at));
+            let idle = |(at, place): (usize, &Weak<Place>)| Some((place.upgrade()?.idle_since()?, at));
             let (_, at) = taken.iter().enumerate().filter_map(idle).min()?;
             taken.remove(at).upgrade().inspect(|place| place.lost.cancel());
         }
-        let idle_since = Mutex::new(Some(Instant::now()));
-        let place = Arc::new(Place { places: self.clone(), idle_since, lost: CancellationToken::new() });
+        let place = Arc::new(Place {
+            places: self.clone(),
+            visit: Mutex::new(visit),
+            is_drained: AtomicBool::new(false),
+            activity: Mutex::new((Instant::now(), None)),
+            lost: CancellationToken::new(),
+        });
         taken.push(Arc::downgrade(&place));
         Some(place)
+    }
+
+    /// Closes the connections whose clients may have abandoned a request of this route.
+    fn evict_half_closed(&self, route: RouteName) {
+        for place in self.taken.lock().iter().filter_map(Weak::upgrade) {
+            if place.activity.lock().1 == Some(route) && place.visit.lock().has_peer_closed() {
+                place.lost.cancel();
+            }
+        }
     }
 }
 
 impl Place {
+    pub(super) fn memory(&self) -> &Memory {
+        &self.places.memory
+    }
+
+    /// `None` while the cluster works for a client that is known to be waiting.
+    fn idle_since(&self) -> Option<Instant> {
+        let (since, route) = *self.activity.lock();
+        (route.is_none() || self.visit.lock().has_peer_closed()).then_some(since)
+    }
+
     /// Begins the work for a request. It counts for its route until the permit is dropped.
-    pub(super) fn begin(&self, route: RouteName) -> Result<(Busy<'_>, OwnedSemaphorePermit), Problem> {
+    pub(super) async fn begin(&self, route: RouteName) -> Result<(Busy<'_>, OwnedSemaphorePermit), Problem> {
         let most = self.places.most / 4 * 3;
         let of_route = self
             .places
@@ -68,6 +101,11 @@ impl Place {
             .entry(route)
             .or_insert_with(|| Arc::new(Semaphore::new(most)))
             .clone();
+        if of_route.available_permits() == 0 {
+            self.places.evict_half_closed(route);
+            // The evicted tasks run on this thread, and return their permits now.
+            tokio::task::yield_now().await;
+        }
         let permit = of_route.try_acquire_owned().map_err(|_| {
             let (method, path) = route;
             Problem::new(
@@ -75,13 +113,13 @@ impl Place {
                 format!("{most} {method} {path} requests are already in progress; wait for one to finish"),
             )
         })?;
-        *self.idle_since.lock() = None;
+        self.activity.lock().1 = Some(route);
         Ok((Busy(self), permit))
     }
 }
 
 impl Drop for Busy<'_> {
     fn drop(&mut self) {
-        *self.0.idle_since.lock() = Some(Instant::now());
+        *self.0.activity.lock() = (Instant::now(), None);
     }
 }

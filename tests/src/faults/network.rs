@@ -46,10 +46,20 @@ impl Network {
     /// Moves this thread into the clients' namespace. All threads and processes that it starts from
     /// now on are there too.
     pub fn enter(&self) {
+        Self::move_into(&self.hub);
+    }
+
+    /// Like [`Self::enter`], for the namespace of a node.
+    pub fn enter_node(&self, id: usize) {
+        Self::move_into(&self.nodes[id - 1]);
+    }
+
+    #[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has namespaces"))]
+    fn move_into(namespace: &File) {
         // Other systems never have a `Network`.
         #[cfg(target_os = "linux")]
         rustix::thread::move_into_link_name_space(
-            std::os::fd::AsFd::as_fd(&self.hub),
+            std::os::fd::AsFd::as_fd(namespace),
             Some(rustix::thread::LinkNameSpaceType::Network),
         )
         .expect("a process that made the namespace may enter");

@@ -1,14 +1,14 @@
 //! Clients of HTTP that want too much, or what they may not see.
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{Shutdown, TcpStream};
 use std::time::{Duration, Instant};
 
 use minikafka_tests::faults::network::{self, Network};
 use minikafka_tests::needs::Need;
 use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::{Steered, call};
-use minikafka_tests::wire::Wire;
+use minikafka_tests::wire::{Wire, batch};
 use serde_json::{Value, json};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -97,8 +97,6 @@ fn events_are_only_for_those_who_may_look() {
 fn another_machine_reads_no_protected_record_and_does_not_steer() {
     Need::Root.require();
     let network = Network::new(1).unwrap();
-    network.enter();
-    // A connection to this address comes from it too, and not from the loopback interface.
     let host = Network::address(network::CLIENTS);
     let authorizer =
         "--override=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
@@ -108,6 +106,7 @@ fn another_machine_reads_no_protected_record_and_does_not_steer() {
         (&[authorizer, everyone, "--steer=loopback"], [403; 4]),
         (&[authorizer, everyone, "--steer=all"], [200; 4]),
     ] {
+        network.enter();
         let kafka = Steered::start(&[&["--host", &host], options].concat());
         Wire::connect(kafka.address(1)).unwrap().create_by_metadata("orders");
         let asked = [
@@ -116,9 +115,115 @@ fn another_machine_reads_no_protected_record_and_does_not_steer() {
             request("GET", "/v1/topics/orders/records", ""),
             request("POST", "/v1/clock/advance", r#"{"by":"1s"}"#),
         ];
+        for request in &asked {
+            assert_eq!(
+                status(&mut send(&kafka, request)),
+                "200",
+                "from the machine's own address: {request}"
+            );
+        }
+        network.enter_node(1);
         assert_eq!(
             asked.map(|request| status(&mut send(&kafka, &request))),
             statuses.map(|code| code.to_string())
         );
     }
+}
+
+#[test]
+fn abandoned_waits_give_way() {
+    let kafka = Steered::start(&[]);
+    let wait = json!({"that": [{"node": 1, "state": "frozen"}], "within": "10m"}).to_string();
+    let waiting: Vec<_> = (0..200).map(|_| send(&kafka, &request("POST", "/v1/expect", &wait))).collect();
+    let check = ("POST", "expect", json!({"that": [{"node": 1, "state": "running"}]}));
+    wait_for_status(&kafka, check.clone(), 429);
+    drop(waiting);
+    wait_for_status(&kafka, check, 200);
+}
+
+#[test]
+fn hosts_methods_and_half_closed_connections_follow_the_rfcs() {
+    let kafka = Steered::start(&[]);
+    for (head, wanted) in [
+        ("GET /cluster.json HTTP/1.1\r\nHost: Kafka.LOCALHOST", " 200 OK"),
+        ("GET /v1/rules HTTP/1.0", " 200 OK"),
+        ("GET /v1/rules HTTP/1.1", " 400 Bad"),
+        ("GET / HTTP/1.1\r\nHost: a\r\nHost: b", " 400 Bad"),
+        ("GET /v1/rules HTTP/1.1\r\nHost: ä.example", " 400 Bad"),
+        ("GET http://a.example/v1/rules HTTP/1.1\r\nHost: a", " 403 Forbidden"),
+        ("POST / HTTP/1.1\r\nHost: a", "allow: GET, HEAD\r\n"),
+        ("DELETE /v1/snapshots/a.tar HTTP/1.1\r\nHost: a", "allow: GET\r\n"),
+    ] {
+        let stream = send(&kafka, &format!("{head}\r\n\r\n"));
+        stream.shutdown(Shutdown::Write).unwrap();
+        let response = std::io::read_to_string(stream).unwrap();
+        assert!(response.contains(wanted), "{head}: {response}");
+    }
+}
+
+#[test]
+fn no_part_of_a_request_is_ignored() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/t", json!({"partitions": 1}));
+    let status_of = |method: &str, path: &str, body| status(&mut send(&kafka, &request(method, path, body)));
+    for (template, operations) in kafka.get("openapi.json")["paths"].as_object().unwrap() {
+        let path = template.split(['{', '}']).step_by(2).collect::<Vec<_>>().join("1");
+        for method in operations.as_object().unwrap().keys().map(|method| method.to_uppercase()) {
+            assert_eq!(status_of(&method, &format!("{path}?x=1"), ""), "400", "{method} {path}");
+            assert_eq!(status_of(&method, &path, r#"{"x":1}"#), "400", "{method} {path}");
+        }
+    }
+    for (method, path, body) in [
+        ("PUT", "/v1/topics/t", r#"{"configs":{"retention.ms":"1","retention.ms":"2"}}"#),
+        ("PUT", "/v1/nodes/1", r#"["running"]"#),
+        ("GET", "/v1/topics/t?topic=t", ""),
+        ("GET", "/v1/requests?client=%ff", ""),
+        ("GET", "/v1/openapi.json?x", ""),
+        ("GET", "/v1/topics/t/records?after=0.0", ""),
+        ("GET", "/v1/topics/t/records?offset=-1", ""),
+    ] {
+        assert_eq!(status_of(method, path, body), "400", "{path} {body}");
+    }
+    assert_eq!(["", "{}", "null"].map(|body| status_of("DELETE", "/v1/rules", body)), ["200"; 3]);
+}
+
+#[test]
+fn an_unread_response_is_dropped_when_its_memory_is_needed() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/t", json!({"partitions": 1}));
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
+    for _ in 0..20 {
+        wire.produce("t", 0, batch(&[vec![0; 1_000_000]])).unwrap();
+    }
+    let page = kafka.get("topics/t/records?maxBytes=1048576");
+    assert_eq!(page["records"].as_array().unwrap().len(), 2, "each has 6 MB as JSON");
+    kafka.post("snapshots", json!({"name": "s"}));
+    // The budget has room for one of these.
+    let download = "GET /v1/snapshots/s.tar HTTP/1.0\r\n\r\n";
+    let streams = [(); 2].map(|()| {
+        let mut stream = send(&kafka, download);
+        assert_eq!(status(&mut stream), "200");
+        stream
+    });
+    let is_whole = |mut stream: TcpStream| {
+        std::io::copy(&mut stream, &mut std::io::sink()).is_ok_and(|bytes| bytes > 20_000_000)
+    };
+    assert_eq!(streams.map(is_whole), [false, true]);
+}
+
+#[test]
+fn an_unsent_body_times_out_when_its_memory_is_needed() {
+    let kafka = Steered::start(&[]);
+    let head =
+        request("POST", "/v1/rules", "").replace("Length: 0", "Length: 4194304\r\nExpect: 100-continue");
+    // The budget has room for four. `100 Continue` shows that a request has got its memory.
+    let mut streams = [(); 5].map(|()| {
+        let (mut stream, mut interim) = (send(&kafka, &head), [0; 25]);
+        stream.read_exact(&mut interim).unwrap();
+        assert_eq!(&interim, b"HTTP/1.1 100 Continue\r\n\r\n");
+        stream
+    });
+    // Any request that is still open now ends with 400.
+    streams.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Write)));
+    assert!(streams.iter_mut().any(|stream| status(stream) == "408"));
 }

@@ -1,0 +1,175 @@
+//! The memory budgets for HTTP bodies, and the pace that a client must keep while others wait for memory.
+//!
+//! Invariants: small requests and responses never wait. A request takes from the budgets in the order of the fields of
+//! [`Memory`], and holds nothing of a budget while it waits for it, so requests cannot deadlock.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{Sleep, sleep};
+
+/// Up to this size, memory is bounded by the number of connections instead of a budget.
+const UNCOUNTED_BYTES: usize = 64 * 1024;
+/// How often the progress of a transfer is checked.
+const PERIOD: Duration = Duration::from_secs(2);
+/// The progress required in each period while other requests wait for memory.
+const PERIOD_BYTES: usize = 512 * 1024;
+/// How long a transfer may make no progress at all.
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The budgets of a pool of connections.
+pub(super) struct Memory {
+    /// Request bodies, as received.
+    pub(super) received: Budget,
+    /// Request bodies in parsed form, while they are processed.
+    pub(super) parsed: Budget,
+    /// Responses that are not yet sent.
+    pub(super) responses: Budget,
+}
+
+impl Memory {
+    pub(super) fn new(bytes: u32) -> Self {
+        let [received, parsed, responses] = [bytes / 6, bytes / 2, bytes / 3].map(Budget::new);
+        Self { received, parsed, responses }
+    }
+}
+
+/// A number of bytes, granted in order of arrival. Anything larger than the budget takes all of it.
+pub(super) struct Budget {
+    limit: u32,
+    free: Arc<Semaphore>,
+    waiting: AtomicUsize,
+}
+
+/// Bytes of a budget, which are returned on drop.
+#[derive(Default)]
+pub(super) struct Lease(Option<OwnedSemaphorePermit>);
+
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Budget {
+    fn new(limit: u32) -> Self {
+        Self { limit, free: Arc::new(Semaphore::new(limit as usize)), waiting: AtomicUsize::new(0) }
+    }
+
+    fn cost(&self, bytes: usize) -> Option<u32> {
+        (bytes > UNCOUNTED_BYTES).then(|| bytes.min(self.limit as usize) as u32)
+    }
+
+    /// Waits until `bytes` are free.
+    pub(super) async fn take(&self, bytes: usize) -> Lease {
+        let Some(cost) = self.cost(bytes) else { return Lease(None) };
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let _waiting = Waiting(&self.waiting);
+        Lease(self.free.clone().acquire_many_owned(cost).await.ok())
+    }
+
+    /// Exchanges a lease for one of `bytes`, if that is possible without waiting.
+    pub(super) fn try_resize(&self, lease: Lease, bytes: usize) -> Option<Lease> {
+        let Some(cost) = self.cost(bytes) else { return Some(Lease(None)) };
+        let part = lease.0.and_then(|mut permit| permit.split(cost as usize));
+        Some(Lease(Some(part.or_else(|| self.free.clone().try_acquire_many_owned(cost).ok())?)))
+    }
+
+    /// Whether a request is waiting for this budget.
+    pub(super) fn is_contended(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    /// Completes when `lease` has been held for a while and another request needs it.
+    pub(super) async fn reclaim(&self, lease: &Lease) {
+        while lease.0.is_some() {
+            sleep(PERIOD).await;
+            if self.is_contended() {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+impl Lease {
+    /// Ties the lease to `bytes`, so that it ends when they have been sent or dropped.
+    pub(super) fn attach(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(Leased { bytes, _lease: self })
+    }
+}
+
+struct Leased {
+    bytes: Bytes,
+    _lease: Lease,
+}
+
+impl AsRef<[u8]> for Leased {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// The progress of one request body or response.
+#[derive(Default)]
+pub(super) struct Pace {
+    /// The bytes transferred in this period.
+    pub(super) bytes: usize,
+    stalled: Duration,
+    period: Option<Pin<Box<Sleep>>>,
+}
+
+impl Pace {
+    /// Call this while the transfer is blocked. It is ready once the client is too slow.
+    pub(super) fn poll_timeout(&mut self, cx: &mut Context<'_>, is_contended: bool) -> Poll<()> {
+        loop {
+            let period = self.period.get_or_insert_with(|| {
+                self.bytes = 0;
+                Box::pin(sleep(PERIOD))
+            });
+            ready!(period.as_mut().poll(cx));
+            self.period = None;
+            if self.end_period(is_contended) {
+                return Poll::Ready(());
+            }
+        }
+    }
+
+    /// Returns whether the client is too slow.
+    fn end_period(&mut self, is_contended: bool) -> bool {
+        self.stalled = if self.bytes == 0 { self.stalled + PERIOD } else { Duration::ZERO };
+        self.stalled >= STALL_TIMEOUT || is_contended && self.bytes < PERIOD_BYTES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_client_times_out_early_only_if_others_wait() {
+        let periods = |bytes, is_contended| {
+            let mut pace = Pace { bytes, ..Pace::default() };
+            (1..100).find(|_| pace.end_period(is_contended))
+        };
+        assert_eq!([periods(0, false), periods(1, false)], [Some(15), None]);
+        assert_eq!([periods(1, true), periods(PERIOD_BYTES, true)], [Some(1), None]);
+    }
+
+    #[test]
+    fn an_oversized_response_holds_the_whole_budget_until_it_is_dropped() {
+        let budget = Budget::new(1 << 20);
+        let take = |bytes| budget.try_resize(Lease::default(), bytes);
+        let response = take(5 << 20).unwrap().attach(Bytes::from_static(b"x"));
+        assert!(take(UNCOUNTED_BYTES).is_some() && take(UNCOUNTED_BYTES + 1).is_none());
+        drop(response);
+        assert!(take(1 << 20).is_some());
+    }
+}
