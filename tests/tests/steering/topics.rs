@@ -282,3 +282,28 @@ async fn markers_are_no_records_and_transactions_are_marked() {
     assert_eq!(json!(column(&all, "transaction")), json!(["open", "aborted", "aborted", "committed", null]));
     kafka.post("expect", json!({"that": [{"topic": "orders", "records": 2}]}));
 }
+
+#[test]
+fn a_failed_post_reports_the_outcome_of_each_record() {
+    let kafka = Steered::three(&[]);
+    let configs = json!({"max.message.bytes": "200", "message.timestamp.type": "LogAppendTime"});
+    kafka.put("topics/orders", json!({"partitions": 3, "configs": configs}));
+    kafka.put("topics/orders/partitions/0", json!({"isr": [2]}));
+    kafka.put("topics/orders/partitions/1", json!({"leader": 2}));
+    kafka.put("topics/orders/partitions/2", json!({"leader": 1}));
+    // Node 1 is the controller, so it stays in the ISR.
+    kafka.put("nodes/1", json!({"state": "frozen"}));
+    // Each record needs a batch of its own.
+    let records = [(0, 100), (0, 300), (1, 100), (1, 100), (2, 100)].map(
+        |(partition, bytes)| json!({"partition": partition, "value": "x".repeat(bytes), "timestamp": 5}),
+    );
+    let context = &kafka.call("POST", "topics/orders/records", &json!(records)).1["context"];
+    assert_eq!(context["outcomes"], json!(["written", "notWritten", "unknown", "notWritten", "notWritten"]));
+    kafka.put("nodes/1", json!({"state": "running"}));
+    kafka.post("expect", json!({"that": [{"topic": "orders", "records": 2}], "within": "30s"}));
+    let stored = &kafka.get("topics/orders/records?partition=0")["records"][0];
+    assert_eq!(
+        context["records"][0],
+        json!({"partition": 0, "offset": 0, "logAppendTime": stored["timestamp"]})
+    );
+}

@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::future::join_all;
 use metadata::image::TopicImage;
+use protocol::ErrorCode;
 use protocol::batch::{BatchBuilder, RecordData, record_size};
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{ProduceRequest, TopicName};
@@ -24,6 +25,15 @@ use crate::problem::Problem;
 const RECORDS_MAX: usize = 100_000;
 /// How long a batch waits for the in-sync replicas.
 const TIMEOUT_MS: i32 = 5_000;
+/// The errors that a leader returns only before it appends. Others, even NOT_LEADER_OR_FOLLOWER, can also come afterwards.
+const REJECTIONS: [ErrorCode; 6] = [
+    ErrorCode::CORRUPT_MESSAGE,
+    ErrorCode::INVALID_RECORD,
+    ErrorCode::INVALID_TIMESTAMP,
+    ErrorCode::MESSAGE_TOO_LARGE,
+    ErrorCode::NOT_ENOUGH_REPLICAS,
+    ErrorCode::RECORD_LIST_TOO_LARGE,
+];
 
 /// A record to produce. Pass the key and the value either as text or as base64. An omitted key or value is null.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
@@ -66,11 +76,52 @@ pub struct Produced {
 
 /// The partition and offset of a record.
 #[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct RecordPlace {
     /// The partition number.
     pub partition: i32,
     /// The record's offset.
     pub offset: i64,
+    /// The timestamp that replaced the record's own, if the topic has `message.timestamp.type=LogAppendTime`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_append_time: Option<i64>,
+}
+
+/// What happened to a record.
+#[derive(Clone, Copy)]
+enum Outcome {
+    Written(RecordPlace),
+    NotWritten,
+    /// The leader may have appended the record, and it may still be committed.
+    Unknown,
+}
+
+impl Outcome {
+    fn place(&self) -> Option<RecordPlace> {
+        match self {
+            Self::Written(place) => Some(*place),
+            Self::NotWritten | Self::Unknown => None,
+        }
+    }
+
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Written(_) => "written",
+            Self::NotWritten => "notWritten",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+/// Adds the outcome of each record to the error of a request.
+fn with_outcomes(mut problem: Problem, outcomes: &[Outcome]) -> Problem {
+    let places: Vec<_> = outcomes.iter().map(Outcome::place).collect();
+    let names: Vec<_> = outcomes.iter().map(Outcome::name).collect();
+    let written = places.iter().flatten().count();
+    let unknown = outcomes.iter().filter(|outcome| matches!(outcome, Outcome::Unknown)).count();
+    let not_written = outcomes.len() - written - unknown;
+    problem.detail += &format!(" (records: {written} written, {not_written} not written, {unknown} unknown)");
+    Problem { context: Some(serde_json::json!({"records": places, "outcomes": names}).into()), ..problem }
 }
 
 /// A batch, and the positions of its records in the request.
@@ -141,7 +192,7 @@ impl Batching<'_> {
 
 impl Cluster {
     /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the `context` of the problem
-    /// has the places of the others.
+    /// has the outcome of each. A problem without a `context` means that nothing was written.
     pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
         let configs = self.newest_broker()?.topic_configs(topic);
         let topic = topic_in(&*self.newest_metadata()?, topic)?;
@@ -169,16 +220,14 @@ impl Cluster {
             .batches
             .into_iter()
             .map(|(partition, batches)| self.append_all(&topic, partition, batches));
-        let (mut places, mut problem) = (vec![None; records.len()], None);
+        let (mut outcomes, mut problem) = (vec![Outcome::NotWritten; records.len()], None);
         for (done, failure) in join_all(written).await {
-            done.into_iter().for_each(|(position, place)| places[position] = Some(place));
+            done.into_iter().for_each(|(position, outcome)| outcomes[position] = outcome);
             problem = problem.or(failure);
         }
         match problem {
-            None => Ok(Produced { records: places.into_iter().flatten().collect() }),
-            Some(problem) => {
-                Err(Problem { context: Some(serde_json::json!({"records": places}).into()), ..problem })
-            }
+            None => Ok(Produced { records: outcomes.iter().filter_map(Outcome::place).collect() }),
+            Some(problem) => Err(with_outcomes(problem, &outcomes)),
         }
     }
 
@@ -188,14 +237,16 @@ impl Cluster {
         topic: &TopicImage,
         partition: i32,
         batches: Vec<Batch>,
-    ) -> (Vec<(usize, RecordPlace)>, Option<Problem>) {
+    ) -> (Vec<(usize, Outcome)>, Option<Problem>) {
         let mut done = Vec::new();
         for (batch, positions) in batches {
             match self.append_batch(topic, partition, batch).await {
-                Ok(base) => done.extend(
-                    positions.into_iter().zip((base..).map(|offset| RecordPlace { partition, offset })),
-                ),
-                Err(problem) => {
+                Ok(first) => {
+                    let places = (first.offset..).map(|offset| RecordPlace { offset, ..first });
+                    done.extend(positions.into_iter().zip(places.map(Outcome::Written)));
+                }
+                Err((outcome, problem)) => {
+                    done.extend(positions.into_iter().map(|position| (position, outcome)));
                     let detail = format!("partition {partition}: {}", problem.detail);
                     return (done, Some(Problem { detail, ..problem }));
                 }
@@ -204,15 +255,19 @@ impl Cluster {
         (done, None)
     }
 
-    /// Returns the offset of the first record.
+    /// Returns the place of the first record.
     async fn append_batch(
         &self,
         topic: &TopicImage,
         partition: i32,
         batch: BatchBuilder,
-    ) -> Result<i64, Problem> {
+    ) -> Result<RecordPlace, (Outcome, Problem)> {
+        let unsent = |why: &str| (Outcome::NotWritten, Problem::conflict(why));
         let leader = topic.partition(partition).and_then(metadata::PartitionRegistration::leader);
-        let leader = leader.ok_or_else(|| Problem::conflict("no leader; start a node that is in the ISR"))?;
+        let leader = leader.ok_or_else(|| unsent("no leader; start a node that is in the ISR"))?;
+        if !self.brokers().any(|(slot, _)| slot.id() == leader) {
+            return Err(unsent(&format!("node {leader} is not running")));
+        }
         let data =
             PartitionProduceData::default().with_index(partition).with_records(Some(batch.build().freeze()));
         let data = TopicProduceData::default()
@@ -222,12 +277,18 @@ impl Cluster {
             ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
         let asked =
             self.ask_node(leader, ORDER_TIMEOUT, |broker| async move { broker.request(9, request).await });
-        let response = asked.await?.map_err(Problem::conflict)?;
+        let unknown = |problem| (Outcome::Unknown, problem);
+        let response =
+            asked.await.and_then(|response| response.map_err(Problem::conflict)).map_err(unknown)?;
         let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
-        let result = result.ok_or_else(|| Problem::conflict("missing from the Produce response"))?;
+        let result = result.ok_or_else(|| unknown(Problem::conflict("missing from the Produce response")))?;
         let of_record =
             result.record_errors.first().and_then(|error| error.batch_index_error_message.as_ref());
-        check_code(result.error_code, of_record.or(result.error_message.as_ref()))
-            .map(|()| result.base_offset)
+        check_code(result.error_code, of_record.or(result.error_message.as_ref())).map_err(|problem| {
+            let is_rejected = REJECTIONS.contains(&ErrorCode(result.error_code));
+            (if is_rejected { Outcome::NotWritten } else { Outcome::Unknown }, problem)
+        })?;
+        let log_append_time = Some(result.log_append_time_ms).filter(|time| *time >= 0);
+        Ok(RecordPlace { partition, offset: result.base_offset, log_append_time })
     }
 }

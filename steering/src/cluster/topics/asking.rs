@@ -112,11 +112,11 @@ pub(in crate::cluster) fn check_partition(topic: &TopicImage, partition: i32) ->
 }
 
 /// Runs work that reads files, so that steering goes on meanwhile. Work that has begun goes on if its caller leaves, so only a
-/// few run at a time.
+/// few run at a time. Each may hold a decompressed batch of 64 MiB.
 pub(in crate::cluster) async fn aside<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
-    static TURNS: Semaphore = Semaphore::const_new(8);
+    static TURNS: Semaphore = Semaphore::const_new(2);
     let turn = TURNS.acquire().await;
     let work = move || {
         let _turn = turn;

@@ -66,11 +66,13 @@ impl TopicWish {
 
     fn check_change(&self, topic: &TopicImage) -> Result<(), Problem> {
         let partitions = topic.partitions.len();
-        let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
+        // After a reassignment, the partitions can have different numbers of replicas.
+        let mut counts = topic.partitions.iter().map(|(index, partition)| (index, partition.replicas.len()));
+        let other = self.replicas.and_then(|wanted| counts.find(|(_, count)| *count != wanted as usize));
         let (field, why) = if self.partitions.is_some_and(|wanted| (wanted as usize) < partitions) {
             ("partitions", format!("the topic has {partitions} partitions, which cannot be reduced"))
-        } else if self.replicas.is_some_and(|wanted| wanted as usize != replicas) {
-            ("replicas", format!("the topic has {replicas} replicas, which this call cannot change"))
+        } else if let Some((index, replicas)) = other {
+            ("replicas", format!("partition {index} has {replicas} replicas, which this call cannot change"))
         } else {
             return Ok(());
         };
