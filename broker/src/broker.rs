@@ -247,7 +247,8 @@ impl Broker {
         if faults.as_ref().is_some_and(|faults| faults.before_read().is_err()) {
             return Err(StartError::NoLogDir);
         }
-        let opened = open(&config, dirs, &mut node).await?;
+        let leniency = bound.front.as_ref().map(|front| front.leniency()).unwrap_or_default();
+        let opened = open(&config, dirs, leniency, &mut node).await?;
         if let Some(faults) = faults {
             opened.replicas.stall_detector().faults.get_or_init(|| faults);
         }
@@ -417,6 +418,7 @@ async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog
 async fn open(
     config: &BrokerConfig,
     dirs: Vec<LockedDir>,
+    leniency: net::Leniency,
     node: &mut Surroundings,
 ) -> Result<Opened, StartError> {
     let told = node.zk_metadata.as_ref();
@@ -442,7 +444,8 @@ async fn open(
     if let Some((name, paths)) = told.and_then(|_| loaded.duplicate()) {
         return Err(StartError::DuplicateLogs { name, paths });
     }
-    let metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);
+    let mut metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);
+    metadata.leniency = leniency;
     let metadata =
         Arc::new(metadata.naming(told.map(ZkMetadata::controller)).with_rules(node.metadata.rules()));
     let (task_senders, task_receivers) = channels();
@@ -461,9 +464,10 @@ async fn open(
 
 fn transaction_coordinator(
     config: TransactionConfig,
+    metadata: &MetadataCache,
     replicas: &Arc<ReplicaManager>,
 ) -> (Arc<TransactionCoordinator>, mpsc::UnboundedReceiver<Order>) {
-    let log = Arc::new(InternalTopic { name: TRANSACTION_STATE_TOPIC, replicas: replicas.clone() });
+    let log = Arc::new(InternalTopic::new(TRANSACTION_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let (transactions, orders) = TransactionCoordinator::new(config, log);
     if replicas.is_metadata_restored {
         // A transactional id keeps its producer id even if no partition knows it.
@@ -487,11 +491,11 @@ fn context(
         let (names, exempt) = (config.listener_names(), Some(&*config.inter_broker_listener));
         connections::bounds(layers, &names, exempt, config.capacity, config.memory.clone())
     });
-    let log = Arc::new(InternalTopic { name: OFFSETS_TOPIC, replicas: replicas.clone() });
+    let log = Arc::new(InternalTopic::new(OFFSETS_TOPIC, replicas.clone(), &metadata.leniency));
     let quota_window = Window::new(settings.quota_window_num, settings.quota_window_size_seconds);
     let group_config = group_config(&settings, config.memory.limit());
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
-    let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &replicas);
+    let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
     let (sessions, throttles) = (
         FetchSessions::new(
             usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0),
@@ -550,7 +554,7 @@ fn shares(
     replicas: &Arc<ReplicaManager>,
     auto_topics: &Arc<AutoTopics>,
 ) -> (Arc<ShareCoordinator>, Arc<SharePartitions>) {
-    let log = Arc::new(InternalTopic { name: SHARE_STATE_TOPIC, replicas: replicas.clone() });
+    let log = Arc::new(InternalTopic::new(SHARE_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let now = settings.load();
     let states = ShareCoordinator::new(ShareStateConfig::of(&now), log, metadata.clone());
     let around = share::Surroundings {

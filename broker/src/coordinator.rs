@@ -25,6 +25,7 @@ pub(crate) mod timers;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use protocol::ErrorCode;
@@ -245,6 +246,11 @@ pub trait TopicLog: Send + Sync + 'static {
 
     /// Nobody needs the records of a partition before `offset`. It need not be durable.
     fn delete_before(&self, _partition: i32, _offset: i64) {}
+
+    /// The minimum time that a request waits behind a slow append, unless the disk is stalled.
+    fn request_wait(&self) -> Duration {
+        Duration::ZERO
+    }
 
     /// Whether an append may hang now, because the disk does not respond. This may block while the disk may only be slow.
     fn is_stalled(&self, partition: i32) -> bool;

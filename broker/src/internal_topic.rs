@@ -3,8 +3,10 @@
 pub(crate) mod load;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
+use net::Leniency;
 use protocol::ErrorCode;
 use storage::{AppendOrigin, ProducerArgs};
 
@@ -16,8 +18,15 @@ use self::load::Replay;
 
 /// Appends to the partitions of an internal topic that this broker leads.
 pub(crate) struct InternalTopic {
-    pub(crate) name: &'static str,
-    pub(crate) replicas: Arc<ReplicaManager>,
+    name: &'static str,
+    replicas: Arc<ReplicaManager>,
+    leniency: Leniency,
+}
+
+impl InternalTopic {
+    pub(crate) fn new(name: &'static str, replicas: Arc<ReplicaManager>, leniency: &Leniency) -> Self {
+        Self { name, replicas, leniency: leniency.clone() }
+    }
 }
 
 impl TopicLog for InternalTopic {
@@ -73,6 +82,10 @@ impl TopicLog for InternalTopic {
             drop(state);
             partition.waiters.tell_followers();
         }
+    }
+
+    fn request_wait(&self) -> Duration {
+        self.leniency.request_wait()
     }
 
     fn is_stalled(&self, partition: i32) -> bool {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use metadata::image::{BrokerRegistration, MetadataImage};
+use net::Leniency;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -44,6 +45,8 @@ pub(crate) struct MetadataCache {
     controller: Option<watch::Receiver<Option<ControllerNode>>>,
     /// What holds for the source of the images.
     pub(crate) rules: Arc<dyn SourceRules>,
+    /// Whether, and for how long, requests wait for the rest of the cluster.
+    pub(crate) leniency: Leniency,
 }
 
 impl MetadataCache {
@@ -58,6 +61,7 @@ impl MetadataCache {
             applied: watch::Sender::new(-1),
             controller: None,
             rules: Arc::new(LogRules),
+            leniency: Leniency::default(),
         }
     }
 

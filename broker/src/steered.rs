@@ -38,6 +38,9 @@ pub trait Front: Send + Sync {
         tasks: &Tasks,
     );
 
+    /// The settings that the brokers of the cluster share.
+    fn leniency(&self) -> net::Leniency;
+
     /// The time that the brokers of the cluster share.
     fn clock(&self) -> Option<Arc<ClusterClock>>;
 }

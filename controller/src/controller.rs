@@ -84,6 +84,7 @@ pub(crate) struct Periods {
 pub(crate) struct Setup {
     pub(crate) rules: Rules,
     pub(crate) periods: Periods,
+    pub(crate) leniency: net::Leniency,
     pub(crate) entropy: Entropy,
     /// The records for an empty log, which `storage format` wrote.
     pub(crate) bootstrap: Vec<Record>,
@@ -466,7 +467,8 @@ impl<S: MetadataStore> Controller<S> {
             }
             match pending.answer {
                 Some((reply, response)) if Held::concerns(&response) => {
-                    active.held.keep(now_ms + dead_brokers::grace_ms(), pending.last_offset, reply, response);
+                    let grace_ms = dead_brokers::grace_ms(&self.setup.leniency);
+                    active.held.keep(now_ms + grace_ms, pending.last_offset, reply, response);
                 }
                 Some((reply, response)) => send(reply, response, pending.last_offset),
                 None => {}

@@ -125,6 +125,8 @@ pub struct SteerPartitionRequest {
     pub leader: Option<i32>,
     /// The members of the ISR that stay in it. `None`: all.
     pub isr: Option<Vec<i32>>,
+    /// Whether `leader` may come from outside the ISR. It is then the only member.
+    pub is_unclean: bool,
 }
 
 /// The partition after a [`SteerPartitionRequest`].

@@ -74,6 +74,8 @@ pub struct StartArgs<'a> {
     pub security: ClientSecurity,
     /// What clients remember from before a reset of the cluster.
     pub reset_epochs: ResetEpochs,
+    /// Whether slow brokers keep their sessions.
+    pub leniency: net::Leniency,
 }
 
 /// Why a controller does not start.
@@ -102,8 +104,7 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let log = KraftLog::open(Path::new(&node.metadata_log_dir), log_config(&args, &config))?;
     let (bootstrap, mut entropy) = (first_records(node)?, entropy()?);
     let (leader, leader_receiver) = watch::channel(LeaderAndEpoch::default());
-    let (raft, raft_inbox) = mpsc::channel(COMMANDS_MAX);
-    let (commands, command_receiver) = mpsc::channel(COMMANDS_MAX);
+    let ((raft, raft_inbox), (commands, inbox)) = (mpsc::channel(COMMANDS_MAX), mpsc::channel(COMMANDS_MAX));
     let [(raft_pings, raft_pinged), (pings, pinged)] = [(); 2].map(|()| mpsc::channel(PINGS_MAX));
     let ((stop, stop_receiver), (ended, ended_receiver)) = (oneshot::channel(), watch::channel(None));
     let (brokers, departures) = BrokerConnections::new();
@@ -113,13 +114,14 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
     let rules = rules(node, args.cluster_id, &config).with_incarnation(args.broker_incarnation_id);
     let setup = Setup {
         rules: rules.with_floors(&args.reset_epochs),
+        leniency: args.leniency.clone(),
         periods: periods(node, &config),
         registration: registration.clone(),
         entropy,
         bootstrap,
         publisher: Arc::clone(&publisher),
         metrics: Arc::clone(&metrics),
-        commands: command_receiver,
+        commands: inbox,
         brokers: Arc::clone(&brokers),
         departures,
         pings: pinged,

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+
+use crate::leniency::{Leniency, Waits};
 
 /// What happens to the bytes on a way that is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +38,9 @@ pub type Cuts = BTreeMap<(i32, Way), Cut>;
 pub struct Network {
     /// The token is cancelled when the cuts change.
     pub(crate) state: Mutex<(Cuts, CancellationToken)>,
-    pub(crate) first_fault: CancellationToken,
+    /// The settings that all nodes share.
+    pub waits: watch::Sender<Waits>,
+    has_faults: AtomicBool,
 }
 
 impl Network {
@@ -45,20 +50,27 @@ impl Network {
         changed.cancel();
     }
 
-    /// A test has ordered a fault of a node, a link, a disk or ZooKeeper.
+    /// Notes that a test has injected a node, link, disk or ZooKeeper fault. The test expects a failover, so the cluster stops
+    /// waiting for slow nodes.
     pub fn note_fault(&self) {
-        self.first_fault.cancel();
+        self.has_faults.store(true, Ordering::SeqCst);
+        self.waits.send_modify(|waits| waits.for_slow_nodes = false);
     }
 
-    /// Whether a test has ever ordered such a fault.
+    /// Whether a test has injected such a fault since the last [`Network::restore`].
     pub fn has_faults(&self) -> bool {
-        self.first_fault.is_cancelled()
+        self.has_faults.load(Ordering::SeqCst)
     }
 
-    /// How long a client's request waits for news from another node, rather than get a retriable error. Without a fault the
-    /// news is sure to come, however busy the machine is, and a test must not see errors that it has not asked for.
-    pub fn patience(&self) -> Duration {
-        Duration::from_secs(if self.has_faults() { 2 } else { 25 })
+    /// Replaces the settings, and forgets that there was a fault.
+    pub fn restore(&self, waits: Waits) {
+        self.has_faults.store(false, Ordering::SeqCst);
+        self.waits.send_replace(waits);
+    }
+
+    /// A view of the settings that follows their changes.
+    pub fn leniency(&self) -> Leniency {
+        Leniency(Some(self.waits.subscribe()))
     }
 }
 

@@ -81,7 +81,7 @@ impl Process {
     }
 
     /// Its node in the network of the cluster.
-    pub fn place(&self) -> &Node {
+    pub(crate) fn place(&self) -> &Node {
         &self.node
     }
 
@@ -195,19 +195,6 @@ pub fn block_on<F: Future>(runtime: &Runtime, work: F) -> Option<F::Output> {
         }
         work.as_mut().poll(cx).map(Some)
     }))
-}
-
-/// Whether this thread belongs to a cluster in which no test has ordered a fault. A silent node then only waits for a processor,
-/// so nothing that watches for dead nodes has to hurry.
-pub fn is_undisturbed() -> bool {
-    Process::current().is_some_and(|own| !own.node.network.has_faults())
-}
-
-/// Waits as long as [`is_undisturbed`] holds, but for at most `limit`.
-pub async fn while_undisturbed(limit: Duration) {
-    if let Some(own) = Process::current() {
-        own.node.network.first_fault.run_until_cancelled(tokio::time::sleep(limit)).await;
-    }
 }
 
 /// The number of processors that this program may use. The system is asked once, because that reads several files.

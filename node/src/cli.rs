@@ -176,6 +176,12 @@ pub(crate) struct DevOptions {
     /// Limit clients to the API versions of an older Kafka release: 2.8, 3.5 or 3.9
     #[arg(long, value_name = "RELEASE")]
     pub(crate) apis: Option<broker::refusals::Release>,
+    /// Treat an unresponsive broker as slow rather than dead until a fault is injected; default: true
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) wait_for_slow_nodes: Option<bool>,
+    /// Respond only when an auto-created topic is ready; false returns Kafka's retriable error first; default: true
+    #[arg(long, value_name = "BOOL")]
+    pub(crate) wait_for_auto_created_topics: Option<bool>,
     /// Who can use the HTTP control API (fault injection); default: loopback, or off with TLS, SASL or an authorizer
     #[arg(long, value_enum, value_name = "WHO")]
     pub(crate) steer: Option<SteerOption>,

@@ -70,6 +70,18 @@ impl Builder {
         self
     }
 
+    /// Sets the initial value of [`steering::Settings::wait_for_slow_nodes`].
+    pub fn wait_for_slow_nodes(mut self, wait: bool) -> Self {
+        self.0.settings.wait_for_slow_nodes = Some(wait);
+        self
+    }
+
+    /// Sets the initial value of [`steering::Settings::wait_for_auto_created_topics`].
+    pub fn wait_for_auto_created_topics(mut self, wait: bool) -> Self {
+        self.0.settings.wait_for_auto_created_topics = Some(wait);
+        self
+    }
+
     /// Says who may steer by HTTP.
     pub fn steer(mut self, steer: Steer) -> Self {
         self.0.steer = Some(steer);

@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use broker::config::{BrokerConfig, ListenerConfig};
 use broker::{
-    BoundListeners, Broker, ControllerChannel, LockedDir, MetadataSource, Probe, Surroundings, ZkMetadata,
+    BoundListeners, Broker, ControllerChannel, Front, LockedDir, MetadataSource, Probe, Surroundings,
+    ZkMetadata,
 };
 use controller::{ActiveController, ControllerHandle, Joining, StartArgs, ZkBroker};
 use metadata::config::listeners::Endpoint;
@@ -28,7 +29,7 @@ use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 use net::tasks::Tasks;
-use net::{BindError, Bounds, Listener};
+use net::{BindError, Bounds, Leniency, Listener};
 use steering::{Running, Slot};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::watch;
@@ -200,9 +201,8 @@ async fn serve(
         Cluster::ZooKeeper(cluster) => {
             let (joining, zookeeper) = *cluster;
             let to_brokers = security.to_brokers.clone();
-            let epochs = slot.map(|slot| slot.reset_epochs()).unwrap_or_default();
             let joined =
-                zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers, epochs);
+                zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers, slot);
             let Joined { handle, member, channel, zk_metadata } = joined.await?;
             let (metadata, tasks) = (zk_metadata.source(), Tasks::new());
             Controlling { handle, channel, metadata, tasks, member: Some((member, zk_metadata)) }
@@ -283,6 +283,7 @@ async fn control_with_raft(
     let (controller_listeners, endpoints) = bind_controller(config, security, control, slot).await?;
     let incarnation_id = random_id();
     broker_config.incarnation_id = incarnation_id;
+    let leniency = slot.map(|slot| slot.leniency()).unwrap_or_default();
     let wait = broker::DiskWait::at(&config.metadata_log_dir);
     let handle = controller::start(StartArgs {
         node: config,
@@ -292,6 +293,7 @@ async fn control_with_raft(
         broker_incarnation_id: config.is_broker.then_some(incarnation_id),
         listeners: &endpoints,
         security: security.to_controllers.clone(),
+        leniency: leniency.clone(),
         reset_epochs: slot.map(|slot| slot.reset_epochs()).unwrap_or_default(),
     })?;
     drop(wait);
@@ -304,7 +306,7 @@ async fn control_with_raft(
         );
     }
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
-    let channel = Arc::new(controller_link(&handle, &settings, control));
+    let channel = Arc::new(controller_link(&handle, &settings, control, leniency));
     let metadata = Box::new(LocalMetadata(handle.subscribe()));
     Ok(Controlling { handle, channel, metadata, tasks, member: None })
 }
@@ -337,13 +339,19 @@ async fn dirs_failed(broker: Option<&Broker>) {
     }
 }
 
-fn controller_link(handle: &ControllerHandle, settings: &BrokerSettings, control: &Handle) -> ControllerLink {
+fn controller_link(
+    handle: &ControllerHandle,
+    settings: &BrokerSettings,
+    control: &Handle,
+    leniency: Leniency,
+) -> ControllerLink {
     let millis = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
     let forward_timeout = millis(settings.request_timeout_ms);
     ControllerLink {
         active: ActiveController::new(handle.clone(), control.clone(), forward_timeout),
         own_timeout: millis(settings.broker_session_timeout_ms),
         forward_timeout,
+        leniency,
     }
 }
 

@@ -5,6 +5,7 @@ mod clock;
 mod disks;
 mod events;
 mod expect;
+mod failover;
 mod faults;
 mod first_coordinators;
 mod groups;
@@ -18,6 +19,7 @@ mod records;
 pub(crate) mod route;
 mod rules;
 mod service;
+mod settings;
 mod slot;
 mod snapshots;
 mod topics;
@@ -47,6 +49,7 @@ pub use self::nodes::*;
 pub use self::records::*;
 use self::route::Route;
 pub use self::rules::*;
+pub use self::settings::{Settings, SettingsChange};
 pub use self::slot::{Running, Slot};
 pub use self::snapshots::*;
 pub use self::topics::*;
@@ -75,6 +78,8 @@ pub struct Setup {
     pub steer: Option<Steer>,
     /// The older release whose versions of the APIs clients are offered.
     pub apis: Option<broker::refusals::Release>,
+    /// The initial settings. They override the defaults, and those of a snapshot that the cluster starts from.
+    pub settings: SettingsChange,
     /// Whether the cluster has TLS, SASL or an authorizer.
     pub is_protected: bool,
     /// Whether every listener for clients asks for a login with SASL.
@@ -139,7 +144,7 @@ impl Site for Visits {
 impl Cluster {
     pub(crate) fn new(setup: Setup, runtime: Handle, visits: mpsc::Sender<Visit>) -> Arc<Self> {
         let changed = Arc::new(Notify::new());
-        Arc::new_cyclic(|cluster: &Weak<Self>| Self {
+        let cluster = Arc::new_cyclic(|cluster: &Weak<Self>| Self {
             slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
             page: Page::new(&setup.host),
             setup,
@@ -159,7 +164,9 @@ impl Cluster {
             zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),
             snapshots: snapshots::Snapshots::default(),
-        })
+        });
+        cluster.restore_settings(Settings::default().with(cluster.setup.settings));
+        cluster
     }
 
     /// The places of the nodes, in the order of [`Setup::nodes`].
@@ -196,6 +203,7 @@ pub(crate) fn routes() -> Vec<Route> {
         disks::routes(),
         zookeeper_server::routes(),
         clock::routes(),
+        settings::routes(),
         snapshots::routes(),
     ];
     areas.into_iter().flatten().collect()

@@ -1,7 +1,7 @@
 //! FindCoordinator (key 10), versions 0-6: v1 key type, v4 many keys, v6 share groups.
 //!
 //! The first request creates the internal topic. The response waits until
-//! this broker serves the topic, so that the client does not have to retry.
+//! this broker serves the topic, so that the client does not have to retry. [`net::Waits`] can turn that off.
 
 use std::sync::Arc;
 
@@ -42,16 +42,18 @@ pub(crate) async fn handle(
         SHARE if client.version >= 6 => Ok(SHARE_STATE_TOPIC),
         _ => Err(ErrorCode::INVALID_REQUEST),
     };
+    let mut image = metadata.image();
     if let Ok(topic) = topic
-        && metadata.image().topics.by_name(topic).is_none()
+        && image.topics.by_name(topic).is_none()
+        && auto_topics.create_for_request(None, &[topic.to_owned()]).await
     {
-        auto_topics.create(None, &[topic.to_owned()]).await;
+        image = metadata.image();
     }
     let find = |key: &StrBytes| match topic {
         Ok(SHARE_STATE_TOPIC) if !ShareKey::is_coordinator_key(key) => {
             Found { error: ErrorCode::INVALID_REQUEST, node: None }
         }
-        Ok(topic) => leader(&metadata.image(), &client, topic, key),
+        Ok(topic) => leader(&image, &client, topic, key),
         Err(error) => Found { error, node: None },
     };
     if client.version < 4 {

@@ -2,7 +2,8 @@
 //!
 //! - In v0, an empty list of topics means all topics. From v1, an empty list means no topics, and null means all.
 //! - If a topic does not exist and may be created, this broker creates it. The response has the topic when it
-//!   is ready for use. Apache Kafka first responds with UNKNOWN_TOPIC_OR_PARTITION, and the client must retry.
+//!   is ready for use. Apache Kafka first responds with UNKNOWN_TOPIC_OR_PARTITION, or LEADER_NOT_AVAILABLE in ZooKeeper
+//!   mode. So does this broker if it is set not to wait ([`net::Waits`]).
 //! - The response has the advertised addresses of the listener that received the request.
 //! - v0 has no field for offline replicas. So unreachable
 //!   replicas are left out, with the error REPLICA_NOT_AVAILABLE.
@@ -46,8 +47,8 @@ pub(crate) async fn handle(
     }
     let mut wanted = Wanted::of(&request, client.version);
     let mut forbidden = Vec::new();
+    let (mut image, mut missing_error) = (metadata.image(), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
     if let Wanted::Topics(topics) = &mut wanted {
-        let image = metadata.image();
         if client.access.is_limited() {
             forbidden = split_off(topics, |topic| may_see(&client.access, &image, topic));
         }
@@ -62,11 +63,14 @@ pub(crate) async fn handle(
             let missing = topics.iter().filter(|t| is_missing(t)).filter_map(|t| t.name.as_ref());
             let missing: Vec<_> = missing.map(ToString::to_string).collect();
             if !missing.is_empty() {
-                auto_topics.create(client.asker(), &missing).await;
+                if auto_topics.create_for_request(client.asker(), &missing).await {
+                    image = metadata.image();
+                } else if metadata.is_told() {
+                    missing_error = ErrorCode::LEADER_NOT_AVAILABLE;
+                }
             }
         }
     }
-    let image = metadata.image();
     let mut response = MetadataResponse::default()
         .with_brokers(brokers(&image, &client))
         .with_cluster_id(Some(StrBytes::from_string(metadata.cluster_id.clone())))
@@ -74,7 +78,7 @@ pub(crate) async fn handle(
         .with_cluster_authorized_operations(
             client.access.cluster_operations(request.include_cluster_authorized_operations),
         );
-    let describe = Describe { image: &image, client: &client, request: &request };
+    let describe = Describe { image: &image, client: &client, request: &request, missing_error };
     response.topics = match wanted {
         Wanted::All => {
             let sees = |topic: &&Arc<TopicImage>| {
@@ -174,6 +178,8 @@ struct Describe<'a> {
     image: &'a MetadataImage,
     client: &'a Client,
     request: &'a MetadataRequest,
+    /// The error for a valid topic name that the image lacks.
+    missing_error: ErrorCode,
 }
 
 impl Describe<'_> {
@@ -186,7 +192,7 @@ impl Describe<'_> {
             (Some(topic), _) => self.topic(topic),
             (None, Some(name)) => {
                 let error = if auto_topics::is_valid_name(name) {
-                    ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+                    self.missing_error
                 } else {
                     ErrorCode::INVALID_TOPIC_EXCEPTION
                 };

@@ -17,7 +17,6 @@ use protocol::{ErrorCode, StrBytes};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::clock::controller_timeout;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::{
@@ -98,17 +97,35 @@ impl AutoTopics {
     /// The creation continues after this wait, and the next request for the same topics does not wait again.
     /// If a topic cannot be created, the reason is in the log, and the client sees that the topic is missing.
     pub(crate) async fn create(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) {
-        let settings = self.settings.load_full();
-        let topics = names
-            .iter()
-            .filter(|name| is_valid_name(name))
-            .map(|name| creatable(&settings, &self.fixed, name));
-        for creation in self.begin(client, topics) {
-            let ended = timeout_at(creation.began + controller_timeout(), creation.ended.cancelled());
+        let wait = self.metadata.leniency.request_wait();
+        for creation in self.begin_named(client, names) {
+            let ended = timeout_at(creation.began + wait, creation.ended.cancelled());
             if ended.await.is_err() {
                 tracing::debug!("some of {} topics are not created yet", names.len());
             }
         }
+    }
+
+    /// Creates the topics that a client's request needs. Returns false immediately if the cluster does not wait for auto-created
+    /// topics. The response must then have Kafka's error, however soon the topics exist.
+    pub(crate) async fn create_for_request(
+        self: &Arc<Self>,
+        client: Option<(&Requester, &str)>,
+        names: &[String],
+    ) -> bool {
+        let waits = self.metadata.leniency.waits_for_auto_created_topics();
+        if waits {
+            self.create(client, names).await;
+        } else {
+            self.begin_named(client, names);
+        }
+        waits
+    }
+
+    fn begin_named(self: &Arc<Self>, client: Option<(&Requester, &str)>, names: &[String]) -> Vec<Creation> {
+        let settings = self.settings.load_full();
+        let valid = names.iter().filter(|name| is_valid_name(name));
+        self.begin(client, valid.map(|name| creatable(&settings, &self.fixed, name)))
     }
 
     /// Creates these topics, and waits until this broker can serve them or their creation has failed. Returns an error

@@ -38,8 +38,8 @@ const BROKER_REGISTRATION_VERSION: i16 = 4;
 const REPORT_PAUSE: Duration = Duration::from_secs(10);
 /// The shortest pause between two heartbeats, even if the connection to the controller ends again and again.
 const SPACING: Duration = Duration::from_millis(50);
-/// The shortest pause between two regular heartbeats in a steered cluster without a fault. It is Kafka's default.
-const UNDISTURBED_HEARTBEAT: Duration = Duration::from_secs(2);
+/// The shortest pause between two regular heartbeats while the cluster waits for slow nodes. It is Kafka's default.
+const LENIENT_HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Why the broker was not registered.
 #[derive(Debug, thiserror::Error)]
@@ -121,6 +121,11 @@ impl Lifecycle {
         self.registered_at.load(Ordering::Relaxed)
     }
 
+    /// How long a client's request waits for the controller before it gets a retriable error.
+    pub(crate) fn request_wait(&self) -> Duration {
+        self.metadata.leniency.request_wait()
+    }
+
     /// The epoch of the registration.
     pub(crate) fn epoch(&self) -> i64 {
         self.epoch.load(Ordering::Acquire)
@@ -196,8 +201,8 @@ impl Lifecycle {
         if state != BrokerState::Running {
             return due.await;
         }
-        // Until a test orders a fault, the controller takes the connection for a heartbeat. Many idle clusters then cost less.
-        tokio::join!(due, net::process::while_undisturbed(UNDISTURBED_HEARTBEAT));
+        // A controller that waits for slow nodes counts the connection as a heartbeat, so idle clusters can send fewer.
+        tokio::join!(due, self.metadata.leniency.sleep_while_waiting_for_slow_nodes(LENIENT_HEARTBEAT));
     }
 
     /// Completes when an extra heartbeat must go out: a directory fails, others wait for metadata that this broker has

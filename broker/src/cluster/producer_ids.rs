@@ -18,7 +18,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::clock::controller_timeout;
 use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
 
@@ -63,7 +62,7 @@ impl ProducerIds {
             return Ok(id);
         }
         // If this wait ends, the request continues.
-        let _ = timeout(controller_timeout(), self.ask().cancelled()).await;
+        let _ = timeout(self.lifecycle.request_wait(), self.ask().cancelled()).await;
         self.take().ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
     }
 

@@ -500,7 +500,7 @@ impl<S: Shard> Cell<S> {
     /// Locks the shard. The thread that holds the lock may hang in an append to `log`, so the wait is short.
     fn lock(&self, log: &dyn TopicLog) -> Result<MutexGuard<'_, Inner<S>>, ErrorCode> {
         let wait = || {
-            let (began, longest) = (Instant::now(), LOCK_TIMEOUT.max(crate::clock::controller_timeout()));
+            let (began, longest) = (Instant::now(), LOCK_TIMEOUT.max(log.request_wait()));
             let may_wait = || began.elapsed() < longest && !log.is_stalled(self.partition);
             lock::late(&self.inner, may_wait)
         };

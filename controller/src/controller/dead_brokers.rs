@@ -1,6 +1,6 @@
 //! Chooses the brokers that the loop looks at, and acts on the results ([`crate::liveness::probe`]).
 
-use net::process::is_undisturbed;
+use net::Leniency;
 
 use super::Controller;
 use crate::event::{Event, Request};
@@ -8,16 +8,16 @@ use crate::liveness::probe::{Look, Seen};
 use crate::store::MetadataStore;
 
 /// How much longer a response waits until all brokers know what it says.
-pub(super) fn grace_ms() -> i64 {
-    if is_undisturbed() { 8_000 } else { 0 }
+pub(super) fn grace_ms(leniency: &Leniency) -> i64 {
+    if leniency.waits_for_slow_nodes() { 8_000 } else { 0 }
 }
 
 impl<S: MetadataStore> Controller<S> {
-    /// In a steered cluster without a fault, a connection counts as a heartbeat.
+    /// While the cluster waits for slow nodes, a connection counts as a heartbeat.
     pub(super) fn excuse_the_connected(&mut self) {
         let now_ms = self.now_ms();
         let (own, connections) = (self.setup.rules.node_id, &self.setup.brokers);
-        if let Some(active) = self.active.as_mut().filter(|_| is_undisturbed()) {
+        if let Some(active) = self.active.as_mut().filter(|_| self.setup.leniency.waits_for_slow_nodes()) {
             active.liveness.renew(now_ms, |id| id == own || connections.has(id));
         }
     }
@@ -61,7 +61,7 @@ impl<S: MetadataStore> Controller<S> {
         match seen {
             Seen::There if is_void => self.look_closer(|id| id == broker),
             Seen::There => {}
-            Seen::Silent if is_undisturbed() => {}
+            Seen::Silent if self.setup.leniency.waits_for_slow_nodes() => {}
             Seen::Gone => return self.suspect(broker, epoch),
             Seen::Silent => {
                 let Some(active) = &self.active else { return Ok(()) };

@@ -27,6 +27,7 @@ pub(super) fn bench() -> Bench {
     let fixed = StaticConfig::new(std::collections::BTreeMap::new()).unwrap();
     let setup = Setup {
         rules: Rules { fixed: Arc::new(fixed), ..Rules::default() },
+        leniency: net::Leniency::default(),
         periods: Periods {
             rebalance_ms: None,
             idle_ms: Some(1),

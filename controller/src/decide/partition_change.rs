@@ -198,7 +198,10 @@ impl<'a> PartitionChange<'a> {
         let preferred = match self.election {
             Election::Preferred => self.replicas.first().copied(),
             Election::Chosen(replica) => Some(replica),
-            Election::Online | Election::Unclean => None,
+            Election::Forced(replica) if self.is_acceptable(replica) => {
+                return (replica, !self.isr.contains(&replica));
+            }
+            Election::Forced(_) | Election::Online | Election::Unclean => None,
         };
         let candidates =
             preferred.into_iter().chain([self.partition.leader]).chain(self.replicas.iter().copied());

@@ -1,6 +1,7 @@
 //! The leader and the ISR that a test wants: an ordinary change of one partition.
 //!
-//! Invariant: no replica joins the ISR here, and the leader comes from it. So no committed record is lost.
+//! Invariant: unless the test asks for an unclean election, no replica joins the ISR here, and the leader comes from it. So no
+//! committed record is lost.
 
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use protocol::ErrorCode;
@@ -28,12 +29,14 @@ fn change(
     let refused = |why| ApiError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
     let topic = view.image.topics.by_id(request.topic_id).ok_or_else(deleted)?;
     let state = topic.partition(request.partition).ok_or_else(deleted)?;
-    let mut named = request.leader.iter().chain(request.isr.iter().flatten());
+    let forced = request.leader.filter(|id| request.is_unclean && state.replicas.contains(id));
+    let mut named = request.leader.iter().filter(|_| forced.is_none()).chain(request.isr.iter().flatten());
     if let Some(id) = named.find(|id| !state.isr.contains(id)) {
         return Err(refused(format!("node {id} has just left the ISR, which is {:?}", state.isr)));
     }
     let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), request.partition, state);
-    change.election = request.leader.map_or(Election::Online, Election::Chosen);
+    change.election =
+        forced.map(Election::Forced).or(request.leader.map(Election::Chosen)).unwrap_or(Election::Online);
     change.isr.retain(|id| request.isr.as_ref().is_none_or(|isr| isr.contains(id)));
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
     let record = change.build().or_else(|| keeps_out.then(|| renewal(view, request, state)));

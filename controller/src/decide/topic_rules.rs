@@ -17,6 +17,8 @@ pub(super) enum Election {
     Preferred,
     /// This replica if it is in the ISR, else as `Online`.
     Chosen(i32),
+    /// This replica if it is alive, even from outside the ISR, else as `Online`.
+    Forced(i32),
     /// A member of the ISR, the current leader first.
     Online,
     /// As `Online`, else any replica that is alive.

@@ -125,6 +125,7 @@ impl<L: MetadataLog> Machine<L> {
             .with_features(features());
         let setup = Setup {
             rules: args.rules,
+            leniency: net::Leniency::default(),
             periods: Periods {
                 rebalance_ms: args.rebalance_ms,
                 idle_ms: None,

@@ -126,6 +126,7 @@ impl Candidate {
         let node_id = args.rules.node_id;
         let setup = Setup {
             rules: args.rules.in_zookeeper_mode(),
+            leniency: net::Leniency::default(),
             periods: Periods {
                 rebalance_ms: args.rebalance_ms,
                 idle_ms: None,

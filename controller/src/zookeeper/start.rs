@@ -52,6 +52,8 @@ pub struct ZooKeeperArgs<'a> {
     pub security: ClientSecurity,
     /// What clients remember from before a reset of the cluster.
     pub reset_epochs: ResetEpochs,
+    /// Whether slow brokers keep their sessions.
+    pub leniency: net::Leniency,
 }
 
 /// A node that has a session with ZooKeeper and no controller yet. Its runtime is the one of [`crate::start()`]: nothing that
@@ -122,6 +124,7 @@ impl Joining {
             rules: rules(args.node, args.cluster_id, &config)
                 .in_zookeeper_mode()
                 .with_floors(&args.reset_epochs),
+            leniency: args.leniency.clone(),
             periods: periods(args.node, &config),
             registration: ControllerRegistrationRequest::default(),
             entropy: entropy()?,

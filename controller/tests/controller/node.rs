@@ -102,6 +102,7 @@ impl Node {
             listeners: &self.config.advertised_controller_listeners,
             security: Default::default(),
             reset_epochs: Default::default(),
+            leniency: Default::default(),
         })
     }
 }

@@ -24,7 +24,7 @@ use broker::RACK_AWARE_SELECTOR;
 use metadata::config::StaticConfig;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
-use steering::{Access, NodeState, Setup, Slot, Snapshot, Steer};
+use steering::{Access, NodeState, SettingsChange, Setup, Slot, Snapshot, Steer};
 use storage::dirs::{DirError, LogDir, MetaProperties};
 use tokio::runtime::{Builder, Runtime};
 
@@ -55,6 +55,7 @@ pub(crate) struct Plan {
     pub(crate) controllers: u32,
     pub(crate) racks: Vec<String>,
     pub(crate) apis: Option<broker::refusals::Release>,
+    pub(crate) settings: SettingsChange,
     pub(crate) zookeeper: Option<String>,
     pub(crate) metrics: Option<String>,
     pub(crate) steer: Option<Steer>,
@@ -78,6 +79,7 @@ impl Default for Plan {
             controllers: 1,
             racks,
             apis,
+            settings: SettingsChange::default(),
             zookeeper,
             metrics,
             steer,
@@ -279,6 +281,7 @@ fn setup(
         host: first.host.clone(),
         steer: plan.steer,
         apis: plan.apis,
+        settings: plan.settings,
         access,
         is_protected: !is_plain || config.authorizer.is_some(),
         has_only_sasl: config.broker_listeners().all(|listener| {

@@ -13,9 +13,8 @@ use metadata::MetadataDelta;
 use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
 use metadata::image::ConfigResource;
-use net::process::is_undisturbed;
 use net::tasks::Tasks;
-use net::{ConnectionInfo, Kept, Outbox, Reception, RequestOutcome, Service};
+use net::{ConnectionInfo, Kept, Leniency, Outbox, Reception, RequestOutcome, Service};
 use protocol::old_versions::{Translation, is_old};
 use protocol::records::UserScramCredentialRecord;
 use protocol::request::{HeaderView, RequestHeader};
@@ -157,6 +156,7 @@ pub(crate) struct ControllerLink {
     pub(crate) own_timeout: Duration,
     /// How long a client's request waits for a controller that answers it.
     pub(crate) forward_timeout: Duration,
+    pub(crate) leniency: Leniency,
 }
 
 impl ControllerChannel for ControllerLink {
@@ -164,7 +164,8 @@ impl ControllerChannel for ControllerLink {
         let active = self.active.clone();
         let forward_timeout = self.forward_timeout;
         // A request that is given up and sent again would only add to the load of a slow controller.
-        let own_timeout = if is_undisturbed() { forward_timeout } else { self.own_timeout };
+        let own_timeout =
+            if self.leniency.waits_for_slow_nodes() { forward_timeout } else { self.own_timeout };
         Box::pin(async move {
             let answer = match origin {
                 Origin::Broker => active.call(request, own_timeout).await,

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{
-    ControllerCall, ControllerChannel, ControllerNode, ControllerResponse, ControllerUnavailable, Origin,
-    ZkMetadata, ZnodeReader,
+    ControllerCall, ControllerChannel, ControllerNode, ControllerResponse, ControllerUnavailable, Front,
+    Origin, ZkMetadata, ZnodeReader,
 };
 use bytes::Bytes;
 use controller::{
@@ -23,6 +23,7 @@ use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig as BrokerSettings, Layers};
 use net::client::ClientSecurity;
 use protocol::ErrorCode;
+use steering::Slot;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
@@ -93,7 +94,7 @@ pub(crate) async fn start(
     zookeeper: &ZooKeeperConfig,
     cluster_id: &str,
     security: ClientSecurity,
-    reset_epochs: controller::ResetEpochs,
+    slot: Option<&Arc<Slot>>,
 ) -> Result<Joined, StartError> {
     let (leader_sender, leader) = watch::channel(LeaderAndEpoch::default());
     let (handle, member, control) = joining.start(&ZooKeeperArgs {
@@ -102,7 +103,8 @@ pub(crate) async fn start(
         cluster_id,
         leader,
         security,
-        reset_epochs,
+        reset_epochs: slot.map(|slot| slot.reset_epochs()).unwrap_or_default(),
+        leniency: slot.map(|slot| slot.leniency()).unwrap_or_default(),
     })?;
     let znodes = Arc::new(Znodes { member: member.clone(), control: control.clone() });
     let zk_metadata = ZkMetadata::new(config.node_id, &config.inter_broker_listener_name, znodes);

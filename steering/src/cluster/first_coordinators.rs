@@ -1,7 +1,7 @@
 //! Holds the requests of clients while the first coordinators of groups or transactions come up.
 //!
 //! One broker names the coordinator as soon as it knows of the new internal topic. Another one may hear of it later, and would
-//! answer NOT_COORDINATOR. A test must not see errors that it has not asked for.
+//! answer NOT_COORDINATOR. This is part of the setting `waitForAutoCreatedTopics`.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -77,7 +77,9 @@ impl Cluster {
             let state = first.state.lock();
             (state.topics.clone(), state.since)
         };
-        let is_up = since.is_none_or(|since| since.elapsed() >= self.links.network.patience())
+        let leniency = self.links.network.leniency();
+        let is_up = !leniency.waits_for_auto_created_topics()
+            || since.is_none_or(|since| since.elapsed() >= leniency.request_wait())
             || self.brokers().all(|(_, broker)| {
                 let image = broker.image();
                 topics.iter().all(|topic| image.topics.by_name(topic).is_some())

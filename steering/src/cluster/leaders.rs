@@ -52,8 +52,11 @@ impl Turns {
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartitionWish {
-    /// The new leader's node id. It must be in the ISR.
+    /// The new leader's node id. It must be in the ISR, unless `unclean` is set.
     pub leader: Option<i32>,
+    /// Elects `leader` from outside the ISR, regardless of `unclean.leader.election.enable`. The records that it lacks are lost.
+    #[serde(default)]
+    pub unclean: bool,
     /// Restricts the ISR to these nodes. `null` lets the other replicas rejoin.
     #[serde(default, deserialize_with = "given")]
     #[schema(value_type = Option<Vec<i32>>, min_items = 1)]
@@ -120,7 +123,7 @@ pub(super) fn routes() -> Vec<Route> {
     vec![
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}/partitions/{partition}"),
-            "Move the leader, or shrink the ISR",
+            "Move the leader, elect an unclean leader, or shrink the ISR",
             |cluster, path: PartitionPath, wish: PartitionWish| async move {
                 cluster.set_partition(&path.topic, path.partition, wish).await
             },
@@ -153,9 +156,19 @@ impl Cluster {
             partition,
             leader: wish.leader,
             isr: wish.isr.clone().flatten(),
+            is_unclean: false,
         };
+        if let Some(leader) = wish.leader.filter(|leader| wish.unclean && *leader != state.leader) {
+            self.elect_unclean(key, &state, leader).await?;
+        }
         let (before, mut members) = (self.kept_out(key), request.isr.clone().unwrap_or_default());
         match &wish.isr {
+            None if wish.unclean => {
+                let can_rejoin = |id: &&i32| {
+                    !before.contains(id) && wish.leader.is_some_and(|leader| self.can_follow(**id, leader))
+                };
+                members.extend(state.isr.iter().filter(can_rejoin));
+            }
             None => {}
             Some(None) => {
                 self.keep_out(key, &[]);
@@ -188,6 +201,48 @@ impl Cluster {
         Ok(PartitionRoles { leader, leader_epoch, replicas, isr, kept_out: self.kept_out(key) })
     }
 
+    /// Makes a replica from outside the ISR the leader, and waits until it accepts writes.
+    ///
+    /// All replicas are kept out meanwhile. So the new leader neither catches up before its election, nor hands the leadership
+    /// back to a replica that has more records.
+    async fn elect_unclean(
+        &self,
+        key: Key,
+        state: &PartitionRegistration,
+        leader: i32,
+    ) -> Result<(), Problem> {
+        if state.isr.contains(&leader) {
+            return Err(Problem::conflict(format!(
+                "node {leader} is in the ISR, so its election would be clean. Exclude it with isr, and produce the records to lose first"
+            )));
+        }
+        let mut kept_out = self.kept_out(key);
+        self.keep_out(key, &state.replicas);
+        let request = SteerPartitionRequest {
+            topic_id: key.0,
+            partition: key.1,
+            leader: Some(leader),
+            isr: None,
+            is_unclean: true,
+        };
+        let serves =
+            || self.brokers().any(|(slot, broker)| slot.id() == leader && broker.serves_all_it_leads());
+        let election = async {
+            let elected = self.ask_controller(request, &[]).await?;
+            kept_out.retain(|id| *id != leader);
+            self.wait_until_shown(key, &elected).await?;
+            let served = until(|| async { serves().then_some(()) }).await;
+            served.ok_or_else(|| late(&format!("node {leader} does not accept writes"), "Clear its faults"))
+        };
+        let result = election.await;
+        self.keep_out(key, &kept_out);
+        result
+    }
+
+    fn can_follow(&self, node: i32, leader: i32) -> bool {
+        self.links.are_up(node, leader) && self.slot(node).is_ok_and(|slot| self.is_unhindered(slot))
+    }
+
     /// Makes a node the coordinator of a group, which need not exist yet. The answer comes when it has loaded the group.
     pub async fn set_coordinator(&self, group: &str, node: i32) -> Result<CoordinatorMove, Problem> {
         let slot = self.slot(node).map_err(|problem| Problem::not_found("coordinator", problem.detail))?;
@@ -205,7 +260,12 @@ impl Cluster {
             )
         })?;
         let (_, before) = self.find_partition(topic, partition).await?;
-        self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
+        self.set_partition(
+            topic,
+            partition,
+            PartitionWish { leader: Some(node), ..PartitionWish::default() },
+        )
+        .await?;
         let loaded = until(|| {
             let group = group.to_owned();
             let beside = on_node(slot, |broker| async move { broker.groups_beside(&group) });
@@ -224,7 +284,7 @@ impl Cluster {
     }
 
     /// The committed metadata of the active controller, if there is one now.
-    fn image_now(&self) -> Option<Arc<MetadataImage>> {
+    pub(super) fn image_now(&self) -> Option<Arc<MetadataImage>> {
         Some(self.controller()?.running()?.controller.image())
     }
 
@@ -277,6 +337,9 @@ impl Cluster {
         if wish.leader.zip(isr).is_some_and(|(leader, isr)| !isr.contains(&leader)) {
             return Err(Problem::invalid("leader", "the leader must be listed in isr"));
         }
+        if wish.unclean && wish.leader.is_none() {
+            return Err(Problem::invalid("unclean", "an unclean election needs a leader"));
+        }
         let members = isr.unwrap_or_default();
         // Among more ids than there are nodes, one of the first is unknown or repeated. So this ends early.
         for (at, id) in members.iter().enumerate() {
@@ -287,9 +350,15 @@ impl Cluster {
         }
         let Some(leader) = wish.leader else { return Ok(()) };
         self.check_replica("leader", state, leader)?;
-        if wish.isr.is_none() && !state.isr.contains(&leader) && self.kept_out(key).contains(&leader) {
+        if !wish.unclean
+            && wish.isr.is_none()
+            && !state.isr.contains(&leader)
+            && self.kept_out(key).contains(&leader)
+        {
             let why = format!("node {leader} is kept out of the ISR, which is {:?}", state.isr);
-            return Err(Problem::conflict(format!("{why}. Let it rejoin with {{\"isr\":null}}")));
+            return Err(Problem::conflict(format!(
+                "{why}. Let it rejoin with {{\"isr\":null}}, or add \"unclean\":true"
+            )));
         }
         Ok(())
     }

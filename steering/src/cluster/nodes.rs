@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use utoipa::{IntoParams, ToSchema};
 
 use super::access::ClientSettings;
+use super::failover::reflects;
 use super::node_state::NodeState;
 use super::route::{NoParameters, Route};
 use super::slot::Slot;
@@ -65,6 +66,9 @@ pub struct NodeView {
     /// The reason for the failure, if the node has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
+    /// Explains why a change of state did not have its full effect. Only in the response to that change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -179,8 +183,8 @@ impl Cluster {
         }
     }
 
-    /// Kills, freezes, stops or runs a node. If a controller runs, the answer also waits until the running brokers know that
-    /// the node has ended or is back. Of a frozen node they learn only when its session ends.
+    /// Kills, freezes, stops or runs a node. If a controller runs, this also waits until the new leaders accept writes.
+    /// The failover from a frozen node comes later, when its session expires.
     pub async fn set_state(self: &Arc<Self>, node: i32, state: NodeState) -> Result<NodeView, Problem> {
         let slot = self.slot(node)?;
         let turn = self.turn.lock().await;
@@ -188,6 +192,9 @@ impl Cluster {
             (_, NodeState::Starting | NodeState::Failed) => {
                 return Err(Problem::invalid("state", "state must be running, frozen, killed or stopped"));
             }
+            // The failover of an earlier call may still be in progress.
+            (NodeState::Killed, NodeState::Killed)
+            | (NodeState::Stopped, NodeState::Killed | NodeState::Stopped) => {}
             (now, wanted) if now == wanted => return Ok(view(slot)),
             (NodeState::Running, NodeState::Frozen) => {
                 self.links.network.note_fault();
@@ -211,6 +218,10 @@ impl Cluster {
             (_, NodeState::Killed | NodeState::Stopped) => {
                 self.links.network.note_fault();
                 self.end_node(slot, state).await?;
+                if state == NodeState::Killed {
+                    // A node that stayed `failed` would restart when its disk fault is cleared.
+                    slot.enter(state);
+                }
                 self.end_zookeeper_sessions(node).await;
                 self.arrange_ports(slot).await?;
             }
@@ -219,14 +230,13 @@ impl Cluster {
         // The node may need another one to start, such as that of the controller.
         drop(turn);
         if state != NodeState::Running {
-            self.wait_until_known(slot).await;
-            self.wait_for_leaders().await;
-            return Ok(ended);
+            let other_end =
+                (ended.state != state).then(|| "the node had already ended in another way".to_owned());
+            return Ok(NodeView { warning: self.wait_for_leaders(slot).await?.or(other_end), ..ended });
         }
         self.wait_until_started(slot).await?;
-        let started = view(slot);
-        self.wait_until_known(slot).await;
-        self.wait_for_leaders().await;
+        let mut started = view(slot);
+        started.warning = self.wait_for_leaders(slot).await?;
         // A slow disk hinders a node, but not from taking its roles.
         let own = || self.brokers().filter(|(other, _)| other.id() == node && !has_offline_dir(other));
         wait_for_roles(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
@@ -373,16 +383,7 @@ impl Cluster {
     async fn wait_until_known(&self, slot: &Slot) {
         let mut state = slot.state.subscribe();
         let is_up = !state.borrow().is_down();
-        // In ZooKeeper mode, the end or the return of a broker can be told before the new leaders.
-        let awaits_election = |image: &MetadataImage| {
-            image.topics.iter().flat_map(|topic| topic.partitions.values()).any(|partition| match is_up {
-                true => partition.leader < 0 && partition.isr.contains(&slot.id()),
-                false => partition.leader == slot.id(),
-            })
-        };
-        let is_known = |image: &MetadataImage| {
-            broker::is_in_metadata(image, slot.id()) == is_up && !awaits_election(image)
-        };
+        let is_known = |image: &MetadataImage| reflects(image, slot.id(), is_up);
         // A broker that is cut off never hears of it.
         let teller = self.controller().map_or(slot.id(), |controller| controller.id());
         let hearing = self.brokers().filter(|(other, _)| self.links.are_up(teller, other.id()));
@@ -396,11 +397,11 @@ impl Cluster {
         }
     }
 
-    /// Waits until the brokers that nothing hinders serve the partitions that they lead.
-    async fn wait_for_leaders(&self) {
-        let unhindered = || self.brokers().filter(|(slot, _)| self.is_unhindered(slot));
-        wait_for_roles(LONE_START_TIMEOUT, || unhindered().all(|(_, broker)| broker.serves_all_it_leads()))
-            .await;
+    /// Waits until the cluster has adjusted to a node's new state. Returns a warning if it cannot.
+    async fn wait_for_leaders(&self, slot: &Slot) -> Result<Option<String>, Problem> {
+        let began = tokio::time::Instant::now();
+        self.wait_until_known(slot).await;
+        self.wait_for_failover(began).await
     }
 
     pub(super) fn may_have_controller(&self) -> bool {
@@ -438,7 +439,7 @@ pub(super) async fn wait_for_roles(patience: Duration, is_so: impl Fn() -> bool)
 fn view(slot: &Slot) -> NodeView {
     let (state, life) = (slot.state(), slot.life.lock());
     let (address, rack) = (life.addresses.first().cloned(), life.rack.clone());
-    NodeView { id: slot.id(), state, address, rack, failure: life.failure.clone() }
+    NodeView { id: slot.id(), state, address, rack, failure: life.failure.clone(), warning: None }
 }
 
 fn process_of(slot: &Slot) -> Option<Arc<Process>> {

@@ -78,6 +78,11 @@ impl Slot {
         &self.dir
     }
 
+    /// The number of nodes in the cluster.
+    pub fn cluster_size(&self) -> usize {
+        self.cluster.upgrade().map_or(1, |cluster| cluster.slots.len())
+    }
+
     /// The state of the node.
     pub fn state(&self) -> NodeState {
         *self.state.borrow()
@@ -184,6 +189,10 @@ impl Front for Slot {
         let Some(cluster) = self.cluster.upgrade() else { return };
         let service = SteeredService { cluster, node: self.id, broker: broker.clone() };
         broker::erased::Erased::new(service, broker).serve(listener, name, bounds, tasks);
+    }
+
+    fn leniency(&self) -> net::Leniency {
+        self.cluster.upgrade().map(|cluster| cluster.links.network.leniency()).unwrap_or_default()
     }
 
     fn clock(&self) -> Option<Arc<ClusterClock>> {

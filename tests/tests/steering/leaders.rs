@@ -17,6 +17,8 @@ minikafka_tests::steered_in_both_modes!(
     too_few_replicas_refuse_a_producer_until_the_others_return,
     a_replica_that_is_kept_out_gets_no_records,
     a_new_coordinator_has_the_offsets_at_once,
+    an_unclean_leader_loses_the_records_that_it_lacks,
+    unclean_successors_accept_writes_when_a_kill_or_stop_returns,
 );
 
 const ORDERS: &str = "topics/orders/partitions/0";
@@ -110,6 +112,50 @@ fn a_replica_that_is_kept_out_gets_no_records(mode: &[&str]) {
     assert_eq!(produce(&mut third), (ErrorCode::NONE, 20));
 }
 
+fn an_unclean_leader_loses_the_records_that_it_lacks(mode: &[&str]) {
+    let kafka = with_orders(mode, &["--override", "replica.lag.time.max.ms=600000"]);
+    let write = |value: &str| kafka.post("topics/orders/records", json!([{"value": value}]));
+    kafka.put(ORDERS, json!({"leader": 2}));
+    write("kept");
+    let unclean = json!({"leader": 3, "unclean": true});
+    assert_refused(&kafka, ORDERS, unclean.clone(), 409, "would be clean");
+    kafka.put(ORDERS, json!({"isr": [2]}));
+    write("lost");
+    let elected = kafka.put(ORDERS, unclean.clone());
+    assert_eq!((&elected["isr"], &elected["keptOut"]), (&json!([2, 3]), &json!([1])));
+    assert_eq!(produce(&mut wire(&kafka, 3)), (ErrorCode::NONE, 1));
+    assert_eq!(kafka.put(ORDERS, unclean), elected, "PUT is idempotent");
+    kafka.put(ORDERS, json!({"isr": [2]}));
+    assert_eq!(kafka.get("topics/orders/records")["records"][1]["value"], "order", "node 2 has truncated");
+    kafka.put("nodes/2", json!({"state": "killed"}));
+    assert_eq!(kafka.get(ORDERS)["leader"], Value::Null);
+    kafka.put(ORDERS, json!({"leader": 1, "unclean": true, "isr": null}));
+    assert_eq!(produce(&mut wire(&kafka, 1)), (ErrorCode::NONE, 1));
+}
+
+fn unclean_successors_accept_writes_when_a_kill_or_stop_returns(mode: &[&str]) {
+    for state in ["killed", "stopped"] {
+        let kafka = Steered::three(mode);
+        let configs = json!({"unclean.leader.election.enable": "true"});
+        kafka.put("topics/orders", json!({"partitions": 10, "configs": configs}));
+        for partition in 0..10 {
+            kafka.put(&format!("topics/orders/partitions/{partition}"), json!({"isr": [2]}));
+        }
+        assert_eq!(kafka.put("nodes/2", json!({"state": state}))["warning"], Value::Null);
+        kafka.post("topics/orders/records", json!(vec![json!({}); 10]));
+    }
+}
+
+#[test]
+fn a_kill_without_its_full_effect_has_a_warning() {
+    let kafka = with_orders(&[], &[]);
+    kafka.put("nodes/3", json!({"state": "stopped"}));
+    for (node, warning) in [("nodes/3", "already ended"), ("nodes/1", "without a controller")] {
+        let response = kafka.put(node, json!({"state": "killed"}));
+        assert!(response["warning"].as_str().unwrap().contains(warning), "{response}");
+    }
+}
+
 fn a_new_coordinator_has_the_offsets_at_once(mode: &[&str]) {
     let kafka = with_orders(mode, &["--override", "offsets.topic.num.partitions=2"]);
     let id = |group| GroupId(StrBytes::from_static_str(group));
@@ -155,6 +201,7 @@ fn what_cannot_be_had_is_explained() {
         (ORDERS, json!({"isr": []}), 400, "at least one"),
         (ORDERS, json!({"isr": [1, 1]}), 400, "twice"),
         (ORDERS, json!({"isr": [1], "leader": 2}), 400, "listed in isr"),
+        (ORDERS, json!({"unclean": true}), 400, "needs a leader"),
         ("groups/g", json!({"coordinator": 7}), 404, "no node 7"),
         ("groups/g", json!({}), 400, "coordinator"),
     ] {

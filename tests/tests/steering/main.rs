@@ -17,6 +17,7 @@ mod page;
 mod readiness;
 mod rules;
 mod security_protocol;
+mod settings;
 mod situations;
 mod snapshots;
 mod topics;

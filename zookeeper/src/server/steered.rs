@@ -30,9 +30,11 @@ impl Server {
         }
     }
 
-    /// Keeps the sessions of nodes whose cluster has no fault. A silent one only waits for a processor.
-    pub(super) fn excuse_the_undisturbed(&mut self, now: Now) {
-        for (session, _) in self.owners.iter().filter(|(_, owner)| !owner.network.has_faults()) {
+    /// Keeps the sessions of nodes whose cluster waits for slow nodes.
+    pub(super) fn excuse_slow_nodes(&mut self, now: Now) {
+        for (session, _) in
+            self.owners.iter().filter(|(_, owner)| owner.network.waits.borrow().for_slow_nodes)
+        {
             self.deadlines.heard_of(*session, now.steady);
         }
     }

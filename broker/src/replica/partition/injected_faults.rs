@@ -39,7 +39,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
     }
 
-    fn is_kept_out(&self, id: i32) -> bool {
+    pub(super) fn is_kept_out(&self, id: i32) -> bool {
         let faults = self.home.stall_detector.faults.get();
         faults.is_some_and(|faults| faults.is_kept_out(self.topic_id, self.name.partition, id))
     }

@@ -188,7 +188,8 @@ impl<L: ReplicaLog> Partition<L> {
         if !metadata.can_hand_over() {
             return Vec::new();
         }
-        let others = replicas.iter().filter(|id| **id != self.home.node_id);
+        // A handover goes through the ISR, so a replica that a test keeps out of it is no candidate.
+        let others = replicas.iter().filter(|id| **id != self.home.node_id && !self.is_kept_out(**id));
         let peer = |id: &i32| {
             let told = recovery.told.get(id);
             Peer {

@@ -79,7 +79,7 @@ pub(super) fn take<L: ReplicaLog>(
             }
             truncate(host, partition, &mut state, Truncation::To(to))
         }
-        // The replica goes on asking, because a leader that recovers must learn where its log ends.
+        // The replica keeps fetching, so it still truncates its log to match a new leader.
         FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
         FollowerVerdict::Append if state.hole().is_some() => {
             truncate(host, partition, &mut state, Truncation::ToReplace)

@@ -77,6 +77,10 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         controllers: options.controllers,
         racks: options.racks.clone(),
         apis: options.apis,
+        settings: steering::SettingsChange {
+            wait_for_slow_nodes: options.wait_for_slow_nodes,
+            wait_for_auto_created_topics: options.wait_for_auto_created_topics,
+        },
         zookeeper: options.zookeeper.clone(),
         metrics: options.metrics.clone(),
         steer: options.steer.map(|steer| match steer {
