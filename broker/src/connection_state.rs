@@ -12,6 +12,7 @@ use protocol::{ErrorCode, Principal};
 
 use self::address::Reached;
 pub use self::release::Release;
+use crate::clock::advances::connections::Connected;
 use crate::limits::client_quotas::Muting;
 use crate::limits::decompression::Unpacking;
 use crate::metrics::OpenConnection;
@@ -39,6 +40,8 @@ pub struct ConnectionState {
     pub(crate) refusal: Option<Arc<Refusal>>,
     /// The release whose versions ApiVersions offers, if it is an older one.
     pub(crate) release: Option<Release>,
+    /// Under `dev`, shows that the group members on this connection are running.
+    pub(crate) connected: Option<Arc<Connected>>,
     /// Counts as an open connection until it is dropped.
     _open: Option<OpenConnection>,
 }
@@ -83,6 +86,7 @@ impl ConnectionState {
             share_session: None,
             refusal: None,
             release: None,
+            connected: None,
             _open: Some(open),
         }
     }
@@ -105,6 +109,7 @@ impl ConnectionState {
             share_session: None,
             refusal: None,
             release: None,
+            connected: None,
             _open: None,
         }
     }

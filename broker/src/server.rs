@@ -37,7 +37,9 @@ impl BrokerService {
 impl Reception for BrokerService {
     fn open(&self, info: &ConnectionInfo) -> ConnectionState {
         let reached = Reached::of(&self.ctx.config, info);
-        ConnectionState::new(info, reached, self.ctx.metrics.connected(&info.listener))
+        let mut connection = ConnectionState::new(info, reached, self.ctx.metrics.connected(&info.listener));
+        connection.connected = self.ctx.groups.shared.connected(info.peer);
+        connection
     }
 
     fn logged_in(&self, connection: &mut ConnectionState, principal: &Arc<Principal>) {

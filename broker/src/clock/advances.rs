@@ -6,6 +6,8 @@
 //!
 //! Invariant: a replica notes its end before it takes a record that was sent after an advance.
 
+pub(crate) mod connections;
+
 use std::collections::BTreeMap;
 use std::time::Instant;
 

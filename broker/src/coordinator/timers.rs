@@ -67,6 +67,11 @@ impl<K: Clone + Eq + Hash> Timers<K> {
         self.armed.contains_key(key)
     }
 
+    /// The running timers with their deadlines, in no particular order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&K, i64)> {
+        self.armed.iter().map(|(key, armed)| (key, armed.deadline_ms))
+    }
+
     /// No timer is due before this time. `None` if no timer is running.
     pub(crate) fn next_ms(&mut self) -> Option<i64> {
         while let Some(Reverse((at, entry))) = self.heap.peek() {

@@ -9,6 +9,7 @@ use parking_lot::RwLock;
 use tokio::sync::mpsc;
 
 use crate::clock::advances::Ages;
+use crate::clock::advances::connections::Connections;
 use crate::metadata_source::SourceRules;
 
 use super::consumer::Settings;
@@ -27,6 +28,8 @@ pub(crate) struct ClusterView {
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
     /// Set only in a steered cluster.
     pub(super) ages: OnceLock<Arc<Ages>>,
+    /// Empty unless `ages` is set.
+    pub(super) connections: Arc<Connections>,
     /// Set only under `minikafka dev`.
     pub(super) observer: OnceLock<Arc<dyn GroupObserver>>,
     /// The assignment intervals of consumer, share and streams groups that have none of their own, in ms.
@@ -51,6 +54,7 @@ impl ClusterView {
             rules,
             missing: OnceLock::new(),
             ages: OnceLock::new(),
+            connections: Arc::default(),
             observer: OnceLock::new(),
             topics,
             assignment_intervals: Default::default(),

@@ -120,6 +120,7 @@ pub struct Shard {
     shares: ModernGroups<ShareGroup>,
     streams: ModernGroups<StreamsGroup>,
     charges: Charges,
+    presence: clock_advances::Presence,
     assigned_at: AssignedAt,
     offsets: Offsets,
     /// The topics whose offsets may be those of a deleted topic. `None` means all, as after the load.
@@ -267,6 +268,7 @@ impl Shard {
     ) -> Self {
         Self {
             config,
+            presence: clock_advances::Presence::new(&cluster),
             cluster,
             groups: ClassicGroups::default(),
             consumers: ModernGroups::default(),

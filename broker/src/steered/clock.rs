@@ -6,6 +6,8 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use metadata::authorizer::Requester;
+use net::links::Way;
+use net::process::Process;
 use parking_lot::Mutex;
 use protocol::messages::ExpireDelegationTokenRequest;
 use protocol::{ErrorCode, Principal};
@@ -98,6 +100,8 @@ impl ClusterClock {
 pub enum AgeJob {
     /// Waits up to this long for what would happen first: transaction markers are written, and group members reconnect.
     Prepare(Duration),
+    /// Group members without a connection time out.
+    Sessions,
     /// The locks of share group members on their records expire.
     ShareLocks,
     /// Logs that are due are compacted.
@@ -150,13 +154,19 @@ impl BrokerService {
             AgeJob::Prepare(limit) => {
                 // Lets the runtime notice connections that were closed just before the call.
                 tokio::time::sleep(PAUSE).await;
+                let all_back = in_each_shard(
+                    &ctx.groups,
+                    |shard, _| (!shard.has_absent_members()).then_some(()),
+                    |_, ()| true,
+                );
                 let ended = in_each_shard(
                     &ctx.transactions,
                     |shard, _| Some(shard.ending()),
                     |shard, ids| shard.has_ended(ids),
                 );
-                let _ = tokio::time::timeout(limit, ended).await;
+                let _ = tokio::time::timeout(limit, async { tokio::join!(all_back, ended) }).await;
             }
+            AgeJob::Sessions => age_sessions(&ctx, &report).await,
             AgeJob::ShareLocks => {
                 ctx.shares.age_locks(ctx.replicas.ages.get().map_or(0, |ages| ages.advanced_ms()))
             }
@@ -221,6 +231,20 @@ async fn cancellable<T: Send + 'static>(work: impl FnOnce(CancellationToken) -> 
     let cancel = CancellationToken::new();
     let _guard = cancel.clone().drop_guard();
     blocking(move || work(cancel)).await
+}
+
+async fn age_sessions(ctx: &Context, report: &Report) {
+    let is_cut_off = Process::current().is_some_and(|process| process.place().is_cut(Way::Clients));
+    let aged = in_each_shard(
+        &ctx.groups,
+        |shard, cx| {
+            let (before, next_ms) = (shard.written_to(), shard.age_sessions(is_cut_off, cx));
+            report.lock().timeouts_ms.extend(next_ms);
+            Some(Some(shard.written_to()).filter(|end| *end > before))
+        },
+        |shard, end| end.is_none_or(|end| shard.has_committed(end)),
+    );
+    aged.await;
 }
 
 async fn age_transactions(ctx: &Context, report: &Report) {

@@ -40,12 +40,13 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The jobs that start other timers. They run before each step.
-const STEP_JOBS: [AgeJob; 2] = [AgeJob::Transactions, AgeJob::Compaction];
+const STEP_JOBS: [AgeJob; 3] = [AgeJob::Transactions, AgeJob::Compaction, AgeJob::Sessions];
 /// The jobs at the end of an advance, in their order.
-const JOBS: [AgeJob; 7] = [
+const JOBS: [AgeJob; 8] = [
     AgeJob::Retention,
     AgeJob::ShareLocks,
     AgeJob::Transactions,
+    AgeJob::Sessions,
     AgeJob::Offsets,
     AgeJob::Compaction,
     AgeJob::Files,
@@ -301,7 +302,9 @@ fn unfinished(job: AgeJob) -> Problem {
         AgeJob::Retention => "retention is still waiting for a disk",
         AgeJob::Prepare(_) | AgeJob::ShareLocks => "a broker has still not responded",
         AgeJob::Transactions => "a transaction is still waiting for its partitions' leaders and ISRs",
-        AgeJob::Offsets => "a group is still waiting for the in-sync replicas of __consumer_offsets",
+        AgeJob::Sessions | AgeJob::Offsets => {
+            "a group is still waiting for the in-sync replicas of __consumer_offsets"
+        }
         AgeJob::Compaction | AgeJob::Files => "compaction or file deletion is still waiting for a disk",
         AgeJob::Tokens => "delegation token expiration is still waiting for the controller",
     };

@@ -1,5 +1,7 @@
 //! Time that passes in one call, and sessions that are held.
 
+mod like_kafka;
+
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -288,6 +290,26 @@ fn offsets_expire_unless_their_group_lives(mode: &[&str]) {
     assert_eq!([&done["offsetsExpired"], &done["groupsDeleted"]], [2, 1]);
     assert_eq!([&old, &new, &live].map(|group| committed(&kafka, group)), [0, 2, 2]);
     assert_eq!(coordinator(&kafka, &live, 0).1.call(3, &beat).unwrap().error_code, 0);
+}
+
+#[test]
+fn a_member_that_is_cut_off_times_out_unless_sessions_are_held() {
+    let kafka = start("1", &[], &[]);
+    create(&kafka, NewTopic::new(TOPIC, 1, 1));
+    let mut wire = coordinator(&kafka, "billing", 0).1;
+    commit(&mut wire, "billing", 1);
+    join(&mut wire, "billing", 600_000);
+    kafka.put("nodes/1/link", json!({"clients": "drop"}));
+    kafka.put("clock", json!({"sessions": "held"}));
+    assert_eq!(advance(&kafka, "30d")["offsetsExpired"], 0);
+    kafka.put("clock", json!({"sessions": "running"}));
+    for (by, expired) in [("6m", 0), ("7d", 0), ("5m", 1)] {
+        assert_eq!(
+            advance(&kafka, by)["offsetsExpired"],
+            expired,
+            "retention starts at the end of the session"
+        );
+    }
 }
 
 /// A transactional producer with the requests of transactions v1, which both modes have.

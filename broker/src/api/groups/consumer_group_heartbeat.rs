@@ -48,6 +48,9 @@ pub(crate) fn handle(
         return Reply::ready(refusal(refused));
     }
     let answer = broker.groups.consumer_heartbeat((client.context(), &client.access), &request);
+    if request.member_epoch == AWAY {
+        broker.groups.note_connection(&request.group_id, &request.member_id, None);
+    }
     answer.map(|answer| answer.unwrap_or_else(refusal))
 }
 

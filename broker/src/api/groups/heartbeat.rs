@@ -9,12 +9,13 @@ use crate::group::{ClientContext, GroupCoordinator, Reply};
 pub(crate) fn handle(
     groups: &GroupCoordinator,
     _version: i16,
-    _client: ClientContext<'_>,
+    client: ClientContext<'_>,
     request: HeartbeatRequest,
 ) -> Reply<HeartbeatResponse> {
     let error = if request.group_id.is_empty() {
         ErrorCode::INVALID_GROUP_ID
     } else {
+        groups.note_connection(&request.group_id, &request.member_id, Some(client.peer));
         let instance_id = request.group_instance_id.as_ref().map(|id| id.as_str());
         groups.heartbeat(&request.group_id, &request.member_id, instance_id, request.generation_id)
     };

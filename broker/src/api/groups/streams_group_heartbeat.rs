@@ -52,6 +52,9 @@ pub(crate) fn handle(
 ) -> impl Future<Output = StreamsGroupHeartbeatResponse> + Send + use<> {
     let checked = if is_on(broker) { check(&request) } else { Err(ErrorCode::UNSUPPORTED_VERSION.into()) };
     let beat = checked.map(|()| broker.groups.streams_heartbeat(client.context(), &request, IfMissing::Wait));
+    if request.member_epoch < 0 {
+        broker.groups.note_connection(&request.group_id, &request.member_id, None);
+    }
     let (groups, topics) = (broker.groups.clone(), broker.auto_topics.clone());
     let lacks_tags = (client.version >= 1).then(|| missing_tags(broker, &request)).flatten();
     let answered = async move {

@@ -1,18 +1,60 @@
-//! What the time of a steered cluster means for groups: offsets that are older than they seem, and sessions that are held.
+//! What the clock of the control API means for groups: offsets age, sessions can be held, and absent members time out.
+//!
+//! A running member would have sent heartbeats during an advance, so its session is left alone. A member counts as running
+//! while the connection of its last heartbeat, join or sync is open. Otherwise it is absent.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
 
 use storage::Advances;
 
 use super::super::Groups;
 use super::super::classic::Timer;
+use super::super::cluster_view::ClusterView;
+use super::super::consumer::MemberTimer;
 use super::{Cx, Shard, ShardTimer};
 use crate::clock::advances::Ages;
+use crate::clock::advances::connections::Connected;
+use crate::coordinator::Coordinator;
 
 /// The shortest time between two looks at a member that is late, while sessions are held.
 const MIN_GRACE_MS: i64 = 10;
 
+/// Which members of a shard are running. Empty except under `dev`.
+pub(super) struct Presence {
+    /// By group id and member id.
+    connections: HashMap<(Arc<str>, Arc<str>), Weak<Connected>>,
+    /// The sum of the advances that the sessions have been aged by. As in Kafka, a new coordinator starts new sessions.
+    advanced_ms: i64,
+}
+
+impl Presence {
+    pub(super) fn new(cluster: &ClusterView) -> Self {
+        Self {
+            connections: HashMap::new(),
+            advanced_ms: cluster.ages.get().map_or(0, |ages| ages.advanced_ms()),
+        }
+    }
+}
+
+impl Coordinator<Shard> {
+    /// Records a member's connection, or with `None`, that the member has announced its absence.
+    pub(crate) fn note_connection(&self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
+        if self.shared.cluster.ages.get().is_some() {
+            // Without a loaded shard, the member's next heartbeat does this.
+            let _ =
+                self.with_id(group_id, |shard, _| (shard.note_connection(group_id, member_id, peer), None));
+        }
+    }
+}
+
 impl Groups {
+    /// Registers a new connection, if the clock can be advanced.
+    pub(crate) fn connected(&self, peer: SocketAddr) -> Option<Arc<Connected>> {
+        self.cluster.ages.get().map(|_| self.cluster.connections.open(peer))
+    }
+
     pub(crate) fn set_ages(&self, ages: Arc<Ages>) {
         self.cluster.ages.get_or_init(|| ages);
     }
@@ -21,6 +63,59 @@ impl Groups {
 impl Shard {
     pub(super) fn advances(&self) -> Advances {
         self.cluster.ages.get().map(|ages| ages.advances()).unwrap_or_default()
+    }
+
+    pub(super) fn note_connection(&mut self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
+        if self.cluster.ages.get().is_some() {
+            let member = (group_id.into(), member_id.into());
+            match peer.filter(|_| self.knows_member(group_id, member_id)) {
+                Some(peer) => self.presence.connections.insert(member, self.cluster.connections.get(peer)),
+                None => self.presence.connections.remove(&member),
+            };
+        }
+    }
+
+    /// The session timers that an advance affects, with their deadlines. `is_cut_off` means that no client reaches the broker.
+    fn absent_sessions(&self, is_cut_off: bool) -> Vec<(ShardTimer, i64)> {
+        if self.cluster.ages.get().is_none_or(|ages| ages.holds_sessions()) {
+            return Vec::new();
+        }
+        let is_absent = |timer: &ShardTimer| match timer {
+            ShardTimer::Group(id, Timer::Session(member))
+            | ShardTimer::Member(id, member, MemberTimer::Session) => {
+                let connection = self.presence.connections.get(&(id.clone(), member.clone()));
+                self.knows_member(id, member)
+                    && (is_cut_off || connection.is_none_or(|open| open.strong_count() == 0))
+            }
+            _ => false,
+        };
+        self.timers
+            .iter()
+            .filter(|(timer, _)| is_absent(timer))
+            .map(|(timer, at)| (timer.clone(), at))
+            .collect()
+    }
+
+    /// Whether any member has no open connection.
+    pub(crate) fn has_absent_members(&self) -> bool {
+        !self.absent_sessions(false).is_empty()
+    }
+
+    /// Shortens the sessions of absent members by the advances since the last call, and ends those that are over. Returns the
+    /// time until the next one ends.
+    pub(crate) fn age_sessions(&mut self, is_cut_off: bool, cx: &mut Cx<'_>) -> Option<i64> {
+        let advanced_ms = self.advances().older_by(i64::MIN);
+        let by_ms = advanced_ms - std::mem::replace(&mut self.presence.advanced_ms, advanced_ms);
+        for (timer, deadline_ms) in self.absent_sessions(is_cut_off) {
+            self.timers.set(timer, deadline_ms.saturating_sub(by_ms).max(cx.now.ticks_ms));
+        }
+        for (timer, deadline_ms) in self.absent_sessions(is_cut_off) {
+            if deadline_ms <= cx.now.ticks_ms && self.timers.is_set(&timer) {
+                self.timers.cancel(&timer);
+                self.fire(timer, cx);
+            }
+        }
+        self.absent_sessions(is_cut_off).iter().map(|(_, deadline_ms)| deadline_ms - cx.now.ticks_ms).min()
     }
 
     /// The last coordinator may have missed an advance.

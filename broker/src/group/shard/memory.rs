@@ -78,6 +78,7 @@ impl Shard {
             }
         }
         self.release(group_id, &member);
+        self.note_connection(group_id, &member, Some(client.peer));
     }
 
     /// SyncGroup, if there is memory for the assignment.
@@ -88,6 +89,7 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
+        self.note_connection(group_id, &request.member_id, Some(client.peer));
         let is_kept = self.groups.get(group_id).is_some_and(|group| group.takes_assignments_of(&request));
         let bytes = request.assignments.values().map(|assignment| assignment.len()).sum();
         if is_kept && let Err(error) = self.charge((group_id, WHOLE_GROUP), bytes, client, cx.now) {
@@ -105,6 +107,7 @@ impl Shard {
         write: impl FnOnce(&mut Self) -> Result<T, ErrorCode>,
     ) -> Result<T, ErrorCode> {
         if told == RecordSizes::default() {
+            self.note_connection(group_id, member_id, Some(client.peer));
             return write(self);
         }
         let written = self
@@ -112,6 +115,7 @@ impl Shard {
             .and_then(|()| self.charge((group_id, WHOLE_GROUP), told.topology, client, now))
             .and_then(|()| write(self));
         self.release(group_id, member_id);
+        self.note_connection(group_id, member_id, Some(client.peer));
         written
     }
 
@@ -144,14 +148,22 @@ impl Shard {
         Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
-    /// Releases the memory of a member if it has gone, and that of its group if the group keeps nothing any more.
-    pub(super) fn release(&mut self, group_id: &str, member_id: &str) {
-        let Some(held) = self.charges.held.get_mut(group_id) else { return };
-        let (classic, streams) = (self.groups.get(group_id), self.streams.get(group_id));
-        let is_member = classic.is_some_and(|group| group.knows(member_id))
+    /// Whether a group of any type has this member, or has handed out this member id.
+    pub(super) fn knows_member(&self, group_id: &str, member_id: &str) -> bool {
+        self.groups.get(group_id).is_some_and(|group| group.knows(member_id))
             || self.consumers.get(group_id).is_some_and(|served| served.group.has_member(member_id))
             || self.shares.get(group_id).is_some_and(|served| served.group.has_member(member_id))
-            || streams.is_some_and(|served| served.group.has_member(member_id));
+            || self.streams.get(group_id).is_some_and(|served| served.group.has_member(member_id))
+    }
+
+    /// Releases the memory of a member if it has gone, and that of its group if the group keeps nothing any more.
+    pub(super) fn release(&mut self, group_id: &str, member_id: &str) {
+        let is_member = self.knows_member(group_id, member_id);
+        if !is_member {
+            self.note_connection(group_id, member_id, None);
+        }
+        let Some(held) = self.charges.held.get_mut(group_id) else { return };
+        let (classic, streams) = (self.groups.get(group_id), self.streams.get(group_id));
         if !is_member && member_id != WHOLE_GROUP {
             held.remove(member_id);
         }
