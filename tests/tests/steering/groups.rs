@@ -101,7 +101,7 @@ fn a_fenced_producer_cannot_commit(mode: &[&str]) {
 }
 
 /// Sends a heartbeat of the member `one` to the group that has the name of its kind. Returns the error and the epoch.
-fn beat(wire: &mut Wire, kind: &'static str, epoch: i32) -> (i16, i32) {
+pub(crate) fn beat(wire: &mut Wire, kind: &'static str, epoch: i32) -> (i16, i32) {
     let topics = (epoch == 0).then(|| vec![name("orders")]);
     if kind == "consumer" {
         let request = ConsumerGroupHeartbeatRequest::default()
