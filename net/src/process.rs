@@ -81,7 +81,7 @@ impl Process {
     }
 
     /// Its node in the network of the cluster.
-    pub(crate) fn place(&self) -> &Node {
+    pub fn place(&self) -> &Node {
         &self.node
     }
 
