@@ -166,6 +166,11 @@ impl SessionState {
         self.partitions.keys()
     }
 
+    /// What the client has last requested of each partition, in no order.
+    pub(crate) fn requested(&self) -> impl Iterator<Item = &PartitionRequest> {
+        self.partitions.values().map(|cached| &cached.request)
+    }
+
     /// Stores the request that is parked now. Returns the timer for it.
     pub(crate) fn park(&mut self, wait: &Arc<Wait>) -> Option<Pin<Box<Sleep>>> {
         self.parked = Some(wait.clone());

@@ -28,6 +28,7 @@ pub mod old_versions;
 pub mod principal;
 pub mod records;
 pub mod request;
+pub mod response_parts;
 pub mod scram;
 pub mod throttle;
 pub mod versions;

@@ -11,7 +11,7 @@ use metadata::image::BrokerRegistration;
 use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
 use protocol::newer_versions::{self, Layout};
-use protocol::request::HeaderView;
+use protocol::request::{HeaderView, parse_response_header};
 use protocol::{Decodable, Encodable, ErrorCode, Message, guard, versions};
 
 use crate::api::authorize;
@@ -22,6 +22,7 @@ use crate::connection_state::address::Reached;
 use crate::connection_state::{ConnectionState, Refusal};
 use crate::context::Context;
 use crate::group::{ClientContext, GroupCoordinator, Reply};
+use crate::hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
 use crate::wire::begin_response;
 
@@ -370,6 +371,9 @@ impl Call {
             };
             ctx.metadata.wait_for(answer.committed_offset).await;
             error_codes::note_frame(place.key, place.version, &answer.response, codes);
+            if let Ok((_, body)) = parse_response_header(place.key, place.version, &answer.response) {
+                results::note_body(place.key, place.version, &answer.response[body..]);
+            }
             let mut out = Outbox::new();
             let mark = out.begin_frame();
             out.buffer().extend_from_slice(&answer.response);
@@ -446,6 +450,7 @@ impl Place {
         let encoded = newer_versions::encode(Layout::Response(key), version, response, out.buffer());
         let failed = match encoded {
             Ok(()) if out.buffer().len() - start <= MAX_RESPONSE_BYTES => {
+                results::note_body(key, version, &out.buffer()[start..]);
                 out.end_frame(mark);
                 return Ok(());
             }

@@ -46,6 +46,7 @@ use crate::context::Context;
 use crate::fetch_session::{
     FetchContext, FoundInPartition, NO_SESSION, PartitionRequest, SessionReader, SessionRequest,
 };
+use crate::hooks::results::note_partition;
 use crate::limits::client_quotas::{Consumer, Limited};
 use crate::metrics::{Flow, error_codes};
 use crate::replica::partition::ReadBound;
@@ -439,8 +440,11 @@ pub(super) fn count(ctx: &Context, result: &ReadResult) {
     if result.is_throttled && result.len() > 0 {
         ctx.throttles.leader.record(result.len(), net::steady_ms());
     }
+    if result.error.is_error() {
+        note_partition(&result.key, result.error, None);
+    }
     if !ctx.metrics.is_watched() {
-        return error_codes::note_first(result.error);
+        return;
     }
     error_codes::note(result.error);
     if result.len() > 0

@@ -24,6 +24,7 @@ use protocol::ErrorCode;
 use protocol::batch::{batches, message_set};
 use protocol::compress::{CLIENT_RATIO, max_decompressed};
 use protocol::request::HeaderView;
+use protocol::response_parts::{Part, Scope};
 use storage::validate::{self, ValidateError};
 use storage::{AppendOrigin, ProducerArgs, VerificationGuard};
 
@@ -32,6 +33,7 @@ use crate::api::Request;
 use crate::clock;
 use crate::connection_state::Produced;
 use crate::context::Context;
+use crate::hooks::results;
 use crate::limits::heavy_requests::aside;
 use crate::metrics::{Flow, error_codes};
 use crate::replica::acks::PendingAck;
@@ -119,8 +121,9 @@ fn handle(
     }
     let ack = appending.ack;
     if acks == 0 {
+        note_results(&request.topics);
         let failed = request.topics.iter().flat_map(|t| &t.partitions).find(|p| p.error != ErrorCode::NONE);
-        return match failed.inspect(|failed| error_codes::note_first(failed.error)) {
+        return match failed {
             None => RequestOutcome::Unanswered,
             Some(failed) => RequestOutcome::Close(format!(
                 "a produce with acks=0 from client {:?} failed with {}",
@@ -150,6 +153,27 @@ fn handle(
         encode(&*ctx.metadata, version, correlation_id, &topics, &mut out);
         Some(out)
     }))
+}
+
+fn note_results(topics: &[TopicResult]) {
+    if !results::is_observed() {
+        return;
+    }
+    for TopicResult { topic, partitions } in topics {
+        let (topic, topic_id) = match topic {
+            ProducedTopic::Name(name) => (Some(name.as_str()), None),
+            ProducedTopic::Id(id) => (None, Some(*id)),
+        };
+        for result in partitions {
+            let scope = Scope { topic, partition: Some(result.index), ..Scope::default() };
+            results::note_part(Part {
+                scope,
+                topic_id,
+                error: result.error,
+                offset: Some(result.base_offset),
+            });
+        }
+    }
 }
 
 fn undecodable(header: &HeaderView) -> RequestOutcome {
@@ -364,6 +388,7 @@ pub(crate) fn encode(
     topics: &[TopicResult],
     out: &mut Outbox,
 ) {
+    note_results(topics);
     let flexible = version >= FLEXIBLE;
     let mark = begin_response(out, correlation_id, flexible);
     let mut w = FieldWriter::new(out.buffer(), flexible);

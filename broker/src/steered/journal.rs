@@ -2,27 +2,31 @@
 //!
 //! Every request of `dev` passes here, so this part of steering is in a crate that every build optimises. A request costs one
 //! short lock. The requests that a connection handles in one turn have come together and are answered together, so they share
-//! the looks at the clock, and end under one more lock. Only a parked request allocates, or one with many names.
+//! the looks at the clock, and end under one more lock. Readers take the lock only to copy a few entries at a time.
 //!
 //! Invariants: an entry is made when its request arrives, and is complete before the response is sent. A frame that is passed
-//! again has one entry. Of the bytes of a request, an entry has only the names of the client, its groups and its topics.
+//! again has one entry. Of the bytes of a request, an entry has only names and offsets.
+
+mod contents;
 
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use metadata::MetadataImage;
 use net::{EarlyResponse, Outbox, PendingResponse, RequestOutcome, Service};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use protocol::ErrorCode;
 use protocol::request::HeaderView;
+use protocol::response_parts::Part;
 use protocol::versions::ApiKey;
-use smallvec::SmallVec;
 use tokio::sync::Notify;
 
-use super::refusals::{Subject, with_first_error};
+use self::contents::Contents;
+use super::refusals::{Subject, observe};
 use super::selector::{Asked, Selector};
 use crate::api::produce::request::ProduceRequest;
 use crate::connection_state::ConnectionState;
@@ -30,66 +34,16 @@ use crate::server::BrokerService;
 
 /// The number of entries that are kept.
 const ENTRIES: usize = 10_000;
-/// The most bytes of the names in one entry.
-const NAMES_BYTES: usize = 2048;
-/// The bytes of the names of most requests. They lie in the entry itself.
-const USUAL_NAMES_BYTES: usize = 96;
+/// How many entries a reader copies before it lets requests have the lock.
+const COPY_STEP: usize = 128;
 
-/// The kinds of the items in [`Names`].
-const CLIENT: u8 = 0;
-const GROUP: u8 = 1;
-const TOPIC: u8 = 2;
-/// A partition of the last topic before it.
-const PARTITION: u8 = 3;
-
-/// The names in a request. Each item is its kind, its length and its bytes. The client comes first.
-#[derive(Clone, Default)]
-struct Names {
-    bytes: SmallVec<[u8; USUAL_NAMES_BYTES]>,
-    /// Something did not fit.
-    is_cut: bool,
-}
-
-impl Names {
-    fn fill(&mut self, broker: &BrokerService, header: &HeaderView, frame: &[u8]) {
-        self.push_name(CLIENT, &header.client_id(frame).unwrap_or_default());
-        let mut last_topic = None;
-        broker.subjects_behind(header, frame, &mut |subject| match subject {
-            _ if self.bytes.len() + 2 * (2 + usize::from(u8::MAX)) > NAMES_BYTES => self.is_cut = true,
-            Subject::Group(group) => _ = self.push_name(GROUP, group),
-            Subject::Topic(topic) => last_topic = Some(self.push_name(TOPIC, topic)),
-            Subject::Partition(topic, index) => {
-                if last_topic.clone().is_none_or(|last| &self.bytes[last] != topic.as_bytes()) {
-                    last_topic = Some(self.push_name(TOPIC, topic));
-                }
-                let [a, b, c, d] = index.to_be_bytes();
-                self.bytes.extend_from_slice(&[PARTITION, 4, a, b, c, d]);
-            }
-        });
-    }
-
-    /// Returns the place of the name.
-    fn push_name(&mut self, kind: u8, name: &str) -> std::ops::Range<usize> {
-        let len = name.floor_char_boundary(u8::MAX.into());
-        self.is_cut |= len < name.len();
-        self.bytes.extend_from_slice(&[kind, len as u8]);
-        self.bytes.extend_from_slice(&name.as_bytes()[..len]);
-        self.bytes.len() - len..self.bytes.len()
-    }
-
-    fn items(&self) -> impl Iterator<Item = (u8, &[u8])> {
-        let mut rest = &self.bytes[..];
-        std::iter::from_fn(move || {
-            let ([kind, len], behind) = rest.split_first_chunk()?;
-            let item;
-            (item, rest) = behind.split_at_checked(usize::from(*len))?;
-            Some((*kind, item))
-        })
-    }
-}
-
-fn text(name: &[u8]) -> &str {
-    std::str::from_utf8(name).unwrap_or_default()
+/// A rule that has fired for a request.
+#[derive(Clone, Copy, Debug)]
+pub struct Fired {
+    /// The number of the rule.
+    pub rule: u64,
+    /// The error that it injects. Such a rule affects only the parts of the request that get this error.
+    pub error: Option<ErrorCode>,
 }
 
 /// How a request has ended.
@@ -114,17 +68,20 @@ pub struct Entry {
     pub node: i32,
     /// The node that has sent it, or `None` for a client.
     pub from: Option<i32>,
+    /// Identifies its connection, and can be upgraded while that is open.
+    pub connection: Weak<()>,
     /// The key of its API.
     pub api: i16,
     /// The version of its API.
     pub version: i16,
     /// Its bytes, without the size field.
     pub request_bytes: usize,
-    /// The number of the rule that has matched it.
-    pub rule: Option<u64>,
+    /// The number of the rule that is expected to fire for it.
+    reserved_by: Option<u64>,
+    fired: Option<Fired>,
     /// `None` while it waits.
     pub ending: Option<Ending>,
-    names: Names,
+    contents: Arc<Contents>,
     /// The way to end the wait of a parked fetch.
     wait: Option<Arc<dyn EarlyResponse>>,
 }
@@ -132,42 +89,74 @@ pub struct Entry {
 impl Entry {
     /// The client id.
     pub fn client(&self) -> &str {
-        self.names.items().next().map_or("", |(_, name)| text(name))
+        self.contents.client()
     }
 
     /// Passes all that the request was about to `found`. A topic comes before its partitions.
     pub fn subjects(&self, found: &mut dyn FnMut(Subject<'_>)) {
-        let mut topic = "";
-        for (kind, item) in self.names.items() {
-            match (kind, item.first_chunk()) {
-                (GROUP, _) => found(Subject::Group(text(item))),
-                (TOPIC, _) => {
-                    topic = text(item);
-                    found(Subject::Topic(topic));
-                }
-                (PARTITION, Some(index)) => found(Subject::Partition(topic, i32::from_be_bytes(*index))),
-                _ => {}
-            }
-        }
+        self.contents.subjects().for_each(found);
+    }
+
+    /// Each group, transactional id, topic and partition of the request, with its result so far.
+    pub fn parts(&self) -> impl Iterator<Item = Part<'_>> {
+        self.contents.parts()
+    }
+
+    /// The first error in the selected parts of the response.
+    pub fn error(&self, selector: &Selector) -> Option<ErrorCode> {
+        self.errors(selector).next()
+    }
+
+    fn errors(&self, selector: &Selector) -> impl Iterator<Item = ErrorCode> {
+        self.ending.into_iter().filter(|ending| ending.error.is_error()).flat_map(move |ending| {
+            let selected =
+                self.parts().filter(move |part| part.error.is_error() && selector.contains(&part.scope));
+            (!selector.names_subjects())
+                .then_some(ending.error)
+                .into_iter()
+                .chain(selected.map(|part| part.error))
+        })
+    }
+
+    /// The number of the rule that has affected the selected parts of the request.
+    pub fn rule(&self, selector: &Selector) -> Option<u64> {
+        let Fired { rule, error } = self.fired?;
+        let is_spared = selector.names_partitions()
+            && error.is_some()
+            && !self.errors(selector).any(|found| Some(found) == error);
+        (!is_spared).then_some(rule)
+    }
+
+    /// Whether it is a fetch that waits for records.
+    pub fn is_parked(&self) -> bool {
+        self.wait.is_some()
     }
 
     /// Whether some names did not fit into the entry.
     pub fn is_cut(&self) -> bool {
-        self.names.is_cut
+        self.contents.is_cut
     }
 
-    fn is_selected(&self, selector: &Selector) -> bool {
+    /// Whether it meets all conditions of a query.
+    pub fn matches(&self, query: &Query) -> bool {
+        let Query { selector, since, error, rule } = query;
+        self.seq >= *since
+            && self.check(|asked| selector.matches(asked))
+            && rule.is_none_or(|rule| self.rule(selector) == Some(rule))
+            && error.is_none_or(|error| self.errors(selector).any(|found| found == error))
+    }
+
+    /// Whether the parts that did not fit might meet the conditions of a query.
+    fn may_hide_match(&self, query: &Query) -> bool {
+        self.is_cut()
+            && self.check(|asked| query.selector.matches_header(asked))
+            && query.rule.is_none_or(|rule| self.fired.is_some_and(|fired| fired.rule == rule))
+            && (query.error.is_none() || self.ending.is_some_and(|ending| ending.error.is_error()))
+    }
+
+    fn check(&self, condition: impl FnOnce(Asked<'_>) -> bool) -> bool {
         let (api, node, client) = (self.api, self.node, self.client());
-        selector.matches(Asked { api, node, client, subjects: &|found| self.subjects(found) })
-    }
-
-    /// Whether it is selected, or would be by a topic or partition that did not fit.
-    fn may_be_selected(&self, selector: &Selector) -> bool {
-        if self.is_cut() && selector.names_partitions() {
-            self.is_selected(&Selector { topic: None, partition: None, ..selector.clone() })
-        } else {
-            self.is_selected(selector)
-        }
+        condition(Asked { api, node, client, subjects: &|found| self.subjects(found) })
     }
 }
 
@@ -178,7 +167,7 @@ pub struct Query {
     pub selector: Selector,
     /// The lowest [`Entry::seq`].
     pub since: u64,
-    /// [`Ending::error`].
+    /// An error in the selected parts of the response.
     pub error: Option<ErrorCode>,
     /// [`Entry::rule`].
     pub rule: Option<u64>,
@@ -212,18 +201,6 @@ impl Ring {
         let place = self.place(seq);
         self.entries.get_mut(place).filter(|entry| entry.seq == seq)
     }
-
-    fn select<'a>(&'a self, query: &'a Query) -> impl Iterator<Item = &'a Entry> {
-        self.candidates(query).filter(|entry| entry.is_selected(&query.selector))
-    }
-
-    /// The entries that meet all conditions but the selector.
-    fn candidates<'a>(&'a self, query: &'a Query) -> impl Iterator<Item = &'a Entry> {
-        self.entries.range(self.place(query.since)..).filter(|entry| {
-            query.rule.is_none_or(|rule| entry.rule == Some(rule))
-                && query.error.is_none_or(|error| entry.ending.is_some_and(|ending| ending.error == error))
-        })
-    }
 }
 
 /// The newest requests, oldest first.
@@ -245,24 +222,43 @@ impl Journal {
         self.origin.1 + (arrived - self.origin.0).as_millis() as i64
     }
 
+    /// Copies the entries from `since` on. Also returns the number of the next entry.
+    fn copy(&self, mut since: u64) -> (Vec<Entry>, u64) {
+        let (mut entries, next) = (Vec::new(), self.ring.lock().next);
+        while since < next {
+            entries.reserve(COPY_STEP);
+            let ring = self.ring.lock();
+            let step = ring.entries.range(ring.place(since)..ring.place(next)).take(COPY_STEP);
+            since = step.clone().next_back().map_or(next, |last| last.seq + 1);
+            entries.extend(step.cloned());
+            MutexGuard::unlock_fair(ring);
+        }
+        (entries, next)
+    }
+
     /// The entries that match, and the number of the next entry.
     pub fn find(&self, query: &Query) -> (Vec<Entry>, u64) {
-        let ring = self.ring.lock();
-        (ring.select(query).cloned().collect(), ring.next)
+        let (mut entries, next) = self.copy(query.since);
+        entries.retain(|entry| entry.matches(query));
+        (entries, next)
     }
 
     /// The number of entries that match, and why more requests may have.
     pub fn count(&self, query: &Query) -> (usize, Option<Gap>) {
-        let (ring, selector) = (self.ring.lock(), &query.selector);
-        let is_in_doubt = |entry: &&Entry| {
-            entry.is_cut() && entry.may_be_selected(selector) && !entry.is_selected(selector)
-        };
-        let gap = if query.since < ring.dropped {
-            Some(Gap::Dropped(ring.dropped))
-        } else {
-            ring.candidates(query).find(is_in_doubt).map(|entry| Gap::Cut(entry.seq))
-        };
-        (ring.select(query).count(), gap)
+        let (mut count, mut gap) = (0, None);
+        let (entries, _) = self.copy(query.since);
+        let dropped = self.ring.lock().dropped;
+        if query.since < dropped {
+            gap = Some(Gap::Dropped(dropped));
+        }
+        for entry in entries {
+            if entry.matches(query) {
+                count += 1;
+            } else if entry.may_hide_match(query) {
+                gap.get_or_insert(Gap::Cut(entry.seq));
+            }
+        }
+        (count, gap)
     }
 
     /// Forgets all entries. The numbers go on.
@@ -273,14 +269,15 @@ impl Journal {
     }
 
     /// Makes the parked fetches at these nodes answer with what is there, if they are selected. Returns their numbers.
-    /// Those that one of the rules in `spared` has matched go on waiting.
+    /// Those that one of the rules in `spared` has reserved go on waiting.
     pub fn hurry(&self, selector: &Selector, nodes: &[i32], spared: &[u64]) -> Vec<u64> {
-        let ring = self.ring.lock();
-        let parked = ring.entries.iter().filter_map(|entry| Some((entry, entry.wait.as_ref()?)));
+        let query = Query { selector: selector.clone(), ..Query::default() };
+        let (entries, _) = self.copy(0);
+        let parked = entries.iter().filter_map(|entry| Some((entry, entry.wait.as_ref()?)));
         let selected = parked.filter(|(entry, _)| {
             nodes.contains(&entry.node)
-                && entry.rule.is_none_or(|rule| !spared.contains(&rule))
-                && entry.may_be_selected(selector)
+                && entry.reserved_by.is_none_or(|rule| !spared.contains(&rule))
+                && (entry.matches(&query) || entry.may_hide_match(&query))
         });
         selected.inspect(|(_, wait)| wait.answer_now()).map(|(entry, _)| entry.seq).collect()
     }
@@ -289,6 +286,13 @@ impl Journal {
     pub fn has_waiting(&self, seqs: &[u64]) -> bool {
         let mut ring = self.ring.lock();
         seqs.iter().any(|seq| ring.entry(*seq).is_some_and(|entry| entry.ending.is_none()))
+    }
+
+    /// Records that a rule has fired for the request with this number.
+    pub fn set_fired(&self, seq: u64, fired: Fired) {
+        if let Some(entry) = self.ring.lock().entry(seq) {
+            entry.fired = Some(fired);
+        }
     }
 
     fn end(&self, ends: &[End]) {
@@ -308,8 +312,34 @@ impl Journal {
 /// The number of an entry, [`Ending::error`] and [`Ending::response_bytes`].
 type End = (u64, ErrorCode, Option<usize>);
 
-/// Serves a frame, as [`Service::call`] does.
-pub type Serve<'a> = &'a dyn Fn(&mut ConnectionState, &mut [u8], &mut Outbox) -> RequestOutcome;
+/// Serves a request that rules have matched, in place of the broker.
+pub trait Interceptor {
+    /// The number of the rule that is expected to fire for the request.
+    fn reserved_by(&self) -> Option<u64>;
+
+    /// Like [`Service::call`]. `seq` is the number of the request's entry.
+    fn serve(
+        self: Arc<Self>,
+        seq: u64,
+        connection: &mut ConnectionState,
+        frame: &mut [u8],
+        out: &mut Outbox,
+    ) -> RequestOutcome;
+}
+
+/// The entry of a request that has not ended.
+struct OpenEntry {
+    seq: u64,
+    contents: Arc<Contents>,
+    /// The metadata at the arrival.
+    image: Arc<MetadataImage>,
+}
+
+impl OpenEntry {
+    fn observe<T>(&self, write: impl FnOnce() -> T) -> (T, ErrorCode) {
+        observe(self.contents.clone(), self.image.clone(), write)
+    }
+}
 
 /// Writes the requests of one connection into the journal.
 pub struct Recorder {
@@ -318,61 +348,70 @@ pub struct Recorder {
     node: i32,
     /// The node that has opened the connection. Its requests get an entry only if a rule matches them.
     from: Option<i32>,
+    /// See [`Entry::connection`].
+    connection: Arc<()>,
     /// Whether this turn has had a request, even one without an entry: the fetch of a follower may have committed records.
     has_served: bool,
     /// The arrival of the requests of this turn.
     arrived: Option<Instant>,
     /// The requests that have ended in this turn.
     ends: Vec<End>,
-    /// The key, version and correlation id of the frame that will be passed again, and the number of its entry.
-    early: Option<([u8; 8], Option<u64>)>,
+    /// The key, version and correlation id of the frame that will be passed again, and its entry.
+    early: Option<([u8; 8], Option<OpenEntry>)>,
 }
 
 impl Recorder {
     /// For a connection to the broker of `node`, which the node `from` or a client has opened.
     pub fn new(journal: Arc<Journal>, broker: Arc<BrokerService>, node: i32, from: Option<i32>) -> Self {
-        Self { journal, broker, node, from, has_served: false, arrived: None, ends: Vec::new(), early: None }
+        Self {
+            journal,
+            broker,
+            node,
+            from,
+            connection: Arc::new(()),
+            has_served: false,
+            arrived: None,
+            ends: Vec::new(),
+            early: None,
+        }
     }
 
     /// Whether this frame was here before, and has got [`RequestOutcome::Early`].
     pub fn is_again(&self, frame: &[u8]) -> bool {
-        self.early.is_some_and(|(start, _)| frame.starts_with(&start))
+        self.early.as_ref().is_some_and(|(start, _)| frame.starts_with(start))
     }
 
-    /// Lets the broker serve a frame, or what a rule with this number puts in its place.
+    /// Lets the broker or the interceptor serve a frame.
     pub fn call(
         &mut self,
         connection: &mut ConnectionState,
         frame: &mut [u8],
         out: &mut Outbox,
-        rule: Option<(u64, Serve<'_>)>,
+        interceptor: Option<Arc<dyn Interceptor>>,
     ) -> RequestOutcome {
         self.has_served = true;
-        let seq = if self.is_again(frame) {
-            self.early.take().and_then(|(_, seq)| seq)
+        let open = if self.is_again(frame) {
+            self.early.take().and_then(|(_, open)| open)
         } else {
             self.give_up();
-            self.begin(frame, rule.map(|(number, _)| number))
+            self.begin(frame, interceptor.as_deref())
         };
         let before = out.len();
-        let mut serve = || match rule {
-            Some((_, serve)) => serve(connection, frame, out),
-            None => self.broker.call(connection, frame, out),
+        let (outcome, error) = match (&open, interceptor) {
+            (Some(open), Some(rules)) => open.observe(|| rules.serve(open.seq, connection, frame, out)),
+            (Some(open), None) => open.observe(|| self.broker.call(connection, frame, out)),
+            (None, _) => (self.broker.call(connection, frame, out), ErrorCode::NONE),
         };
-        let (outcome, error) =
-            if seq.is_some() { with_first_error(serve) } else { (serve(), ErrorCode::NONE) };
-        if matches!(outcome, RequestOutcome::Early(_)) {
-            self.early = frame.first_chunk().map(|start| (*start, seq));
-        }
         let response_bytes = match outcome {
             RequestOutcome::Answered | RequestOutcome::Unanswered => Some(out.len().saturating_sub(before)),
             RequestOutcome::Close(_) => None,
-            waits => {
-                let is_served = !matches!(waits, RequestOutcome::Early(_));
-                return self.park(seq, error, waits, connection.kept.wait.as_ref().filter(|_| is_served));
+            RequestOutcome::Early(_) => {
+                self.early = frame.first_chunk().map(|start| (*start, open));
+                return outcome;
             }
+            waits => return self.park(open, error, waits, connection.kept.wait.as_ref()),
         };
-        self.ends.extend(seq.map(|seq| (seq, error, response_bytes)));
+        self.ends.extend(open.map(|open| (open.seq, error, response_bytes)));
         outcome
     }
 
@@ -385,44 +424,56 @@ impl Recorder {
         }
     }
 
-    /// Makes the entry of a request, if it gets one. Returns its number.
-    fn begin(&mut self, frame: &[u8], rule: Option<u64>) -> Option<u64> {
-        if self.from.is_some() && rule.is_none() {
+    /// Makes the entry of a request, if it gets one.
+    fn begin(&mut self, frame: &[u8], interceptor: Option<&dyn Interceptor>) -> Option<OpenEntry> {
+        if self.from.is_some() && interceptor.is_none() {
             return None;
         }
         let header = HeaderView::parse(frame).ok()?;
-        let mut names = Names::default();
-        names.fill(&self.broker, &header, frame);
+        let image = self.broker.image();
+        let mut contents = Contents::new(&header.client_id(frame).unwrap_or_default());
+        self.broker.subjects_behind(&header, frame, &mut |subject| contents.add(subject));
+        let (contents, reserved_by) = (Arc::new(contents), interceptor.and_then(Interceptor::reserved_by));
         let arrived = *self.arrived.get_or_insert_with(Instant::now);
         let mut ring = self.journal.ring.lock();
         if ring.entries.len() == ENTRIES {
             ring.entries.pop_front();
             ring.dropped = ring.next + 1 - ENTRIES as u64;
         }
-        let (seq, node, from) = (ring.next, self.node, self.from);
-        let (api, version, request_bytes) = (header.api_key, header.api_version, frame.len());
-        let (ending, wait) = (None, None);
-        let entry =
-            Entry { seq, arrived, node, from, api, version, request_bytes, rule, ending, names, wait };
-        ring.entries.push_back(entry);
+        let seq = ring.next;
+        ring.entries.push_back(Entry {
+            seq,
+            arrived,
+            node: self.node,
+            from: self.from,
+            connection: Arc::downgrade(&self.connection),
+            api: header.api_key,
+            version: header.api_version,
+            request_bytes: frame.len(),
+            reserved_by,
+            fired: None,
+            ending: None,
+            contents: contents.clone(),
+            wait: None,
+        });
         ring.next += 1;
-        Some(seq)
+        Some(OpenEntry { seq, contents, image })
     }
 
     fn park(
         &self,
-        seq: Option<u64>,
+        open: Option<OpenEntry>,
         error: ErrorCode,
         outcome: RequestOutcome,
         wait: Option<&Arc<dyn EarlyResponse>>,
     ) -> RequestOutcome {
-        let Some(seq) = seq else { return outcome };
+        let Some(open) = open else { return outcome };
         if wait.is_some()
-            && let Some(entry) = self.journal.ring.lock().entry(seq)
+            && let Some(entry) = self.journal.ring.lock().entry(open.seq)
         {
             entry.wait = wait.cloned();
         }
-        let parked = |answer| Box::pin(Parked { journal: Some(self.journal.clone()), seq, error, answer });
+        let parked = |answer| Box::pin(Parked { journal: Some(self.journal.clone()), open, error, answer });
         match outcome {
             RequestOutcome::Pending(answer) => RequestOutcome::Pending(parked(answer)),
             RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(parked(answer)),
@@ -433,8 +484,8 @@ impl Recorder {
 
     /// Ends the entry of a frame that is not passed again after all.
     fn give_up(&mut self) {
-        if let Some((_, Some(seq))) = self.early.take() {
-            self.ends.push((seq, ErrorCode::NONE, None));
+        if let Some((_, Some(open))) = self.early.take() {
+            self.ends.push((open.seq, ErrorCode::NONE, None));
         }
     }
 }
@@ -450,7 +501,7 @@ impl Drop for Recorder {
 struct Parked {
     /// `None` once the entry has ended.
     journal: Option<Arc<Journal>>,
-    seq: u64,
+    open: OpenEntry,
     /// A rule may keep a response back, so the error can be known before the last poll.
     error: ErrorCode,
     answer: PendingResponse,
@@ -460,14 +511,15 @@ impl Future for Parked {
     type Output = Option<Outbox>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let (polled, error) = with_first_error(|| self.answer.as_mut().poll(cx));
+        let Self { open, answer, .. } = &mut *self;
+        let (polled, error) = open.observe(|| answer.as_mut().poll(cx));
         if !self.error.is_error() {
             self.error = error;
         }
         if let Poll::Ready(out) = &polled
             && let Some(journal) = self.journal.take()
         {
-            journal.end(&[(self.seq, self.error, out.as_ref().map(Outbox::len))]);
+            journal.end(&[(self.open.seq, self.error, out.as_ref().map(Outbox::len))]);
         }
         polled
     }
@@ -476,7 +528,7 @@ impl Future for Parked {
 impl Drop for Parked {
     fn drop(&mut self) {
         if let Some(journal) = &self.journal {
-            journal.end(&[(self.seq, self.error, None)]);
+            journal.end(&[(self.open.seq, self.error, None)]);
         }
     }
 }

@@ -1,12 +1,13 @@
 //! What the rules and the journal of steering need to know of each API: what a request is about, the error in a
 //! response, and the response that refuses a request.
 
+mod keys;
 mod subjects;
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use net::{Outbox, RequestOutcome, Service};
+use net::{Outbox, PendingResponse, RequestOutcome, Service};
 use protocol::request::HeaderView;
 use protocol::versions::{self, ApiKey};
 use protocol::{ErrorCode, throttle};
@@ -14,6 +15,7 @@ use protocol::{ErrorCode, throttle};
 pub use self::subjects::{Subject, SubjectKinds, subject_kinds};
 pub use crate::connection_state::Release;
 use crate::connection_state::{ConnectionState, Refusal, WHOLE_TOPIC};
+pub use crate::hooks::results::{Observer, note_part, observe};
 pub use crate::metrics::error_codes::with_first_error;
 use crate::server::BrokerService;
 use crate::wire::TopicKey;
@@ -25,11 +27,14 @@ const IN_PART: [i16; 5] =
 /// Whether a partition of a topic is meant. A request that names only the topic has the partition -1.
 pub type Partitions<'a> = &'a dyn Fn(&str, i32) -> bool;
 
+/// See [`BrokerService::refuse_later`].
+pub type LateRefusal = Box<dyn FnOnce(ErrorCode) -> PendingResponse + Send>;
+
 impl BrokerService {
     /// Passes all that a request is about to `found`. `frame` is the request without its size field, before it is served.
     ///
     /// Topic ids become names, and unknown ids are left out. A fetch in a session is also about the partitions of the
-    /// session. A subject may come twice, and they have no order. A malformed request gives some or none. `found` must not call the broker.
+    /// session. A partition may come twice; its first offset counts. A malformed request gives some or none. `found` must not call the broker.
     pub fn subjects(&self, frame: &[u8], found: &mut dyn FnMut(Subject<'_>)) {
         if let Ok(header) = HeaderView::parse(frame) {
             self.subjects_behind(&header, frame, found);
@@ -73,6 +78,30 @@ impl BrokerService {
         outcome
     }
 
+    /// Returns a function that builds the error response to this request, to replace its real response later.
+    ///
+    /// Quotas and metrics do not see the request a second time.
+    pub fn refuse_later(&self, connection: &ConnectionState, frame: &[u8]) -> LateRefusal {
+        let (ctx, mut connection, mut frame) =
+            (self.ctx.clone(), connection.without_connection(), frame.to_vec());
+        Box::new(move |code| {
+            connection.refusal = Some(Arc::new(Refusal { code, only: None }));
+            Box::pin(async move {
+                loop {
+                    let mut out = Outbox::new();
+                    match crate::api::dispatch(&ctx, &mut connection, &mut frame, &mut out) {
+                        RequestOutcome::Answered | RequestOutcome::Unanswered => return Some(out),
+                        RequestOutcome::Early(wait) => wait.await,
+                        RequestOutcome::Pending(response) | RequestOutcome::Exclusive(response) => {
+                            return response.await;
+                        }
+                        RequestOutcome::Last(_) | RequestOutcome::Close(_) => return None,
+                    }
+                }
+            })
+        })
+    }
+
     /// The partitions of a request that are meant, by the name and by the id of their topic.
     fn meant(&self, frame: &[u8], is_meant: Partitions<'_>) -> HashMap<TopicKey, HashSet<i32>> {
         let (image, mut meant) = (self.image(), HashMap::<_, HashSet<_>>::new());
@@ -80,7 +109,7 @@ impl BrokerService {
             let (name, index) = match subject {
                 Subject::Partition(name, index) => (name, index),
                 Subject::Topic(name) => (name, WHOLE_TOPIC),
-                Subject::Group(_) => return,
+                _ => return,
             };
             if is_meant(name, index) {
                 let id = image.topics.by_name(name).map(|topic| TopicKey::Id(topic.id));

@@ -1,5 +1,7 @@
 //! Which requests a rule of steering, or a question to its journal, is about. All here is pure.
 
+use protocol::response_parts::Scope;
+
 use super::refusals::Subject;
 
 /// A name, or the start of names if it ends with `*`.
@@ -9,7 +11,12 @@ pub struct NamePattern(pub String);
 impl NamePattern {
     /// Whether it stands for this name.
     pub fn matches(&self, name: &str) -> bool {
-        self.0.strip_suffix('*').map_or(self.0 == name, |start| name.starts_with(start))
+        self.matches_bytes(name.as_bytes())
+    }
+
+    /// Whether it stands for these bytes, such as the key of a record.
+    pub fn matches_bytes(&self, name: &[u8]) -> bool {
+        self.0.strip_suffix('*').map_or(self.0.as_bytes() == name, |start| name.starts_with(start.as_bytes()))
     }
 }
 
@@ -40,7 +47,9 @@ pub struct Selector {
     pub client: Option<NamePattern>,
     /// One of its groups.
     pub group: Option<NamePattern>,
-    /// One of its topics.
+    /// One of its transactional ids.
+    pub transaction: Option<NamePattern>,
+    /// One of its topics. With `group` or `transaction`, the request names it for that one.
     pub topic: Option<NamePattern>,
     /// One of its partitions. With `topic`, it is a partition of that topic.
     pub partition: Option<i32>,
@@ -49,20 +58,55 @@ pub struct Selector {
 impl Selector {
     /// Whether all conditions hold for a request.
     pub fn matches(&self, asked: Asked<'_>) -> bool {
-        let fits_header = self.apis.as_ref().is_none_or(|apis| apis.contains(&asked.api))
-            && self.node.is_none_or(|node| node == asked.node)
-            && allows(self.client.as_ref(), asked.client);
-        let (mut has_group, mut has_topic) = (self.group.is_none(), !self.names_partitions());
-        if fits_header && !(has_group && has_topic) {
-            (asked.subjects)(&mut |subject| match subject {
-                Subject::Group(group) => has_group |= allows(self.group.as_ref(), group),
-                Subject::Topic(topic) => {
-                    has_topic |= self.partition.is_none() && allows(self.topic.as_ref(), topic);
-                }
-                Subject::Partition(topic, index) => has_topic |= self.has_partition(topic, index),
-            });
+        let fits_header = self.matches_header(asked);
+        if !fits_header || !self.names_subjects() {
+            return fits_header;
         }
-        fits_header && has_group && has_topic
+        let (mut in_group, mut in_transaction) = (self.group.is_none(), self.transaction.is_none());
+        let mut is_match = false;
+        (asked.subjects)(&mut |subject| {
+            let mut has_topic = !self.names_partitions();
+            match subject {
+                Subject::Group(id) => in_group = allows(self.group.as_ref(), id),
+                Subject::Transaction(id) => in_transaction = allows(self.transaction.as_ref(), id),
+                Subject::Topic(topic) => {
+                    has_topic = self.partition.is_none() && allows(self.topic.as_ref(), topic)
+                }
+                Subject::Partition(topic, index) => has_topic = self.has_partition(topic, index),
+                Subject::Offset(_) | Subject::Member(_) => {}
+            }
+            is_match |= in_group && in_transaction && has_topic;
+        });
+        is_match
+    }
+
+    /// Whether the conditions on the API, the node and the client hold.
+    pub(super) fn matches_header(&self, asked: Asked<'_>) -> bool {
+        self.apis.as_ref().is_none_or(|apis| apis.contains(&asked.api))
+            && self.node.is_none_or(|node| node == asked.node)
+            && allows(self.client.as_ref(), asked.client)
+    }
+
+    /// Whether some of `scope` is selected.
+    pub fn overlaps(&self, scope: &Scope<'_>) -> bool {
+        scope.partition.zip(self.partition).is_none_or(|(index, wanted)| index == wanted)
+            && scope.topic.is_none_or(|topic| allows(self.topic.as_ref(), topic))
+            && scope.group.is_none_or(|id| allows(self.group.as_ref(), id))
+            && scope.transaction.is_none_or(|id| allows(self.transaction.as_ref(), id))
+    }
+
+    /// Whether all of `scope` is selected.
+    pub(super) fn contains(&self, scope: &Scope<'_>) -> bool {
+        self.overlaps(scope)
+            && (self.partition.is_none() || scope.partition.is_some())
+            && (self.topic.is_none() || scope.topic.is_some())
+            && (self.group.is_none() || scope.group.is_some())
+            && (self.transaction.is_none() || scope.transaction.is_some())
+    }
+
+    /// Whether it has a condition on the body of a request.
+    pub(super) fn names_subjects(&self) -> bool {
+        self.names_partitions() || self.group.is_some() || self.transaction.is_some()
     }
 
     /// Whether it is about some partitions, and not about all.

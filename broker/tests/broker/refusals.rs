@@ -80,6 +80,7 @@ impl Steered {
                 Subject::Topic(name) => name.to_owned(),
                 Subject::Partition(name, index) => format!("{name}-{index}"),
                 Subject::Group(id) => format!("group {id}"),
+                Subject::Offset(_) | Subject::Transaction(_) | Subject::Member(_) => return,
             });
         });
         found.sort();

@@ -6,24 +6,31 @@
 mod when;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use broker::journal::{Ending, Entry, Gap, Query};
-use broker::refusals::{self, Subject};
+use broker::journal::{Ending, Entry, Gap, Journal, Query};
+use broker::refusals;
 use broker::selector::Selector;
 use hyper::Method;
+use protocol::ErrorCode;
+use protocol::response_parts::Part;
+use protocol::versions::ApiKey;
 use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use utoipa::{IntoParams, ToSchema};
 
 pub use self::when::When;
-pub(super) use self::when::error_code;
+pub(super) use self::when::{error_code, narrow_apis};
 use super::Cluster;
 use super::route::Route;
 use crate::problem::{Problem, unknown};
 
+/// Requests of these APIs end before a listener with SASL passes anything to its broker.
+const LOGIN: [i16; 2] = [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE];
+
 /// A request log filter. Every field that is set must match, and a trailing `*` matches a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema, IntoParams)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct RequestFilter {
     /// Matches requests of this Kafka API, such as `Produce`.
     #[serde(default, deserialize_with = "api_name", skip_serializing_if = "Option::is_none")]
@@ -37,13 +44,16 @@ pub struct RequestFilter {
     /// Matches requests that include this group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// Matches requests that include this `transactional.id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactional_id: Option<String>,
     /// Matches requests with this `client.id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
     /// Matches requests sent to this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<i32>,
-    /// Matches requests by the first error in their response, such as `NOT_ENOUGH_REPLICAS`.
+    /// Matches requests that got this error, such as `NOT_ENOUGH_REPLICAS`, for the selected topic, partition or group.
     #[serde(default, deserialize_with = "error_name", skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// Matches requests affected by the rule with this id.
@@ -68,10 +78,12 @@ fn error_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Strin
 
 impl RequestFilter {
     fn query(&self) -> Result<Query, Problem> {
-        let Self { api, topic, partition, group, client, node, error, rule, since } = self.clone();
+        let Self { api, topic, partition, group, transactional_id, client, node, error, rule, since } =
+            self.clone();
         let no_rule = || Problem::invalid("rule", "expected a rule id such as r1");
         Ok(Query {
-            selector: When { api, topic, partition, group, client, node }.selector()?,
+            selector: When { api, topic, partition, group, transactional_id, key: None, client, node }
+                .selector()?,
             since: since.unwrap_or(0),
             error: error
                 .as_deref()
@@ -93,15 +105,30 @@ fn rule_number(id: &str) -> Option<u64> {
 }
 
 /// The matching entries of the request log.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Serialize, ToSchema)]
 pub struct Requests {
     /// The requests, in order of arrival.
-    pub requests: Vec<RequestView>,
+    #[schema(value_type = Vec<RequestView>)]
+    requests: Found,
     /// Pass this value as `since` to get only newer entries.
     pub next: u64,
 }
 
-/// An entry in the request log.
+/// Entries that are formatted one at a time, because their views take several times as much memory.
+struct Found {
+    journal: Arc<Journal>,
+    query: Query,
+    entries: Vec<Entry>,
+}
+
+impl Serialize for Found {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer
+            .collect_seq(self.entries.iter().map(|entry| RequestView::new(&self.journal, entry, &self.query)))
+    }
+}
+
+/// An entry in the request log. Its `group`, `transactionalId`, `error` and `rule` describe the parts that the filter selects.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RequestView {
@@ -124,6 +151,9 @@ pub struct RequestView {
     pub topics: Vec<RequestedTopic>,
     /// The first group named in the request.
     pub group: Option<String>,
+    /// The first transactional id named in the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactional_id: Option<String>,
     /// True if the request had more or longer names than an entry can store (about 250 partitions).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub truncated: Option<bool>,
@@ -137,17 +167,28 @@ pub struct RequestView {
     pub error: Option<&'static str>,
     /// The time from arrival to completion, in milliseconds.
     pub took_ms: Option<f64>,
-    /// The id of the rule that matched the request.
+    /// The id of the rule that fired for the request.
     pub rule: Option<String>,
 }
 
 /// A topic in a request.
-#[derive(Clone, Debug, Serialize, ToSchema)]
+#[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct RequestedTopic {
     /// The topic name, even if the request used the topic id.
     pub topic: String,
     /// The partition numbers. Empty if the request applies to the whole topic.
-    pub partitions: Vec<i32>,
+    pub partitions: BTreeSet<i32>,
+    /// By partition, the offset that was produced at, fetched from, committed, deleted up to, or looked up.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = BTreeMap<String, i64>)]
+    pub offsets: BTreeMap<i32, i64>,
+    /// The first error for this topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<&'static str>,
+    /// The error of each partition that failed.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[schema(value_type = BTreeMap<String, String>)]
+    pub errors: BTreeMap<i32, &'static str>,
 }
 
 /// The outcome of a request: still `waiting`, `answered`, `unanswered` (a Produce with acks=0), or its connection was
@@ -177,8 +218,31 @@ impl Cluster {
     /// Returns the matching entries of the request log, oldest first.
     pub fn requests(&self, filter: &RequestFilter) -> Result<Requests, Problem> {
         self.check_filter(filter)?;
-        let (entries, next) = self.journal.find(&filter.query()?);
-        Ok(Requests { requests: entries.iter().map(|entry| self.request_view(entry)).collect(), next })
+        let query = filter.query()?;
+        let (entries, next) = self.journal.find(&query);
+        Ok(Requests { requests: Found { journal: self.journal.clone(), query, entries }, next })
+    }
+
+    /// The last `limit` requests that match `filter`, and as many others that match the most of `conditions`.
+    pub(super) fn requests_near(
+        &self,
+        filter: &RequestFilter,
+        conditions: &[RequestFilter],
+        limit: usize,
+    ) -> [Vec<RequestView>; 2] {
+        let (Ok(query), all) = (filter.query(), Query::default()) else { return Default::default() };
+        let conditions: Vec<Query> =
+            conditions.iter().filter_map(|condition| condition.query().ok()).collect();
+        let (entries, _) = self.journal.find(&all);
+        let (matching, mut others): (Vec<_>, Vec<_>) =
+            entries.iter().partition(|entry| entry.matches(&query));
+        others.sort_by_cached_key(|entry| {
+            conditions.iter().filter(|condition| entry.matches(condition)).count()
+        });
+        [(matching, query), (others, all)].map(|(entries, query)| {
+            let last = &entries[entries.len().saturating_sub(limit)..];
+            last.iter().map(|entry| RequestView::new(&self.journal, entry, &query)).collect()
+        })
     }
 
     /// The number of requests that match. If the journal may lack some, it is refused, unless a lower bound is enough.
@@ -201,17 +265,33 @@ impl Cluster {
 
     /// Refuses a filter with a name that neither the cluster nor the journal knows.
     pub fn check_filter(&self, filter: &RequestFilter) -> Result<(), Problem> {
-        let Query { selector: Selector { node, topic, partition, .. }, rule, .. } = filter.query()?;
+        let Query { selector, rule, .. } = filter.query()?;
         if let Some(number) = rule.filter(|number| !self.rules.has_had(*number)) {
             return Err(Problem::not_found("rule", format!("rule {} has never existed", rule_id(number))));
         }
-        node.map(|node| self.slot(node)).transpose()?;
+        self.check_visible(&selector)?;
+        let Selector { topic, partition, .. } = selector;
         let of_topic =
             Query { selector: Selector { topic, partition, ..Selector::default() }, ..Query::default() };
         match &filter.topic {
-            Some(topic) if self.journal.count(&of_topic).0 == 0 => self.check_topic_pattern(topic, partition),
-            _ => Ok(()),
+            Some(topic) => self
+                .check_topic_pattern(topic, partition)
+                .or_else(|unknown| if self.journal.count(&of_topic).0 > 0 { Ok(()) } else { Err(unknown) }),
+            None => Ok(()),
         }
+    }
+
+    /// Refuses a node or API whose requests never reach the rules and the request log.
+    pub(super) fn check_visible(&self, selector: &Selector) -> Result<(), Problem> {
+        selector.node.map(|node| self.slot(node)).transpose()?;
+        let apis = selector.apis.as_deref();
+        if self.setup.has_only_sasl && apis.is_some_and(|apis| apis.iter().all(|api| LOGIN.contains(api))) {
+            return Err(Problem::invalid(
+                "api",
+                "filters and rules cannot match SASL authentication requests",
+            ));
+        }
+        Ok(())
     }
 
     /// Empties the journal. `seq` goes on.
@@ -240,26 +320,38 @@ impl Cluster {
             _ => Ok(()),
         }
     }
+}
 
-    fn request_view(&self, entry: &Entry) -> RequestView {
-        let (mut topics, mut group) = (BTreeMap::<String, BTreeSet<i32>>::new(), None);
-        entry.subjects(&mut |subject| match subject {
-            Subject::Group(name) => _ = group.get_or_insert_with(|| name.to_owned()),
-            Subject::Topic(name) => _ = topics.entry(name.to_owned()).or_default(),
-            Subject::Partition(name, index) => _ = topics.get_mut(name).map(|known| known.insert(index)),
-        });
-        let requested =
-            |(topic, partitions)| RequestedTopic { topic, partitions: Vec::from_iter(partitions) };
-        RequestView {
+impl RequestView {
+    fn new(journal: &Journal, entry: &Entry, query: &Query) -> Self {
+        let selector = &query.selector;
+        // All topics are shown, except those that the request names for other groups or transactional ids.
+        let owners = Selector { topic: None, partition: None, ..selector.clone() };
+        let (mut topics, mut group, mut transaction) = (BTreeMap::new(), None, None);
+        for Part { scope, error, offset, .. } in entry.parts().filter(|part| owners.overlaps(&part.scope)) {
+            (group, transaction) = (group.or(scope.group), transaction.or(scope.transaction));
+            let Some(name) = scope.topic else { continue };
+            let topic = topics
+                .entry(name)
+                .or_insert_with(|| RequestedTopic { topic: name.to_owned(), ..RequestedTopic::default() });
+            let error = error.is_error().then(|| error.name());
+            topic.error = topic.error.or(error);
+            if let Some(index) = scope.partition.filter(|index| topic.partitions.insert(*index)) {
+                topic.offsets.extend(offset.map(|offset| (index, offset)));
+                topic.errors.extend(error.map(|error| (index, error)));
+            }
+        }
+        Self {
             seq: entry.seq,
-            time: self.journal.wall_ms(entry.arrived),
+            time: journal.wall_ms(entry.arrived),
             node: entry.node,
             from: entry.from,
             client: entry.client().to_owned(),
             api: refusals::api_name(entry.api).map_or_else(|| entry.api.to_string(), str::to_owned),
             version: entry.version,
-            topics: topics.into_iter().map(requested).collect(),
-            group,
+            topics: topics.into_values().collect(),
+            group: group.map(str::to_owned),
+            transactional_id: transaction.map(str::to_owned),
             truncated: entry.is_cut().then_some(true),
             state: match entry.ending {
                 None => RequestState::Waiting,
@@ -270,9 +362,9 @@ impl Cluster {
             request_bytes: entry.request_bytes,
             // Like that of the request, without the size field.
             response_bytes: entry.ending.and_then(|ending| ending.response_bytes?.checked_sub(4)),
-            error: entry.ending.filter(|ending| ending.error.is_error()).map(|ending| ending.error.name()),
+            error: query.error.or_else(|| entry.error(selector)).map(ErrorCode::name),
             took_ms: entry.ending.map(|ending| ending.took.as_micros() as f64 / 1e3),
-            rule: entry.rule.map(rule_id),
+            rule: entry.rule(selector).map(rule_id),
         }
     }
 }

@@ -6,13 +6,15 @@
 
 mod amend;
 mod effect;
+mod matching;
 mod rule;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use broker::selector::{Asked, Selector};
+use broker::refusals::subject_kinds;
+use broker::selector::Selector;
 use hyper::Method;
 use parking_lot::{Mutex, RwLock};
 use protocol::versions::ApiKey;
@@ -23,6 +25,7 @@ pub(super) use self::effect::Requester;
 use self::rule::ActiveRule;
 pub use self::rule::{At, Rule, RuleView, Then};
 use super::Cluster;
+use super::journal::narrow_apis;
 use super::route::{NoParameters, Route};
 use crate::problem::Problem;
 
@@ -32,8 +35,6 @@ const RULES_MAX: usize = 1000;
 const HURRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Requests of these APIs name topics that do not exist yet.
 const CREATING: [i16; 2] = [ApiKey::CREATE_TOPICS, ApiKey::METADATA];
-/// Requests of these APIs end before a listener with SASL passes anything to its broker.
-const LOGIN: [i16; 2] = [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE];
 
 /// The rules, in the order in which they are tried.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -108,11 +109,6 @@ impl Rules {
     pub(super) fn has_had(&self, number: u64) -> bool {
         (1..=self.list.lock().last_number).contains(&number)
     }
-
-    /// The first rule that takes a request.
-    fn take(&self, asked: Asked<'_>, is_between: bool) -> Option<Arc<ActiveRule>> {
-        self.all().iter().find(|rule| rule.takes(asked, is_between)).cloned()
-    }
 }
 
 impl Cluster {
@@ -138,9 +134,15 @@ impl Cluster {
             field: problem.field.map(|field| format!("when.{field}")),
             ..problem
         };
-        let selector = rule.when.selector().map_err(in_when)?;
+        let mut selector = rule.when.selector().map_err(in_when)?;
         let effect = rule.effect()?;
-        self.check_selector(&selector).map_err(in_when)?;
+        if rule.then.remove_member && !narrow_apis(&mut selector, |api| subject_kinds(api).members) {
+            return Err(Problem::invalid(
+                "then.removeMember",
+                "the selected requests identify no group member; match an API such as OffsetCommit or Heartbeat",
+            ));
+        }
+        self.check_selector(&rule, &selector).map_err(in_when)?;
         let added = self.rules.change(|rules, last_number| {
             if rules.len() >= RULES_MAX {
                 return Err(Problem::conflict(format!(
@@ -183,12 +185,9 @@ impl Cluster {
     }
 
     /// Refuses conditions that no request can meet: the test would pass for nothing.
-    fn check_selector(&self, selector: &Selector) -> Result<(), Problem> {
-        selector.node.map(|node| self.slot(node)).transpose()?;
-        let apis = selector.apis.as_deref();
-        if self.setup.has_only_sasl && apis.is_some_and(|apis| apis.iter().all(|api| LOGIN.contains(api))) {
-            return Err(Problem::invalid("api", "rules cannot match SASL authentication requests"));
-        }
+    fn check_selector(&self, rule: &Rule, selector: &Selector) -> Result<(), Problem> {
+        self.check_visible(selector)?;
+        let apis = selector.apis.as_deref().filter(|_| rule.when.api.is_some());
         match &selector.topic {
             Some(topic) if !apis.is_some_and(|apis| apis.iter().any(|api| CREATING.contains(api))) => {
                 self.check_topic_pattern(&topic.0, selector.partition)

@@ -13,7 +13,7 @@ minikafka_tests::steered_in_both_modes!(
     events_go_on_without_the_first_node_and_have_no_doubles,
 );
 
-fn requests(kafka: &Steered, query: &str) -> Vec<Value> {
+pub(crate) fn requests(kafka: &Steered, query: &str) -> Vec<Value> {
     kafka.get(&format!("requests?{query}"))["requests"].as_array().unwrap().clone()
 }
 
@@ -41,7 +41,8 @@ fn the_journal_has_the_requests_of_clients(mode: &[&str]) {
     }
     let wanted = json!({
         "seq": since + 1, "node": 1, "client": "wire", "api": "Produce", "version": version, "state": "answered",
-        "topics": [{"topic": "orders", "partitions": [1]}], "group": null, "error": null, "rule": null,
+        "topics": [{"topic": "orders", "partitions": [1], "offsets": {"1": 0}}],
+        "group": null, "error": null, "rule": null,
     });
     assert_eq!(produced, wanted);
     for (query, at) in [

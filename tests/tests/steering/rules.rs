@@ -1,6 +1,7 @@
 //! Rules: errors, delays, holds, closed connections and throttling.
 
 mod every_api;
+mod outcomes;
 mod precision;
 
 use std::time::{Duration, Instant};
@@ -266,6 +267,15 @@ fn what_is_wrong_in_a_rule_is_named() {
         (when(json!({"api": "Heartbeat", "topic": "orders"})), 400, "when.topic", "contain no topic"),
         (when(json!({"api": "EndTxn", "group": "billing"})), 400, "when.group", "contain no group"),
         (when(json!({"api": "Metadata", "partition": 0})), 400, "when.partition", "contain no partition"),
+        (when(json!({"api": "Fetch", "key": "7"})), 400, "when.key", "contain no key"),
+        (when(json!({"key": "7", "group": "billing"})), 400, "when.group", "contain no group"),
+        (when(json!({"api": "Fetch", "transactionalId": "tx"})), 400, "when.transactionalId", "contain no"),
+        (
+            json!({"when": {"api": "Fetch"}, "then": {"removeMember": true}}),
+            400,
+            "then.removeMember",
+            "no group member",
+        ),
         (when(json!({"client": "*app"})), 400, "when.client", "only at the end"),
         (json!({"then": {"close": true}, "serveAbandoned": true}), 400, "serveAbandoned", "delay or hold"),
         (json!({"then": {"delay": 500}}), 400, "then.delay", "250ms"),

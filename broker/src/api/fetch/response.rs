@@ -10,6 +10,7 @@ use storage::SegmentFile;
 
 use crate::api::fetch::read::{Owner, ReadResult};
 use crate::fetch_session::NO_SESSION;
+use crate::hooks::results::note_partition;
 use crate::wire::{FieldWriter, LeaderHint, Leaders, TopicKey, begin_response};
 
 /// The first version with compact fields and tagged fields.
@@ -108,6 +109,7 @@ fn encode_partition(
         w.i32(result.preferred.unwrap_or(-1));
     }
     if let Err(error) = encode_records(result, out, flexible) {
+        note_partition(&result.key, error, None);
         out.buffer()[error_at..error_at + 2].copy_from_slice(&error.code().to_be_bytes());
     }
     let mut w = FieldWriter::new(out.buffer(), flexible);

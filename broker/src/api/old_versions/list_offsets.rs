@@ -11,12 +11,14 @@ use metadata::authorizer::{Access, Resource};
 use net::{Kept, Outbox, RequestOutcome};
 use protocol::acl::Operation;
 use protocol::guard::repeats::Repeats;
+use protocol::response_parts::{Part, Scope};
 use protocol::{ErrorCode, guard};
 
 use crate::api::Request;
 use crate::api::list_offsets::{DEBUGGING_REPLICA, EARLIEST, LATEST};
 use crate::clock;
 use crate::connection_state::Refusal;
+use crate::hooks::results;
 use crate::metrics::error_codes;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
@@ -59,6 +61,8 @@ pub(crate) fn answer(request: Request<'_>, _: &mut Outbox) -> RequestOutcome {
                 w.i32(asked.index);
                 w.i16(error.code());
                 let offsets = found.unwrap_or_default();
+                let scope = Scope { topic: Some(name), partition: Some(asked.index), ..Scope::default() };
+                results::note_part(Part { scope, topic_id: None, error, offset: offsets.first().copied() });
                 w.array(offsets.len());
                 offsets.into_iter().for_each(|offset| w.i64(offset));
             }

@@ -1,4 +1,4 @@
-//! Finds the topics, partitions and groups that a request is about.
+//! Finds the topics, partitions, groups and transactional ids that a request is about.
 //!
 //! This runs for every request that the journal has. So Produce and Fetch are read in place, without an allocation.
 
@@ -12,6 +12,7 @@ use protocol::messages::*;
 use protocol::newer_versions::{TOPIC_ID, TXN_TOPIC_ID};
 use protocol::old_versions::{Translation, is_old};
 use protocol::request::HeaderView;
+use protocol::response_parts::{GROUP_CONFIG, TOPIC_CONFIG};
 use protocol::versions::{ApiKey, is_flexible};
 use protocol::{Request, guard};
 use uuid::Uuid;
@@ -27,8 +28,14 @@ pub enum Subject<'a> {
     Topic(&'a str),
     /// A partition of a topic.
     Partition(&'a str, i32),
-    /// A group.
+    /// The offset that the request specifies for the preceding partition.
+    Offset(i64),
+    /// A group. The topics that follow belong to it.
     Group(&'a str),
+    /// The id of the sender in the preceding group.
+    Member(&'a str),
+    /// A transactional id. The topics that follow belong to it.
+    Transaction(&'a str),
 }
 
 /// The kinds of subjects that the requests of an API can have.
@@ -40,17 +47,19 @@ pub struct SubjectKinds {
     pub topics: bool,
     /// [`Subject::Partition`].
     pub partitions: bool,
+    /// [`Subject::Member`].
+    pub members: bool,
+    /// [`Subject::Transaction`].
+    pub transactions: bool,
 }
 
 /// No topic has a longer name. Such a name is left out, because it would be repeated for each of its partitions.
 const LONGEST_TOPIC: usize = 249;
 /// A fetch that takes more partitions out of its session is not read further. This bounds the memory for them.
 const MOST_FORGOTTEN: usize = 100_000;
-/// The type of a topic's settings, and of a group's.
-const TOPIC_CONFIG: i8 = 2;
-const GROUP_CONFIG: i8 = 32;
-/// The type of a group's key in FindCoordinator.
+/// The key types of FindCoordinator.
 const GROUP_KEY: i8 = 0;
+const TRANSACTION_KEY: i8 = 1;
 
 /// How a request names a topic.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -88,7 +97,7 @@ pub(super) fn find(
         ApiKey::FETCH => finder.fetch(&mut fields, version),
         ApiKey::LIST_OFFSETS if version == 0 => {
             fields.i32()?;
-            finder.in_place(&mut fields, false, |fields| fields.take(12).map(drop))
+            finder.in_place(&mut fields, false, |fields| fields.take(12).map(|_| None))
         }
         _ if is_old(ctx.listeners, key, version) => {
             let id_of = |name: &str| finder.image.topics.by_name(name).map(|topic| topic.id);
@@ -105,6 +114,17 @@ impl Finder<'_> {
         (self.found)(Subject::Group(id));
     }
 
+    fn member(&mut self, group: &str, id: &str) {
+        self.group(group);
+        if !id.is_empty() {
+            (self.found)(Subject::Member(id));
+        }
+    }
+
+    fn transaction(&mut self, id: &str) {
+        (self.found)(Subject::Transaction(id));
+    }
+
     fn topic(&mut self, name: &str) {
         if name.len() <= LONGEST_TOPIC {
             (self.found)(Subject::Topic(name));
@@ -117,23 +137,22 @@ impl Finder<'_> {
         }
     }
 
-    fn config(&mut self, kind: i8, name: &str) {
-        match kind {
-            TOPIC_CONFIG => self.topic(name),
-            GROUP_CONFIG => self.group(name),
-            _ => {}
-        }
+    fn of(&mut self, topic: Named<'_>, indexes: impl IntoIterator<Item = i32>) {
+        self.with_offsets(topic, indexes.into_iter().map(|index| (index, None)));
     }
 
-    fn of(&mut self, topic: Named<'_>, indexes: impl IntoIterator<Item = i32>) {
+    fn with_offsets(&mut self, topic: Named<'_>, partitions: impl IntoIterator<Item = (i32, Option<i64>)>) {
         let name = match topic {
             Named::Name(name) => Some(name).filter(|name| name.len() <= LONGEST_TOPIC),
             Named::Id(id) => self.image.topics.by_id(id).map(|topic| &*topic.name),
         };
         // The indexes may be read from the request, so all of them are taken even without a name.
-        for index in indexes {
+        for (index, offset) in partitions {
             if let Some(name) = name {
                 (self.found)(Subject::Partition(name, index));
+                if let Some(offset) = offset {
+                    (self.found)(Subject::Offset(offset));
+                }
             }
         }
     }
@@ -146,35 +165,37 @@ impl Finder<'_> {
         self.of(Named::Id(id), indexes);
     }
 
-    /// Reads a list of topics with their partitions. `skip` passes the fields of a partition after its index.
+    /// Reads a list of topics with their partitions. `rest` reads the fields after the index, and returns the offset if any.
     fn in_place(
         &mut self,
         fields: &mut FieldReader<'_>,
         has_ids: bool,
-        skip: impl Fn(&mut FieldReader<'_>) -> Option<()>,
+        rest: impl Fn(&mut FieldReader<'_>) -> Option<Option<i64>>,
     ) -> Option<()> {
         for _ in 0..fields.array()? {
             let (topic, mut left) = (Named::read(fields, has_ids)?, fields.array()?);
             let indexes = (0..left).map_while(|_| {
                 let index = fields.i32()?;
-                skip(fields)?;
+                let offset = rest(fields)?;
                 fields.tags()?;
                 left -= 1;
-                Some(index)
+                Some((index, offset))
             });
-            self.of(topic, indexes);
+            self.with_offsets(topic, indexes);
             (left == 0).then(|| fields.tags())??;
         }
         Some(())
     }
 
     fn produce(&mut self, fields: &mut FieldReader<'_>, version: i16) -> Option<()> {
-        if version >= 3 {
-            fields.string()?;
+        if version >= 3
+            && let Some(id) = fields.string()?
+        {
+            self.transaction(id);
         }
         // The acks and the timeout.
         fields.take(6)?;
-        self.in_place(fields, version >= 13, |fields| fields.bytes_range().map(drop))
+        self.in_place(fields, version >= 13, |fields| fields.bytes_range().map(|_| None))
     }
 
     fn fetch(&mut self, fields: &mut FieldReader<'_>, version: i16) -> Option<()> {
@@ -182,9 +203,12 @@ impl Finder<'_> {
         // The replica id up to version 14, the wait, two sizes and the isolation level.
         fields.take(12 - since(15, 4) + since(3, 4) + since(4, 1))?;
         let (session, epoch) = if version >= 7 { (fields.i32()?, fields.i32()?) } else { (0, -1) };
-        // The offset, the size, two epochs and the start of the log.
-        let rest = 12 + since(9, 4) + since(12, 4) + since(5, 8);
-        self.in_place(fields, version >= 13, |fields| fields.take(rest).map(drop))?;
+        self.in_place(fields, version >= 13, |fields| {
+            // The leader epoch comes before the offset. The last fetched epoch, the log start and the size follow it.
+            fields.take(since(9, 4))?;
+            let offset = fields.i64()?;
+            fields.take(since(12, 4) + since(5, 8) + 4).map(|_| Some(offset))
+        })?;
         let Some(session) = (epoch > 0).then(|| self.ctx.sessions.find(session)).flatten() else {
             return Some(());
         };
@@ -197,13 +221,14 @@ impl Finder<'_> {
             }
             fields.tags()?;
         }
-        for (topic, index) in session.lock().keys() {
+        for requested in session.lock().requested() {
+            let (topic, index) = &requested.key;
             let topic = match topic {
                 TopicKey::Name(name) => Named::Name(name),
                 TopicKey::Id(id) => Named::Id(*id),
             };
             if !forgotten.contains(&(topic, *index)) {
-                self.of(topic, [*index]);
+                self.with_offsets(topic, [(*index, Some(requested.fetch_offset))]);
             }
         }
         Some(())
@@ -213,14 +238,19 @@ impl Finder<'_> {
         let (Some(group), Some(id)) = (request.group_id.as_deref(), request.member_id.as_deref()) else {
             return;
         };
-        self.group(group);
+        self.member(group, id);
         for topic in &request.topics {
             self.with_id(topic.topic_id, topic.partitions.iter().map(|p| p.partition_index));
         }
         if request.share_session_epoch > 0 {
             let member = Member { group: group.into(), id: id.into() };
+            let forgotten: HashSet<_> = (request.forgotten_topics_data.iter())
+                .flat_map(|topic| topic.partitions.iter().map(|index| (topic.topic_id, *index)))
+                .collect();
             for (topic, index) in self.ctx.shares.sessions.partitions(&member) {
-                self.with_id(topic, [index]);
+                if !forgotten.contains(&(topic, index)) {
+                    self.with_id(topic, [index]);
+                }
             }
         }
     }
@@ -234,7 +264,8 @@ macro_rules! subjects {
         pub fn subject_kinds(key: i16) -> SubjectKinds {
             let mut kinds = SubjectKinds::default();
             match key {
-                ApiKey::PRODUCE | ApiKey::FETCH => (kinds.topics, kinds.partitions) = (true, true),
+                ApiKey::PRODUCE => (kinds.topics, kinds.partitions, kinds.transactions) = (true, true, true),
+                ApiKey::FETCH => (kinds.topics, kinds.partitions) = (true, true),
                 $($(<$kind as Request>::KEY)|+ => { $(kinds.$has = true;)+ })+
                 _ => {}
             }
@@ -254,10 +285,28 @@ macro_rules! subjects {
     };
 }
 
+/// Finds the subjects that OffsetCommit and TxnOffsetCommit have in common.
+macro_rules! commit {
+    ($finder:ident, $request:ident, $version:ident) => {
+        $finder.member(&$request.group_id, &$request.member_id);
+        for t in &$request.topics {
+            // Both carry the id under one tag. A version with the name has no id.
+            let id = TXN_TOPIC_ID.get($version, &t.unknown_tagged_fields).filter(|_| t.name.is_empty());
+            let offsets = t.partitions.iter().map(|p| (p.partition_index, Some(p.committed_offset)));
+            $finder.with_offsets(id.map_or(Named::Name(&t.name), Named::Id), offsets);
+        }
+    };
+}
+
 subjects! {
     |f, r, version|
-    ListOffsetsRequest | DeleteRecordsRequest | AlterPartitionReassignmentsRequest [topics, partitions] => {
+    ListOffsetsRequest | AlterPartitionReassignmentsRequest [topics, partitions] => {
         r.topics.iter().for_each(|t| f.named(&t.name, t.partitions.iter().map(|p| p.partition_index)));
+    }
+    DeleteRecordsRequest [topics, partitions] => {
+        for t in &r.topics {
+            f.with_offsets(Named::Name(&t.name), t.partitions.iter().map(|p| (p.partition_index, Some(p.offset))));
+        }
     }
     MetadataRequest [topics] => {
         for t in r.topics.iter().flatten() {
@@ -287,35 +336,48 @@ subjects! {
     }
     DescribeLogDirsRequest [topics, partitions] => { r.topics.into_iter().flatten().for_each(|t| f.named(&t.topic, t.partitions)); }
     DescribeConfigsRequest | AlterConfigsRequest | IncrementalAlterConfigsRequest [groups, topics] => {
-        r.resources.iter().for_each(|c| f.config(c.resource_type, &c.resource_name));
+        // The topics come first, because they belong to no group.
+        r.resources.iter().filter(|c| c.resource_type == TOPIC_CONFIG).for_each(|c| f.topic(&c.resource_name));
+        r.resources.iter().filter(|c| c.resource_type == GROUP_CONFIG).for_each(|c| f.group(&c.resource_name));
     }
-    FindCoordinatorRequest [groups] => {
-        let keys = r.coordinator_keys.iter().chain((version < 4).then_some(&r.key));
-        keys.filter(|_| r.key_type == GROUP_KEY).for_each(|key| f.group(key));
-    }
-    JoinGroupRequest | HeartbeatRequest | LeaveGroupRequest | SyncGroupRequest | AddOffsetsToTxnRequest
-    | ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest [groups] => {
-        f.group(&r.group_id);
-    }
-    OffsetCommitRequest | TxnOffsetCommitRequest [groups, topics, partitions] => {
-        f.group(&r.group_id);
-        for t in &r.topics {
-            // Both carry the id under one tag. A version with the name has no id.
-            let id = TXN_TOPIC_ID.get(version, &t.unknown_tagged_fields).filter(|_| t.name.is_empty());
-            f.of(id.map_or(Named::Name(&t.name), Named::Id), t.partitions.iter().map(|p| p.partition_index));
+    FindCoordinatorRequest [groups, transactions] => {
+        for key in r.coordinator_keys.iter().chain((version < 4).then_some(&r.key)) {
+            match r.key_type {
+                GROUP_KEY => f.group(key),
+                TRANSACTION_KEY => f.transaction(key),
+                _ => {}
+            }
         }
     }
+    JoinGroupRequest | HeartbeatRequest | SyncGroupRequest [groups, members] => { f.member(&r.group_id, &r.member_id); }
+    ConsumerGroupHeartbeatRequest | ShareGroupHeartbeatRequest | StreamsGroupHeartbeatRequest [groups, members] => {
+        // With any other epoch, the sender is joining or leaving.
+        f.member(&r.group_id, if r.member_epoch > 0 { &r.member_id } else { "" });
+    }
+    LeaveGroupRequest | StreamsGroupTopologyDescriptionUpdateRequest [groups] => { f.group(&r.group_id); }
+    OffsetCommitRequest [groups, members, topics, partitions] => { commit!(f, r, version); }
+    TxnOffsetCommitRequest [transactions, groups, members, topics, partitions] => {
+        f.transaction(&r.transactional_id);
+        commit!(f, r, version);
+    }
+    InitProducerIdRequest [transactions] => { r.transactional_id.iter().for_each(|id| f.transaction(id)); }
+    AddOffsetsToTxnRequest [transactions, groups] => {
+        f.transaction(&r.transactional_id);
+        f.group(&r.group_id);
+    }
+    EndTxnRequest [transactions] => { f.transaction(&r.transactional_id); }
+    DescribeTransactionsRequest [transactions] => { r.transactional_ids.iter().for_each(|id| f.transaction(id)); }
     OffsetDeleteRequest [groups, topics, partitions] => {
         f.group(&r.group_id);
         r.topics.iter().for_each(|t| f.named(&t.name, t.partitions.iter().map(|p| p.partition_index)));
     }
-    OffsetFetchRequest [groups, topics, partitions] => {
+    OffsetFetchRequest [groups, members, topics, partitions] => {
         if version < 8 {
             f.group(&r.group_id);
             r.topics.into_iter().flatten().for_each(|t| f.named(&t.name, t.partition_indexes));
         }
         for g in r.groups {
-            f.group(&g.group_id);
+            f.member(&g.group_id, g.member_id.as_deref().unwrap_or_default());
             for t in g.topics.into_iter().flatten() {
                 let id = TOPIC_ID.get(version, &t.unknown_tagged_fields);
                 f.of(id.map_or(Named::Name(&t.name), Named::Id), t.partition_indexes);
@@ -327,16 +389,19 @@ subjects! {
     ConsumerGroupDescribeRequest | ShareGroupDescribeRequest | StreamsGroupDescribeRequest [groups] => {
         r.group_ids.iter().for_each(|id| f.group(id));
     }
-    AddPartitionsToTxnRequest [topics, partitions] => {
-        let topics = r.transactions.into_iter().flat_map(|transaction| transaction.topics);
-        topics.chain(r.v3_and_below_topics).for_each(|t| f.named(&t.name, t.partitions));
+    AddPartitionsToTxnRequest [transactions, topics, partitions] => {
+        let single = (version < 4).then_some((r.v3_and_below_transactional_id, r.v3_and_below_topics));
+        for (id, topics) in r.transactions.into_iter().map(|t| (t.transactional_id, t.topics)).chain(single) {
+            f.transaction(&id);
+            topics.into_iter().for_each(|t| f.named(&t.name, t.partitions));
+        }
     }
     WriteTxnMarkersRequest [topics, partitions] => {
         r.markers.into_iter().flat_map(|m| m.topics).for_each(|t| f.named(&t.name, t.partition_indexes));
     }
-    ShareFetchRequest [groups, topics, partitions] => { f.share_fetch(&r); }
-    ShareAcknowledgeRequest [groups, topics, partitions] => {
-        r.group_id.iter().for_each(|id| f.group(id));
+    ShareFetchRequest [groups, members, topics, partitions] => { f.share_fetch(&r); }
+    ShareAcknowledgeRequest [groups, members, topics, partitions] => {
+        r.group_id.iter().for_each(|id| f.member(id, r.member_id.as_deref().unwrap_or_default()));
         r.topics.iter().for_each(|t| f.with_id(t.topic_id, t.partitions.iter().map(|p| p.partition_index)));
     }
     InitializeShareGroupStateRequest | ReadShareGroupStateRequest | WriteShareGroupStateRequest

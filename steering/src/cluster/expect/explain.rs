@@ -1,7 +1,5 @@
 //! The requests and events that may explain why an expectation has failed.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
 
 use super::expectation::Subject;
@@ -22,25 +20,18 @@ impl Cluster {
             Subject::Topic(topic) => json!({"topic": topic}),
             Subject::Group(group) => json!({"group": group}),
             Subject::Node(node) => json!({"node": node}),
-            Subject::Transaction(_) => json!({"api": "EndTxn"}),
+            Subject::Transaction(id) => json!({"transactionalId": id}),
             Subject::Requests(filter) => json!(filter),
             Subject::Rule(id) => self.rule(id).map_or_else(|_| json!({}), |rule| json!(rule.when)),
         };
-        let matching = |conditions: Value| {
-            let filter: Option<RequestFilter> = serde_json::from_value(conditions).ok();
-            filter
-                .and_then(|filter| self.requests(&filter).ok())
-                .map(|found| found.requests)
-                .unwrap_or_default()
-        };
-        let (mut all, each) = (matching(json!({})), conditions.as_object().cloned().unwrap_or_default());
-        let mut met: BTreeMap<u64, usize> = BTreeMap::new();
-        for request in each.iter().flat_map(|(name, value)| matching(json!({name: value}))) {
-            *met.entry(request.seq).or_default() += 1;
+        let mut conditions = conditions.as_object().cloned().unwrap_or_default();
+        // The request log has no keys, so show the requests that could have had the key.
+        if conditions.remove("key").is_some() {
+            conditions.insert("api".to_owned(), json!("Produce"));
         }
-        let requests = matching(conditions);
-        all.retain(|request| requests.binary_search_by_key(&request.seq, |known| known.seq).is_err());
-        all.sort_by_key(|request| met.get(&request.seq));
-        json!({"requests": last(&requests), "nearest": last(&all), "events": last(&self.events(0).events)})
+        let filter = |conditions| serde_json::from_value::<RequestFilter>(conditions).unwrap_or_default();
+        let each: Vec<_> = conditions.iter().map(|(name, value)| filter(json!({name: value}))).collect();
+        let [requests, nearest] = self.requests_near(&filter(conditions.into()), &each, SHOWN);
+        json!({"requests": requests, "nearest": nearest, "events": last(&self.events(0).events)})
     }
 }

@@ -1,8 +1,9 @@
 //! The request conditions shared by rules and request log queries.
 
-use broker::refusals::{self, SubjectKinds};
+use broker::refusals::{self, subject_kinds};
 use broker::selector::{NamePattern, Selector};
 use protocol::ErrorCode;
+use protocol::versions::ApiKey;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -10,10 +11,12 @@ use crate::problem::{Problem, unknown};
 
 /// The most bytes of a name. The journal keeps no longer ones.
 const NAME_BYTES: usize = 255;
+/// The most bytes of a key in a rule.
+const KEY_BYTES: usize = 4096;
 
 /// Selects requests. Every field that is set must match, and a trailing `*` matches a prefix.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct When {
     /// Matches requests of this Kafka API, such as `Produce`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -28,6 +31,12 @@ pub struct When {
     /// Matches requests that include this group.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
+    /// Matches requests that include this `transactional.id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactional_id: Option<String>,
+    /// Matches Produce requests that include a record with this key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
     /// Matches requests with this `client.id`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
@@ -37,10 +46,16 @@ pub struct When {
 }
 
 impl When {
-    /// A problem names its field without a path.
+    /// All conditions except `key`, which only narrows the APIs here. A problem names its field without a path.
     pub(in crate::cluster) fn selector(&self) -> Result<Selector, Problem> {
         if self.partition.is_some_and(|partition| partition < 0) {
             return Err(Problem::invalid("partition", "a partition number must not be negative"));
+        }
+        if self.key.as_ref().is_some_and(|key| key.len() > KEY_BYTES) {
+            return Err(Problem::invalid(
+                "key",
+                format!("a key must not exceed {KEY_BYTES} bytes; match a prefix with *"),
+            ));
         }
         let pattern = |field, name: &Option<String>| match name {
             Some(name) if name.len() > NAME_BYTES => {
@@ -51,7 +66,7 @@ impl When {
             }
             _ => Ok(name.clone().map(NamePattern)),
         };
-        let selector = Selector {
+        let mut selector = Selector {
             apis: self
                 .api
                 .as_deref()
@@ -61,28 +76,33 @@ impl When {
             node: self.node,
             client: pattern("client", &self.client)?,
             group: pattern("group", &self.group)?,
+            transaction: pattern("transactionalId", &self.transactional_id)?,
             topic: pattern("topic", &self.topic)?,
             partition: self.partition,
         };
-        check_subjects(&selector)?;
+        let mut require = |field, is_set: bool, has: fn(i16) -> bool| {
+            if !is_set || narrow_apis(&mut selector, has) {
+                return Ok(());
+            }
+            Err(Problem::invalid(
+                field,
+                format!("the selected requests contain no {field}; match on client instead"),
+            ))
+        };
+        require("key", self.key.is_some(), |api| api == ApiKey::PRODUCE)?;
+        require("group", self.group.is_some(), |api| subject_kinds(api).groups)?;
+        require("transactionalId", self.transactional_id.is_some(), |api| subject_kinds(api).transactions)?;
+        require("topic", self.topic.is_some(), |api| subject_kinds(api).topics)?;
+        require("partition", self.partition.is_some(), |api| subject_kinds(api).partitions)?;
         Ok(selector)
     }
 }
 
-/// Refuses conditions on what the requests of the API do not name. Nothing would match, so a test would pass for nothing.
-fn check_subjects(selector: &Selector) -> Result<(), Problem> {
-    let Some(apis) = &selector.apis else { return Ok(()) };
-    let lack = |has: fn(SubjectKinds) -> bool| !apis.iter().copied().map(refusals::subject_kinds).any(has);
-    let field = if selector.group.is_some() && lack(|kinds| kinds.groups) {
-        "group"
-    } else if selector.topic.is_some() && lack(|kinds| kinds.topics) {
-        "topic"
-    } else if selector.partition.is_some() && lack(|kinds| kinds.partitions) {
-        "partition"
-    } else {
-        return Ok(());
-    };
-    Err(Problem::invalid(field, format!("requests of this API contain no {field}; match on client instead")))
+/// Keeps only the APIs that can meet a condition. Returns `false` if none is left, so that no request could ever match.
+pub(in crate::cluster) fn narrow_apis(selector: &mut Selector, can_match: fn(i16) -> bool) -> bool {
+    let apis = selector.apis.get_or_insert_with(|| refusals::apis().map(|(key, _)| key).collect());
+    apis.retain(|api| can_match(*api));
+    !apis.is_empty()
 }
 
 /// The keys of the APIs that a name stands for.
@@ -106,7 +126,6 @@ pub(in crate::cluster) fn error_code(name: &str) -> Result<ErrorCode, String> {
 mod tests {
     use broker::refusals::Subject;
     use broker::selector::Asked;
-    use protocol::versions::ApiKey;
     use serde_json::json;
 
     use super::*;

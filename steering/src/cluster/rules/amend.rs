@@ -1,10 +1,11 @@
-//! Puts an error into some partitions of a response that is already written. All here is pure.
+//! Puts an error into some partitions of a response that is already written.
 
-use broker::selector::Selector;
+use broker::refusals::{Partitions, note_part};
 use bytes::Bytes;
 use metadata::MetadataImage;
 use protocol::messages::{OffsetCommitRequest, ProduceRequest};
 use protocol::request::{HeaderView, parse_response_header};
+use protocol::response_parts::{Part, Scope};
 use protocol::versions::ApiKey;
 use protocol::{Encodable, ErrorCode, Request, guard};
 
@@ -14,16 +15,22 @@ pub(super) fn fail_partitions(
     header: &HeaderView,
     response: &mut [u8],
     code: ErrorCode,
-    selector: &Selector,
+    is_selected: Partitions<'_>,
     image: &MetadataImage,
 ) -> Option<()> {
+    let fails = |topic: &str, index| {
+        let fails = is_selected(topic, index);
+        if fails {
+            let scope = Scope { topic: Some(topic), partition: Some(index), ..Scope::default() };
+            note_part(Part { scope, error: code, ..Part::default() });
+        }
+        fails
+    };
     match header.api_key {
         ApiKey::PRODUCE => amend::<ProduceRequest>(header.api_version, response, |response| {
             for topic in &mut response.responses {
                 let name = image.topics.by_id(topic.topic_id).map_or(&*topic.name, |known| &known.name);
-                for failed in
-                    topic.partition_responses.iter_mut().filter(|p| selector.has_partition(name, p.index))
-                {
+                for failed in topic.partition_responses.iter_mut().filter(|p| fails(name, p.index)) {
                     (failed.error_code, failed.base_offset, failed.log_append_time_ms) =
                         (code.code(), -1, -1);
                 }
@@ -33,7 +40,7 @@ pub(super) fn fail_partitions(
             for topic in &mut response.topics {
                 let name = image.topics.by_id(topic.topic_id).map_or(&*topic.name, |known| &known.name);
                 let partitions = topic.partitions.iter_mut();
-                for failed in partitions.filter(|p| selector.has_partition(name, p.partition_index)) {
+                for failed in partitions.filter(|p| fails(name, p.partition_index)) {
                     failed.error_code = code.code();
                 }
             }

@@ -1,19 +1,20 @@
 //! Does to the requests of one connection what the rules say.
 //!
-//! A request that waits at its arrival stays in the connection's buffer ([`RequestOutcome::Early`]). One that is hit at its
+//! A request that waits at its arrival stays in the connection's buffer ([`RequestOutcome::Early`]). One that may be hit at its
 //! answer is served first, and then parked as an exclusive request. Either way the requests behind it wait, so the order stays.
 //!
 //! Invariant: if the peer leaves while a rule keeps its request, the request ends and nothing more is done for it. It goes
 //! on only if the rule says so, or if it is a Produce with acks=0, whose sender never meant to wait.
 
-use std::future::{pending, ready};
-use std::sync::atomic::Ordering;
+use std::future::{pending, poll_fn, ready};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use broker::journal::{Recorder, awaits_response};
-use broker::refusals::{self, Partitions};
+use broker::journal::{Fired, Interceptor, Recorder, awaits_response};
+use broker::refusals::{self, LateRefusal, Partitions, observe};
 use broker::selector::Asked;
 use broker::{BrokerService, ConnectionState};
+use metadata::MetadataImage;
 use net::{EarlyResponse, Kept, Outbox, PendingResponse, RequestOutcome, Service};
 use protocol::request::HeaderView;
 use protocol::versions::ApiKey;
@@ -21,7 +22,8 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::amend::fail_partitions;
-use super::rule::{ActiveRule, At, Effect};
+use super::matching::{Arrival, Match, Matches};
+use super::rule::{ActiveRule, Effect};
 use crate::cluster::Cluster;
 
 /// The peer of one connection: its requests pass the rules and the journal on their way to the broker.
@@ -31,8 +33,8 @@ pub(in crate::cluster) struct Requester {
     node: i32,
     is_node: bool,
     recorder: Recorder,
-    /// If a rule has taken the last request.
-    last: Option<Arc<Hit>>,
+    /// If a rule has matched the last request.
+    last: Option<Arc<Intercepted>>,
 }
 
 impl Requester {
@@ -65,13 +67,12 @@ impl Requester {
             if self.last.take().is_some_and(|last| last.left.is_cancelled()) {
                 return RequestOutcome::Close(LEFT.to_owned());
             }
-            self.last = self.take(frame);
+            self.last = match self.intercept(frame) {
+                Ok(intercepted) => intercepted,
+                Err(wait) => return wait,
+            };
         }
-        let Some(hit) = &self.last else { return self.recorder.call(connection, frame, out, None) };
-        let serve = |connection: &mut ConnectionState, frame: &mut [u8], out: &mut Outbox| {
-            hit.serve(connection, frame, out)
-        };
-        self.recorder.call(connection, frame, out, Some((hit.rule.number, &serve)))
+        self.recorder.call(connection, frame, out, self.last.clone().map(|last| last as Arc<dyn Interceptor>))
     }
 
     /// [`Service::turn_ended`].
@@ -82,126 +83,159 @@ impl Requester {
     /// Adds to what the broker keeps for the last request: its rule must hear when the peer leaves.
     pub(in crate::cluster) fn kept(&self, kept: Kept) -> Kept {
         match &self.last {
-            Some(hit) if hit.ends_with_peer => {
-                Kept { wait: Some(Arc::new(Leaving { left: hit.left.clone(), wait: kept.wait })), ..kept }
+            Some(last) if last.ends_with_peer => {
+                Kept { wait: Some(Arc::new(Leaving { left: last.left.clone(), wait: kept.wait })), ..kept }
             }
             _ => kept,
         }
     }
 
-    fn take(&self, frame: &[u8]) -> Option<Arc<Hit>> {
-        let header = HeaderView::parse(frame).ok()?;
+    /// Matches a request against the rules. After an error, it must wait and be matched again.
+    fn intercept(&self, frame: &[u8]) -> Result<Option<Arc<Intercepted>>, RequestOutcome> {
+        let Ok(header) = HeaderView::parse(frame) else { return Ok(None) };
         let (api, node, client) = (header.api_key, self.node, header.client_id(frame).unwrap_or_default());
         let asked =
             Asked { api, node, client: &client, subjects: &|found| self.broker.subjects(frame, found) };
-        let rule = self.cluster.rules.take(asked, self.is_node)?;
+        let all = self.cluster.rules.all();
+        let live = all.iter().filter(|rule| rule.rule.between == self.is_node && !rule.is_used_up());
+        let rules: Vec<_> = live.filter(|rule| rule.selector.matches(asked)).collect();
+        let find = || Matches::new(&rules, &Arrival { broker: &self.broker, header: &header, frame, asked });
+        let matches = if rules.iter().any(|rule| rule.key.is_some()) {
+            self.broker.decompressing(find)?
+        } else {
+            find()
+        };
+        if matches.rules().next().is_none() {
+            return Ok(None);
+        }
         let name = refusals::api_name(api).unwrap_or("a request");
-        let ends_with_peer = !matches!(rule.effect, Effect::Throttle(_))
-            && !rule.rule.serve_abandoned
+        let ends_with_peer = matches.rules().any(|rule| !matches!(rule.effect, Effect::Throttle(_)))
+            && !matches.rules().any(|rule| rule.rule.serve_abandoned)
             && awaits_response(&header, frame);
-        Some(Arc::new(Hit {
+        Ok(Some(Arc::new(Intercepted {
             cluster: self.cluster.clone(),
             broker: self.broker.clone(),
-            rule,
+            image: self.broker.image(),
+            matches: Arc::new(matches),
             request: format!("{name} of {client:.255} at node {node}"),
             ends_with_peer,
             header,
+            has_arrived: false.into(),
             fired: OnceLock::new(),
             left: CancellationToken::new(),
-        }))
+        })))
     }
 }
 
 /// Why a connection is closed.
 const LEFT: &str = "the peer has left while a rule kept its request";
 
-/// A request that a rule has taken.
-struct Hit {
+/// A request that rules have matched.
+struct Intercepted {
     cluster: Arc<Cluster>,
     broker: Arc<BrokerService>,
-    rule: Arc<ActiveRule>,
+    /// The metadata at the arrival.
+    image: Arc<MetadataImage>,
+    matches: Arc<Matches>,
     /// The request in words.
     request: String,
     header: HeaderView,
     /// Whether the request is given up if the peer leaves.
     ends_with_peer: bool,
-    /// When the rule has fired.
-    fired: OnceLock<Instant>,
+    /// Whether the frame was passed before.
+    has_arrived: AtomicBool,
+    /// The rule that has fired, and when.
+    fired: OnceLock<(Arc<ActiveRule>, Instant)>,
     /// Cancelled when the peer has left.
     left: CancellationToken,
 }
 
-impl Hit {
+impl Interceptor for Intercepted {
+    fn reserved_by(&self) -> Option<u64> {
+        self.matches.reserved_by
+    }
+
     /// It is called again after [`RequestOutcome::Early`], whether that was the rule's or the broker's.
     fn serve(
-        self: &Arc<Self>,
+        self: Arc<Self>,
+        seq: u64,
         connection: &mut ConnectionState,
         frame: &mut [u8],
         out: &mut Outbox,
     ) -> RequestOutcome {
-        let (broker, is_at_arrival) = (&self.broker, self.rule.rule.at == At::Arrival);
-        // These change nothing that the error would hide, and the session of a fetch must not see the request twice.
-        let only_reads = match self.header.api_key {
-            ApiKey::FETCH | ApiKey::LIST_OFFSETS => true,
-            ApiKey::METADATA => self.rule.selector.names_partitions(),
-            _ => false,
-        };
-        match self.rule.effect {
-            _ if self.left.is_cancelled() => RequestOutcome::Close(LEFT.to_owned()),
-            Effect::Error(code) if is_at_arrival || only_reads => {
-                self.fire();
-                let selector = &self.rule.selector;
-                let only: Partitions<'_> = &|topic, index| selector.has_partition(topic, index);
-                broker.refuse(connection, frame, out, code, selector.names_partitions().then_some(only))
-            }
-            Effect::Close if is_at_arrival => {
-                self.fire();
-                RequestOutcome::Close(format!("rule {} says so", self.rule.id))
-            }
-            Effect::Wait(_) if is_at_arrival && self.fired.get().is_none() => {
-                self.fire();
-                self.clone().early()
-            }
-            Effect::Wait(_) if is_at_arrival => broker.call(connection, frame, out),
-            effect => {
-                let refusal = match effect {
-                    Effect::Error(code) => {
-                        match later(|out| broker.refuse(connection, frame, out, code, None)) {
-                            Err(early @ RequestOutcome::Early(_)) => return early,
-                            refusal => refusal.ok(),
-                        }
-                    }
-                    _ => None,
-                };
-                match later(|out| broker.call(connection, frame, out)) {
-                    Ok(answer) => {
-                        RequestOutcome::Exclusive(Box::pin(self.clone().at_answer(answer, refusal)))
-                    }
-                    Err(outcome) => outcome,
+        if self.left.is_cancelled() {
+            return RequestOutcome::Close(LEFT.to_owned());
+        }
+        let is_first = !self.has_arrived.swap(true, Ordering::Relaxed);
+        if let Some(taken) = &self.matches.at_arrival {
+            match taken.rule.effect {
+                Effect::Error(code) => {
+                    self.fire(seq, taken);
+                    let only: Partitions<'_> = &|topic, index| taken.has_partition(topic, index);
+                    return self.broker.refuse(
+                        connection,
+                        frame,
+                        out,
+                        code,
+                        taken.names_partitions().then_some(only),
+                    );
                 }
+                Effect::Close => {
+                    self.fire(seq, taken);
+                    return RequestOutcome::Close(format!("rule {} says so", taken.rule.id));
+                }
+                Effect::Wait(_) if is_first => {
+                    self.fire(seq, taken);
+                    return self.early();
+                }
+                Effect::RemoveMember if is_first => {
+                    return RequestOutcome::Early(Box::pin(self.clone().remove_member(seq, taken.clone())));
+                }
+                Effect::Wait(_) | Effect::RemoveMember if self.matches.candidates.is_empty() => {
+                    return self.broker.call(connection, frame, out);
+                }
+                _ => {}
             }
         }
+        let may_fail = self.matches.rules().any(|rule| matches!(rule.effect, Effect::Error(_)));
+        let refusal = may_fail.then(|| self.broker.refuse_later(connection, frame));
+        match self.observe(|| later(|out| self.broker.call(connection, frame, out))) {
+            Ok(answer) => RequestOutcome::Exclusive(Box::pin(self.at_answer(seq, answer, refusal))),
+            Err(outcome) => outcome,
+        }
+    }
+}
+
+impl Intercepted {
+    fn observe<T>(&self, write: impl FnOnce() -> T) -> T {
+        observe(self.matches.clone(), self.image.clone(), write).0
     }
 
     async fn at_answer(
         self: Arc<Self>,
-        answer: PendingResponse,
-        refusal: Option<PendingResponse>,
+        seq: u64,
+        mut answer: PendingResponse,
+        refusal: Option<LateRefusal>,
     ) -> Option<Outbox> {
-        let mut out = answer.await?;
-        if self.rule.deleted.is_cancelled() || self.left.is_cancelled() {
+        let mut out = poll_fn(|cx| self.observe(|| answer.as_mut().poll(cx))).await?;
+        if self.left.is_cancelled() {
             return Some(out);
         }
-        self.fire();
-        match self.rule.effect {
+        // The throttle time is part of the response, even if the rule has taken the request at its arrival.
+        let throttle = self.matches.at_arrival.as_ref().filter(|taken| {
+            matches!(taken.rule.effect, Effect::Throttle(_)) && !taken.rule.deleted.is_cancelled()
+        });
+        let Some(taken) = self.matches.at_answer().or(throttle) else { return Some(out) };
+        if taken.member.is_none() {
+            self.fire(seq, taken);
+        }
+        match taken.rule.effect {
             Effect::Error(code) => {
-                let (selector, image) = (&self.rule.selector, self.broker.image());
-                if selector.names_partitions()
-                    && fail_partitions(&self.header, out.buffer(), code, selector, &image).is_some()
-                {
-                    return Some(out);
-                }
-                refusal?.await
+                let is_amended = taken.names_partitions() && {
+                    let only = |topic: &str, index| taken.has_partition(topic, index);
+                    fail_partitions(&self.header, out.buffer(), code, &only, &self.image).is_some()
+                };
+                if is_amended { Some(out) } else { refusal?(code).await }
             }
             Effect::Close => None,
             Effect::Wait(_) => {
@@ -214,63 +248,72 @@ impl Hit {
                 refusals::set_throttle(api_key, api_version, out.buffer(), throttle_ms);
                 Some(out)
             }
+            Effect::RemoveMember => {
+                self.clone().remove_member(seq, taken.clone()).await;
+                Some(out)
+            }
         }
     }
 
+    /// The rule fires only if the sender is still a member. Its coordinator may be another broker.
+    async fn remove_member(self: Arc<Self>, seq: u64, taken: Arc<Match>) {
+        let runtime = self.cluster.runtime.clone();
+        // In a task of its own, a removal is counted even if the connection ends meanwhile.
+        let removal = runtime.spawn(async move {
+            match &taken.member {
+                Some((group, id)) if self.cluster.expire(group, Some(id)).await.is_ok() => {
+                    self.fire(seq, &taken)
+                }
+                _ => taken.release(),
+            }
+        });
+        let _ = removal.await;
+    }
+
     /// Counts the hit, once. The first and the last hit of a rule are events.
-    fn fire(&self) {
-        if self.fired.set(Instant::now()).is_err() {
+    fn fire(&self, seq: u64, taken: &Match) {
+        let rule = &taken.rule;
+        if self.fired.set((rule.clone(), Instant::now())).is_err() {
             return;
         }
-        let (id, request) = (&self.rule.id, &self.request);
-        match self.rule.hit() {
+        let error = if let Effect::Error(code) = rule.effect { Some(code) } else { None };
+        self.cluster.journal.set_fired(seq, Fired { rule: rule.number, error });
+        let (id, request) = (&rule.id, &self.request);
+        match taken.hit() {
             1 => self.cluster.note_event(format!("Rule {id} fired: {request}")),
-            hits if Some(hits) == self.rule.rule.times => {
+            hits if Some(hits) == rule.rule.times => {
                 self.cluster.note_event(format!("Rule {id} fired for the last time: {request}"));
             }
             _ => self.cluster.changed.notify_waiters(),
         }
     }
 
-    /// The end of a delay or a throttle time.
-    fn until(&self) -> Option<Instant> {
-        match self.rule.effect {
-            Effect::Wait(Some(time)) | Effect::Throttle(time) => Some(*self.fired.get()? + time),
-            _ => None,
-        }
-    }
-
     /// Whether the next request must wait for the end of a throttle time.
     fn mutes(&self) -> bool {
-        matches!(self.rule.effect, Effect::Throttle(_))
-            && self.until().is_some_and(|until| Instant::now() < until)
-            && !self.rule.deleted.is_cancelled()
+        self.fired.get().is_some_and(|(rule, fired)| {
+            matches!(rule.effect, Effect::Throttle(time) if fired.elapsed() < time)
+                && !rule.deleted.is_cancelled()
+                && !self.left.is_cancelled()
+        })
     }
 
     async fn wait(&self) {
+        let Some((rule, fired)) = self.fired.get() else { return };
         let time_is_up = async {
-            match self.until() {
-                Some(until) => sleep_until(until).await,
-                None => pending().await,
+            match rule.effect {
+                Effect::Wait(Some(time)) | Effect::Throttle(time) => sleep_until(*fired + time).await,
+                _ => pending().await,
             }
         };
         tokio::select! {
             () = time_is_up => {}
-            () = self.rule.deleted.cancelled() => {}
+            () = rule.deleted.cancelled() => {}
             () = self.left.cancelled() => {}
         }
     }
 
     fn early(self: Arc<Self>) -> RequestOutcome {
         RequestOutcome::Early(Box::pin(async move { self.wait().await }))
-    }
-}
-
-impl Drop for Hit {
-    fn drop(&mut self) {
-        if self.fired.get().is_none() {
-            self.rule.give_back();
-        }
     }
 }
 
@@ -284,7 +327,7 @@ fn later(serve: impl FnOnce(&mut Outbox) -> RequestOutcome) -> Result<PendingRes
     }
 }
 
-/// Tells a [`Hit`] that the peer has left, and passes everything on to the wait of the broker.
+/// Tells a [`Intercepted`] that the peer has left, and passes everything on to the wait of the broker.
 struct Leaving {
     left: CancellationToken,
     wait: Option<Arc<dyn EarlyResponse>>,

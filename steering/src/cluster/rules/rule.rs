@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use broker::selector::{Asked, Selector};
+use broker::selector::{NamePattern, Selector};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
@@ -43,7 +43,7 @@ pub struct Rule {
 
 /// The fault to inject. Set exactly one field.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub struct Then {
     /// Responds with a Kafka error, such as `NOT_ENOUGH_REPLICAS`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -60,16 +60,19 @@ pub struct Then {
     /// Simulates a quota violation: the response carries this throttle time, and the connection is muted for that long.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub throttle: Option<Span>,
+    /// Removes the sender from its group, as if its session had timed out. Matches only requests of group members.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub remove_member: bool,
 }
 
-/// When to inject a fault: before the request is processed (`arrival`), or just before the response (`answer`).
+/// When to inject a fault: before the request is processed (`arrival`), or just before a successful response (`answer`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum At {
     /// Before the request is processed.
     #[default]
     Arrival,
-    /// After the request is processed and replicated, but before the response is sent.
+    /// After the request has succeeded and is replicated, but before the response is sent.
     Answer,
 }
 
@@ -93,7 +96,7 @@ pub struct RuleView {
     pub between: bool,
     /// Processes a delayed or held request even if its client has disconnected.
     pub serve_abandoned: bool,
-    /// The number of times the rule has fired. With `"at":"answer"`, a request is counted once it has been processed.
+    /// The number of times the rule has fired. With `"at":"answer"`, a request is counted once it has succeeded.
     pub hits: u64,
 }
 
@@ -105,11 +108,12 @@ pub(super) enum Effect {
     Wait(Option<Duration>),
     Close,
     Throttle(Duration),
+    RemoveMember,
 }
 
 impl Rule {
     pub(super) fn effect(&self) -> Result<Effect, Problem> {
-        let Then { error, delay, close, hold, throttle } = &self.then;
+        let Then { error, delay, close, hold, throttle, remove_member } = &self.then;
         if self.times == Some(0) {
             return Err(Problem::invalid("times", "times must be at least 1; omit it for no limit"));
         }
@@ -129,12 +133,13 @@ impl Rule {
             close.then_some(Effect::Close),
             hold.then_some(Effect::Wait(None)),
             throttle.map(|time| Effect::Throttle(time.0)),
+            remove_member.then_some(Effect::RemoveMember),
         ];
         match effects.into_iter().flatten().collect::<Vec<_>>()[..] {
             [effect] => Ok(effect),
             _ => Err(Problem::invalid(
                 "then",
-                "a rule must have exactly one of error, delay, close, hold and throttle",
+                "a rule must have exactly one of error, delay, close, hold, throttle and removeMember",
             )),
         }
     }
@@ -144,8 +149,10 @@ impl Rule {
 struct Counts {
     /// Requests that have matched, and passed because of `after`.
     passed: u64,
-    /// The hits, and the requests that will be hit at their answer. `times` limits this number.
+    /// The hits, and the requests that are about to be hit. `times` limits this number.
     taken: u64,
+    /// Requests in progress that the rule expects to take if they succeed.
+    reserved: u64,
     hits: u64,
 }
 
@@ -155,6 +162,7 @@ pub(super) struct ActiveRule {
     pub(super) id: String,
     pub(super) rule: Rule,
     pub(super) selector: Selector,
+    pub(super) key: Option<NamePattern>,
     pub(super) effect: Effect,
     pub(super) deleted: CancellationToken,
     counts: Mutex<Counts>,
@@ -163,21 +171,41 @@ pub(super) struct ActiveRule {
 impl ActiveRule {
     pub(super) fn new(number: u64, rule: Rule, selector: Selector, effect: Effect) -> Self {
         let (id, deleted, counts) = (rule_id(number), CancellationToken::new(), Mutex::default());
-        Self { number, id, rule, selector, effect, deleted, counts }
+        let key = rule.when.key.clone().map(NamePattern);
+        Self { number, id, rule, selector, key, effect, deleted, counts }
     }
 
-    /// Counts a request if it matches. After `true`, the caller must call [`Self::hit`] or [`Self::give_back`].
-    pub(super) fn takes(&self, asked: Asked<'_>, is_between: bool) -> bool {
-        let is_used_up = |counts: &Counts| Some(counts.taken) == self.rule.times;
-        let may_match = self.rule.between == is_between && !is_used_up(&self.counts.lock());
-        if !may_match || !self.selector.matches(asked) {
-            return false;
-        }
+    pub(super) fn is_used_up(&self) -> bool {
+        Some(self.counts.lock().hits) == self.rule.times
+    }
+
+    /// Counts a request toward `after`. Returns `false` if enough requests have passed already.
+    pub(super) fn lets_pass(&self) -> bool {
         let mut counts = self.counts.lock();
-        let is_taken = counts.passed == self.rule.after && !is_used_up(&counts);
+        let passes = counts.passed < self.rule.after;
+        counts.passed += u64::from(passes);
+        passes
+    }
+
+    /// Counts a request toward `times`. After `true`, the caller must call [`Self::hit`] or [`Self::give_back`].
+    pub(super) fn take(&self) -> bool {
+        let mut counts = self.counts.lock();
+        let is_taken = Some(counts.taken) != self.rule.times;
         counts.taken += u64::from(is_taken);
-        counts.passed += u64::from(counts.passed < self.rule.after);
         is_taken
+    }
+
+    /// Whether the rule expects to take one more request. After `true`, the caller must call [`Self::release`].
+    pub(super) fn reserve(&self) -> bool {
+        let mut counts = self.counts.lock();
+        let is_due = counts.passed == self.rule.after
+            && self.rule.times.is_none_or(|times| counts.taken + counts.reserved < times);
+        counts.reserved += u64::from(is_due);
+        is_due
+    }
+
+    pub(super) fn release(&self) {
+        self.counts.lock().reserved -= 1;
     }
 
     /// The rule has fired. Returns how often it has.
@@ -187,7 +215,7 @@ impl ActiveRule {
         counts.hits
     }
 
-    /// A request has ended before its answer, so another one is hit in its place.
+    /// The rule could not fire for a request, so another one is hit in its place.
     pub(super) fn give_back(&self) {
         self.counts.lock().taken -= 1;
     }

@@ -10,7 +10,8 @@ use protocol::versions::{self, ApiKey};
 use protocol::{ErrorCode, guard};
 use serde_json::{Value, json};
 
-use super::{add, hits, wait_for_hits, wire};
+use super::{add, hits, until, wire};
+use crate::journal::requests;
 
 /// No handler gives this error by itself.
 const CODE: ErrorCode = ErrorCode::REASSIGNMENT_IN_PROGRESS;
@@ -61,6 +62,10 @@ fn shown(key: i16, version: i16, response: &[u8]) -> String {
     protocol::each_request!(show)
 }
 
+fn has_error(response: &str) -> bool {
+    response.split("error_code: ").skip(1).any(|code| !code.starts_with('0'))
+}
+
 struct Table<'a> {
     kafka: &'a Steered,
     /// The name, the key, the version and a request of each API.
@@ -82,27 +87,37 @@ impl Table<'_> {
         })
     }
 
-    /// Adds a rule that must hit every API once, and lets `check` judge each response and its time.
+    /// Adds a rule that must hit every API once, and lets `check` judge each response and its time. A rule at `answer` must
+    /// spare exactly the requests that fail.
     fn check(&self, then: Value, at: &str, check: impl Fn(Option<&str>, Duration) -> bool) {
+        let path = format!("requests?since={}", self.kafka.get("requests")["next"]);
         let rule = add(self.kafka, json!({"when": {"client": "table"}, "then": then, "at": at}));
-        let is_hold = then["hold"] == true;
+        let mut deleted = None;
         let responses = self.send(|| {
-            if is_hold {
-                wait_for_hits(self.kafka, &rule, self.apis.len());
-                let journal = self.kafka.get(&format!("requests?rule={rule}"));
-                assert!(
-                    journal["requests"].as_array().unwrap().iter().all(|entry| entry["state"] == "waiting")
-                );
-                self.kafka.delete("rules");
+            if then["hold"] == true {
+                until(self.kafka, &path, |log| {
+                    let entries = log["requests"].as_array().unwrap();
+                    let held = entries.iter().filter(|entry| entry["rule"] == rule).count();
+                    entries.len() == self.apis.len()
+                        && entries
+                            .iter()
+                            .all(|entry| (entry["state"] == "waiting") == (entry["rule"] == rule))
+                        && hits(self.kafka, &rule) == held
+                });
+                deleted = Some(self.kafka.delete("rules"));
             }
         });
-        let wrong: Vec<_> =
-            responses.iter().filter(|(_, response, took)| !check(response.as_deref(), *took)).collect();
-        assert!(wrong.is_empty(), "{then} at {at}: {wrong:#?}");
-        if !is_hold {
-            assert_eq!(hits(self.kafka, &rule), self.apis.len(), "{then} at {at}");
-            self.kafka.delete("rules");
+        let hit = requests(self.kafka, &format!("rule={rule}"));
+        for (name, response, took) in &responses {
+            let is_right = match hit.iter().find(|entry| entry["api"] == *name) {
+                Some(entry) => {
+                    check(response.as_deref(), *took) && (at == "arrival" || entry["error"] == then["error"])
+                }
+                None => at == "answer" && response.as_deref().is_some_and(has_error),
+            };
+            assert!(is_right, "{then} at {at}: {name} after {took:?}: {response:?}");
         }
+        assert_eq!(deleted.unwrap_or_else(|| self.kafka.delete("rules"))["rules"][0]["hits"], hit.len());
     }
 }
 

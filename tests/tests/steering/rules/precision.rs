@@ -76,10 +76,10 @@ fn a_fetch_that_an_earlier_rule_has_taken_carries_no_records_past_a_new_one() {
     let partition = FetchPartition::default().with_partition_max_bytes(1000);
     let topic = FetchTopic::default().with_topic(name("orders")).with_partitions(vec![partition]);
     let fetch = FetchRequest::default().with_max_wait_ms(600_000).with_min_bytes(1).with_topics(vec![topic]);
-    let earlier = add(&kafka, json!({"when": {"api": "Fetch"}, "then": {"delay": "1ms"}, "at": "answer"}));
+    add(&kafka, json!({"when": {"api": "Fetch"}, "then": {"delay": "1ms"}, "at": "answer"}));
     let mut consumer = wire(&kafka, 1);
     let id = consumer.send(12, &fetch).unwrap();
-    until(&kafka, "requests?api=Fetch", |found| found["requests"][0]["rule"] == *earlier);
+    until(&kafka, "requests?api=Fetch", |found| found["requests"][0]["state"] == "waiting");
     kafka.delete("rules");
     add(&kafka, json!({"when": {"api": "Fetch"}, "then": {"hold": true}}));
     kafka.post("topics/orders/records", json!([{}]));

@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::api::fetch::read::ReadResult;
 use crate::api::fetch::response::encode_records;
+use crate::hooks::results::note_partition;
 use crate::metrics::error_codes;
 use crate::share::{AcknowledgeError, AcquiredRange, TopicPartition};
 use crate::wire::{FieldWriter, LeaderHint, Leaders, TopicKey, begin_response};
@@ -95,6 +96,8 @@ pub(super) fn encode(
                 .filter(|found| found.read.error == ErrorCode::NOT_LEADER_OR_FOLLOWER)
                 .and_then(|_| leaders.leader_of(None, Some(topic), partition));
             named.extend(leader.map(|leader| leader.id));
+            let first = found.and_then(|found| found.acquired.first()).map(|range| range.first);
+            note_partition(&(TopicKey::Id(topic), partition), acknowledged.code, first);
             encode_partition(partition, found, acknowledged, leader, out);
         }
         FieldWriter::new(out.buffer(), true).no_tags();

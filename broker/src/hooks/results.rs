@@ -1,0 +1,100 @@
+//! Reports the errors and offsets in a response to the request log and the rules, while a thread writes the response.
+//!
+//! They cannot read the finished response instead: it may contain file ranges, and a Produce with acks=0 has none.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use metadata::MetadataImage;
+use protocol::ErrorCode;
+use protocol::response_parts::{self, Part};
+
+use crate::metrics::error_codes::{note_first, with_first_error};
+use crate::wire::{PartitionKey, TopicKey};
+
+/// Receives the results of one request.
+pub trait Observer: Send + Sync {
+    /// Called for each part that has an error or an offset. Topics are given by name.
+    fn observe(&self, part: &Part<'_>);
+}
+
+struct Observation {
+    observer: Arc<dyn Observer>,
+    image: Arc<MetadataImage>,
+    has_error: bool,
+}
+
+thread_local! {
+    /// One element for each call of [`observe`] on this thread's stack.
+    static OBSERVATIONS: RefCell<Vec<Observation>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Ends an observation even if the handler panics.
+struct Observing;
+
+impl Drop for Observing {
+    fn drop(&mut self) {
+        OBSERVATIONS.with_borrow_mut(Vec::pop);
+    }
+}
+
+/// Runs `write`, which calls the broker or polls a pending response. Also returns the first error that it has written.
+///
+/// `image` resolves topic ids. It should date from the request's arrival, because a topic may be deleted meanwhile.
+pub fn observe<T>(
+    observer: Arc<dyn Observer>,
+    image: Arc<MetadataImage>,
+    write: impl FnOnce() -> T,
+) -> (T, ErrorCode) {
+    OBSERVATIONS.with_borrow_mut(|all| all.push(Observation { observer, image, has_error: false }));
+    let _observing = Observing;
+    let (written, error) = with_first_error(write);
+    // An error that belongs to no part is that of the whole request.
+    if error.is_error() && OBSERVATIONS.with_borrow(|all| all.last().is_some_and(|own| !own.has_error)) {
+        note_part(Part { error, ..Part::default() });
+    }
+    note_first(error);
+    (written, error)
+}
+
+/// Whether anybody observes the response that this thread is writing.
+pub(crate) fn is_observed() -> bool {
+    OBSERVATIONS.with_borrow(|all| !all.is_empty())
+}
+
+/// Reports a part of the response that this thread is writing. A negative offset means none.
+pub fn note_part(part: Part<'_>) {
+    let offset = part.offset.filter(|offset| *offset >= 0);
+    if offset.is_none() && !part.error.is_error() {
+        return;
+    }
+    note_first(part.error);
+    OBSERVATIONS.with_borrow_mut(|all| {
+        for Observation { observer, image, has_error } in all {
+            let mut part = Part { offset, ..part };
+            if let (None | Some(""), Some(id)) = (part.scope.topic, part.topic_id) {
+                part.scope.topic = Some(image.topics.by_id(id).map_or("", |topic| &topic.name));
+            }
+            *has_error |= part.error.is_error();
+            observer.observe(&part);
+        }
+    });
+}
+
+/// Reports the result for a partition of a fetch.
+pub(crate) fn note_partition((topic, index): &PartitionKey, error: ErrorCode, offset: Option<i64>) {
+    let mut part = Part { error, offset, ..Part::default() };
+    part.scope.partition = Some(*index);
+    match topic {
+        TopicKey::Name(name) => part.scope.topic = Some(name),
+        TopicKey::Id(id) => part.topic_id = Some(*id),
+    }
+    note_part(part);
+}
+
+/// Reports all parts of an encoded response.
+pub(crate) fn note_body(api_key: i16, version: i16, body: &[u8]) {
+    if is_observed() {
+        response_parts::find(api_key, version, body, &mut note_part);
+    }
+}

@@ -1,0 +1,196 @@
+//! Decides which rule fires for a request.
+//!
+//! A rule at `arrival` counts a request at once. A rule at `answer` is only a candidate until the response is known, and counts
+//! the request if all the parts that it selects have succeeded. A candidate that expects to fire reserves the request, which
+//! keeps later rules at `arrival` from taking it.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use broker::BrokerService;
+use broker::refusals::{Observer, Subject};
+use broker::selector::Asked;
+use parking_lot::Mutex;
+use protocol::request::HeaderView;
+use protocol::response_parts::Part;
+use protocol::versions::ApiKey;
+
+use super::rule::{ActiveRule, At, Effect};
+
+/// A request that has just arrived.
+pub(super) struct Arrival<'a> {
+    pub(super) broker: &'a BrokerService,
+    pub(super) header: &'a HeaderView,
+    pub(super) frame: &'a [u8],
+    pub(super) asked: Asked<'a>,
+}
+
+/// What a match holds of its rule's `times`.
+#[derive(Clone, Copy, PartialEq)]
+enum Claim {
+    Reserved,
+    Taken,
+}
+
+/// A rule whose conditions a request meets.
+pub(super) struct Match {
+    pub(super) rule: Arc<ActiveRule>,
+    /// The group and the member id of the sender, if the rule removes it.
+    pub(super) member: Option<(String, String)>,
+    /// The partitions that get a record with the rule's key, if it has one.
+    with_key: Option<HashMap<String, HashSet<i32>>>,
+    has_failed: AtomicBool,
+    claim: Mutex<Option<Claim>>,
+}
+
+impl Match {
+    /// Checks the conditions that the rule's selector does not cover.
+    fn new(rule: &Arc<ActiveRule>, request: &Arrival<'_>) -> Option<Self> {
+        let with_key = rule.key.as_ref().map(|key| {
+            let is_selected = |topic: &str, index| rule.selector.has_partition(topic, index);
+            request.broker.partitions_with_key(request.header, request.frame, &is_selected, &|found| {
+                key.matches_bytes(found)
+            })
+        });
+        if with_key.as_ref().is_some_and(HashMap::is_empty) {
+            return None;
+        }
+        let member = match rule.effect {
+            Effect::RemoveMember => Some(sender(rule, request.asked)?),
+            _ => None,
+        };
+        Some(Self { rule: rule.clone(), member, with_key, has_failed: false.into(), claim: None.into() })
+    }
+
+    /// Whether the rule selects some partitions rather than the whole request.
+    pub(super) fn names_partitions(&self) -> bool {
+        self.with_key.is_some() || self.rule.selector.names_partitions()
+    }
+
+    pub(super) fn has_partition(&self, topic: &str, index: i32) -> bool {
+        match &self.with_key {
+            Some(topics) => topics.get(topic).is_some_and(|indexes| indexes.contains(&index)),
+            None => self.rule.selector.has_partition(topic, index),
+        }
+    }
+
+    fn acts_at_arrival(&self, api: i16) -> bool {
+        // These change nothing that the error would hide, and the session of a fetch must not see the request twice.
+        let only_reads = match api {
+            ApiKey::FETCH | ApiKey::LIST_OFFSETS => true,
+            ApiKey::METADATA => self.names_partitions(),
+            _ => false,
+        };
+        self.rule.rule.at == At::Arrival || (only_reads && matches!(self.rule.effect, Effect::Error(_)))
+    }
+
+    fn try_claim(&self, claim: Claim) -> bool {
+        let is_granted = match claim {
+            Claim::Reserved => self.rule.reserve(),
+            Claim::Taken => self.rule.take(),
+        };
+        self.release();
+        *self.claim.lock() = is_granted.then_some(claim);
+        is_granted
+    }
+
+    /// Counts the hit of a rule that has taken the request. Returns how often it has fired.
+    pub(super) fn hit(&self) -> u64 {
+        *self.claim.lock() = None;
+        self.rule.hit()
+    }
+
+    /// Leaves the rule to other requests.
+    pub(super) fn release(&self) {
+        match self.claim.lock().take() {
+            Some(Claim::Reserved) => self.rule.release(),
+            Some(Claim::Taken) => self.rule.give_back(),
+            None => {}
+        }
+    }
+}
+
+impl Drop for Match {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+fn sender(rule: &ActiveRule, asked: Asked<'_>) -> Option<(String, String)> {
+    let (mut group, mut sender) = (String::new(), None);
+    (asked.subjects)(&mut |subject| match subject {
+        Subject::Group(id) => id.clone_into(&mut group),
+        Subject::Member(id) if rule.selector.group.as_ref().is_none_or(|wanted| wanted.matches(&group)) => {
+            sender.get_or_insert_with(|| (group.clone(), id.to_owned()));
+        }
+        _ => {}
+    });
+    sender
+}
+
+/// The rules that may fire for one request.
+#[derive(Default)]
+pub(super) struct Matches {
+    /// The rule that has taken the request at its arrival.
+    pub(super) at_arrival: Option<Arc<Match>>,
+    /// The rules that wait for the response, in their order.
+    pub(super) candidates: Vec<Arc<Match>>,
+    pub(super) reserved_by: Option<u64>,
+}
+
+impl Matches {
+    /// `rules` are those whose selector matches the request.
+    pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Self {
+        let mut matches = Self::default();
+        for found in rules.iter().filter_map(|rule| Match::new(rule, request)) {
+            if !found.acts_at_arrival(request.asked.api) {
+                if matches.reserved_by.is_none() && found.try_claim(Claim::Reserved) {
+                    matches.reserved_by = Some(found.rule.number);
+                }
+                matches.candidates.push(found.into());
+            } else if matches.reserved_by.is_none()
+                && !found.rule.lets_pass()
+                && found.try_claim(Claim::Taken)
+            {
+                matches.at_arrival = Some(found.into());
+                break;
+            }
+        }
+        matches
+    }
+
+    pub(super) fn rules(&self) -> impl Iterator<Item = &ActiveRule> {
+        self.candidates.iter().chain(&self.at_arrival).map(|found| &*found.rule)
+    }
+
+    /// Counts the finished request for the candidates, and returns the one that takes it.
+    pub(super) fn at_answer(&self) -> Option<&Arc<Match>> {
+        let mut taken = None;
+        for found in &self.candidates {
+            let counts = taken.is_none()
+                && !found.has_failed.load(Ordering::Relaxed)
+                && !found.rule.deleted.is_cancelled();
+            if counts && !found.rule.lets_pass() && self.at_arrival.is_none() && found.try_claim(Claim::Taken)
+            {
+                taken = Some(found);
+            } else {
+                found.release();
+            }
+        }
+        taken
+    }
+}
+
+impl Observer for Matches {
+    fn observe(&self, Part { scope, error, .. }: &Part<'_>) {
+        for found in self.candidates.iter().filter(|_| error.is_error()) {
+            let is_selected = found.rule.selector.overlaps(scope)
+                && scope
+                    .topic
+                    .zip(scope.partition)
+                    .is_none_or(|(topic, index)| found.has_partition(topic, index));
+            found.has_failed.fetch_or(is_selected, Ordering::Relaxed);
+        }
+    }
+}
