@@ -187,6 +187,7 @@ impl Front for Slot {
         tasks: &Tasks,
     ) {
         let Some(cluster) = self.cluster.upgrade() else { return };
+        cluster.observe_groups(&broker);
         let service = SteeredService { cluster, node: self.id, broker: broker.clone() };
         broker::erased::Erased::new(service, broker).serve(listener, name, bounds, tasks);
     }
