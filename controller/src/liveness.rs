@@ -114,10 +114,12 @@ impl Liveness {
         self.contacts.values_mut().for_each(|contact| contact.last_contact_ms += ms);
     }
 
-    /// Begins the sessions of the brokers that `is_alive` selects anew.
-    pub fn renew(&mut self, now_ms: i64, is_alive: impl Fn(i32) -> bool) {
-        for (_, contact) in self.contacts.iter_mut().filter(|(id, _)| is_alive(**id)) {
-            (contact.last_contact_ms, contact.suspected_at) = (now_ms, None);
+    /// Restarts the sessions of the brokers that `is_alive` selects at `at_ms`, unless they have been heard from since.
+    pub fn renew(&mut self, at_ms: i64, is_alive: impl Fn(i32) -> bool) {
+        for (id, contact) in &mut self.contacts {
+            if contact.last_contact_ms < at_ms && is_alive(*id) {
+                (contact.last_contact_ms, contact.suspected_at) = (at_ms, None);
+            }
         }
     }
 

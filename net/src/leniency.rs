@@ -13,25 +13,49 @@ pub struct Waits {
     pub for_auto_created_topics: bool,
 }
 
+/// What the nodes of a cluster share.
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(crate) waits: Waits,
+    /// When [`Waits::for_slow_nodes`] was last turned off, on the steady clock.
+    turned_off_ms: Option<i64>,
+}
+
+impl Shared {
+    pub(crate) fn set(&mut self, waits: Waits, now_ms: i64) {
+        if self.waits.for_slow_nodes && !waits.for_slow_nodes {
+            self.turned_off_ms = Some(now_ms);
+        }
+        self.waits = waits;
+    }
+}
+
 /// A node's view of its cluster's [`Waits`]. The default is that of `minikafka start`, and never changes.
 #[derive(Clone, Debug, Default)]
-pub struct Leniency(pub(crate) Option<watch::Receiver<Waits>>);
+pub struct Leniency(pub(crate) Option<watch::Receiver<Shared>>);
 
 impl Leniency {
     /// See [`Waits::for_slow_nodes`].
     pub fn waits_for_slow_nodes(&self) -> bool {
-        self.0.as_ref().is_some_and(|waits| waits.borrow().for_slow_nodes)
+        self.0.as_ref().is_some_and(|shared| shared.borrow().waits.for_slow_nodes)
     }
 
     /// See [`Waits::for_auto_created_topics`].
     pub fn waits_for_auto_created_topics(&self) -> bool {
-        self.0.as_ref().is_none_or(|waits| waits.borrow().for_auto_created_topics)
+        self.0.as_ref().is_none_or(|shared| shared.borrow().waits.for_auto_created_topics)
+    }
+
+    /// The time up to which a broker's silence does not count against its session. Brokers send few heartbeats while the cluster
+    /// waits for slow nodes, so they need a full session from the moment that it stops.
+    pub fn silence_excused_until(&self, now_ms: i64) -> Option<i64> {
+        let shared = self.0.as_ref()?.borrow();
+        if shared.waits.for_slow_nodes { Some(now_ms) } else { shared.turned_off_ms }
     }
 
     /// Sleeps for `limit`, or until the cluster stops waiting for slow nodes.
     pub async fn sleep_while_waiting_for_slow_nodes(&self, limit: Duration) {
-        if let Some(mut waits) = self.0.clone() {
-            let _ = tokio::time::timeout(limit, waits.wait_for(|waits| !waits.for_slow_nodes)).await;
+        if let Some(mut shared) = self.0.clone() {
+            let _ = tokio::time::timeout(limit, shared.wait_for(|shared| !shared.waits.for_slow_nodes)).await;
         }
     }
 
@@ -43,5 +67,23 @@ impl Leniency {
             Some(_) if self.waits_for_slow_nodes() => Duration::from_secs(25),
             Some(_) => Duration::from_secs(2),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_counts_from_the_first_fault() {
+        let (sender, receiver) = watch::channel(Shared::default());
+        let leniency = Leniency(Some(receiver));
+        for (now_ms, for_slow_nodes, excused) in
+            [(10, false, None), (20, true, Some(25)), (30, false, Some(30)), (40, false, Some(30))]
+        {
+            sender.send_modify(|shared| shared.set(Waits { for_slow_nodes, ..Waits::default() }, now_ms));
+            assert_eq!(leniency.silence_excused_until(now_ms + 5), excused);
+        }
+        assert_eq!(Leniency::default().silence_excused_until(50), None);
     }
 }

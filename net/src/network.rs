@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::leniency::{Leniency, Waits};
+use crate::clock::steady_ms;
+use crate::leniency::{Leniency, Shared, Waits};
 
 /// What happens to the bytes on a way that is cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +39,7 @@ pub type Cuts = BTreeMap<(i32, Way), Cut>;
 pub struct Network {
     /// The token is cancelled when the cuts change.
     pub(crate) state: Mutex<(Cuts, CancellationToken)>,
-    /// The settings that all nodes share.
-    pub waits: watch::Sender<Waits>,
+    settings: watch::Sender<Shared>,
     has_faults: AtomicBool,
 }
 
@@ -54,7 +54,7 @@ impl Network {
     /// waiting for slow nodes.
     pub fn note_fault(&self) {
         self.has_faults.store(true, Ordering::SeqCst);
-        self.waits.send_modify(|waits| waits.for_slow_nodes = false);
+        self.change_waits(|waits| Waits { for_slow_nodes: false, ..waits });
     }
 
     /// Whether a test has injected such a fault since the last [`Network::restore`].
@@ -65,12 +65,22 @@ impl Network {
     /// Replaces the settings, and forgets that there was a fault.
     pub fn restore(&self, waits: Waits) {
         self.has_faults.store(false, Ordering::SeqCst);
-        self.waits.send_replace(waits);
+        self.change_waits(|_| waits);
+    }
+
+    /// The settings that all nodes share.
+    pub fn waits(&self) -> Waits {
+        self.settings.borrow().waits
+    }
+
+    /// Changes those settings atomically.
+    pub fn change_waits(&self, change: impl FnOnce(Waits) -> Waits) {
+        self.settings.send_modify(|shared| shared.set(change(shared.waits), steady_ms()));
     }
 
     /// A view of the settings that follows their changes.
     pub fn leniency(&self) -> Leniency {
-        Leniency(Some(self.waits.subscribe()))
+        Leniency(Some(self.settings.subscribe()))
     }
 }
 

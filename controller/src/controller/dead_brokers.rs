@@ -15,10 +15,10 @@ pub(super) fn grace_ms(leniency: &Leniency) -> i64 {
 impl<S: MetadataStore> Controller<S> {
     /// While the cluster waits for slow nodes, a connection counts as a heartbeat.
     pub(super) fn excuse_the_connected(&mut self) {
-        let now_ms = self.now_ms();
+        let Some(until_ms) = self.setup.leniency.silence_excused_until(self.now_ms()) else { return };
         let (own, connections) = (self.setup.rules.node_id, &self.setup.brokers);
-        if let Some(active) = self.active.as_mut().filter(|_| self.setup.leniency.waits_for_slow_nodes()) {
-            active.liveness.renew(now_ms, |id| id == own || connections.has(id));
+        if let Some(active) = &mut self.active {
+            active.liveness.renew(until_ms, |id| id == own || connections.has(id));
         }
     }
 

@@ -79,12 +79,12 @@ pub(super) fn routes() -> Vec<Route> {
 impl Cluster {
     /// The current settings.
     pub fn settings(&self) -> Settings {
-        Settings::of(*self.links.network.waits.borrow())
+        Settings::of(self.links.network.waits())
     }
 
     /// Changes the settings on all nodes.
     pub fn set_settings(&self, change: SettingsChange) -> Settings {
-        self.links.network.waits.send_modify(|waits| *waits = Settings::of(*waits).with(change).waits());
+        self.links.network.change_waits(|waits| Settings::of(waits).with(change).waits());
         let settings = self.settings();
         self.note_event(format!("The settings are {}", serde_json::json!(settings)));
         settings
