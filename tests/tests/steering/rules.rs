@@ -1,6 +1,7 @@
 //! Rules: errors, delays, holds, closed connections and throttling.
 
 mod every_api;
+mod members;
 mod outcomes;
 mod precision;
 
