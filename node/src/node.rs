@@ -192,7 +192,8 @@ async fn serve(
     };
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     let security = NodeSecurity::read(config, &java_options).map_err(NodeError::Security)?;
-    let mut broker_config = broker_config(config, &dirs, &security, advertises_reached);
+    let capacity = slot.map_or_else(limits::capacity, |slot| limits::shared_capacity(slot.cluster_size()));
+    let mut broker_config = broker_config(config, &dirs, &security, capacity, advertises_reached);
     let bound = bind_broker(&mut broker_config, slot).await?;
     let controlling = match cluster {
         Cluster::KRaft => {
@@ -278,7 +279,9 @@ async fn control_with_raft(
     slot: Option<&Arc<Slot>>,
 ) -> Result<Controlling, NodeError> {
     let names: Vec<String> = config.controller_listeners().map(|listener| listener.name.clone()).collect();
-    let (capacity, memory) = (broker_config.capacity, broker_config.memory.clone());
+    // Nodes must reach the controller even if clients have used up the brokers' connections.
+    let capacity = broker::Capacity { shared_files: None, ..broker_config.capacity };
+    let memory = broker_config.memory.clone();
     let controller_bounds = broker::bounds(&Layers::of(&config.properties), &names, None, capacity, memory);
     let (controller_listeners, endpoints) = bind_controller(config, security, control, slot).await?;
     let incarnation_id = random_id();
@@ -375,10 +378,10 @@ fn broker_config(
     config: &NodeConfig,
     dirs: &OpenDirs,
     security: &NodeSecurity,
+    capacity: broker::Capacity,
     advertises_reached: bool,
 ) -> BrokerConfig {
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
-    let capacity = limits::capacity();
     let listeners = config
         .broker_listeners()
         .map(|listener| {

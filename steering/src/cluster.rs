@@ -26,11 +26,11 @@ mod topics;
 mod zookeeper_server;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use broker::BrokerService;
-use net::{Site, Visit};
+use net::Visit;
 use page::Page;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, mpsc, watch};
@@ -92,6 +92,8 @@ pub struct Setup {
     pub has_zookeeper: bool,
     /// Whether all data and metadata is deleted at the end. Only then may a reset delete it.
     pub is_throw_away: bool,
+    /// The limits of the whole process.
+    pub capacity: broker::Capacity,
 }
 
 /// Runs a node on the calling thread, until [`Slot::stop_signal`] is cancelled or its process is killed. The text says why
@@ -102,10 +104,10 @@ pub type Launcher = dyn Fn(&Arc<Slot>) -> Result<(), String> + Send + Sync;
 pub struct Cluster {
     pub(crate) setup: Setup,
     pub(crate) page: Arc<Page>,
-    /// The runtime of steering. It belongs to no node.
+    /// The runtime that accepts connections, so it must only get light work. It belongs to no node.
     runtime: Handle,
     slots: Vec<Arc<Slot>>,
-    site: Arc<Visits>,
+    site: Arc<port::Visits>,
     launcher: OnceLock<Arc<Launcher>>,
     /// No node starts any more.
     is_ended: AtomicBool,
@@ -126,30 +128,15 @@ pub struct Cluster {
     snapshots: snapshots::Snapshots,
 }
 
-/// Passes connections that speak HTTP to the runtime of steering.
-struct Visits {
-    sender: mpsc::Sender<Visit>,
-    /// Whether one has come.
-    is_visited: Arc<AtomicBool>,
-}
-
-impl Site for Visits {
-    fn welcome(&self, visit: Visit) {
-        self.is_visited.store(true, Ordering::Relaxed);
-        // If too many wait, the connection is closed.
-        let _ = self.sender.try_send(visit);
-    }
-}
-
 impl Cluster {
     pub(crate) fn new(setup: Setup, runtime: Handle, visits: mpsc::Sender<Visit>) -> Arc<Self> {
         let changed = Arc::new(Notify::new());
         let cluster = Arc::new_cyclic(|cluster: &Weak<Self>| Self {
             slots: setup.nodes.iter().map(|(id, dir)| Slot::new(*id, dir.clone(), cluster.clone())).collect(),
+            site: port::Visits::new(visits, &setup),
             page: Page::new(&setup.host),
             setup,
             runtime,
-            site: Arc::new(Visits { sender: visits, is_visited: Arc::default() }),
             launcher: OnceLock::new(),
             is_ended: AtomicBool::new(false),
             turn: Mutex::default(),

@@ -25,13 +25,11 @@ pub use self::cluster::*;
 pub use self::duration::Span;
 pub use self::problem::Problem;
 
-/// Connections that may wait until HTTP is served on them.
-const VISITS_WAITING: usize = 256;
-
-/// A cluster whose nodes have not started. `runtime` accepts its connections and serves HTTP.
-pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
-    let (sender, visits) = mpsc::channel(VISITS_WAITING);
-    let cluster = Cluster::new(setup, runtime.clone(), sender);
-    runtime.spawn(http::serve(cluster.clone(), visits));
+/// A cluster whose nodes have not started. Its connections are accepted on `ports`, and HTTP is served on `http`. Each
+/// runtime has one thread, so that a slow response delays no Kafka client.
+pub fn cluster(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
+    let (sender, visits) = mpsc::channel(setup.connections_per_stage());
+    let cluster = Cluster::new(setup, ports.clone(), sender);
+    http.spawn(http::serve(cluster.clone(), visits));
     cluster
 }

@@ -106,6 +106,7 @@ pub(crate) struct DevCluster {
     /// False if the only node is only a controller.
     has_broker: bool,
     runtime: Runtime,
+    _ports: Runtime,
     _zookeeper: Option<BuiltInZooKeeper>,
     _temporary: Option<(TemporaryDir, LogDir)>,
 }
@@ -138,10 +139,16 @@ impl DevCluster {
         let (metadata, zookeeper) = metadata_of(&plan, &place, brokers)?;
         let first = Member { id: 1, brokers, host, port: plan.port, racks: plan.racks.clone(), metadata };
         let (setup, config) = setup(&plan, &place, &first, access)?;
-        let mut runtime = Builder::new_multi_thread();
-        let runtime = runtime.worker_threads(1).thread_name("minikafka-steering").enable_all().build();
-        let runtime = runtime.map_err(NodeError::from)?;
-        let steering = steering::cluster(setup, runtime.handle());
+        let thread = |name: &str| {
+            Builder::new_multi_thread()
+                .worker_threads(1)
+                .thread_name(name)
+                .enable_all()
+                .build()
+                .map_err(NodeError::from)
+        };
+        let (runtime, ports) = (thread("minikafka-steering")?, thread("minikafka-ports")?);
+        let steering = steering::cluster(setup, ports.handle(), runtime.handle());
         zookeeper.iter().for_each(|server| server.join(&steering));
         Ok(Self {
             steering,
@@ -153,6 +160,7 @@ impl DevCluster {
             from,
             notice,
             runtime,
+            _ports: ports,
             _zookeeper: zookeeper,
             _temporary: temporary,
         })
@@ -290,6 +298,7 @@ fn setup(
         controllers: plan.controllers as usize,
         has_zookeeper: plan.zookeeper.is_some(),
         is_throw_away,
+        capacity: crate::process::limits::capacity(),
     };
     Ok((setup, config))
 }

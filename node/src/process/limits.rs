@@ -32,6 +32,17 @@ pub(crate) fn capacity() -> Capacity {
     }
 }
 
+/// The limits for one of the `brokers` of `dev`. They draw on one pool of files, and leave an eighth of the process's to the
+/// control API and its ports. Memory is divided instead, because a frozen broker would keep what it holds of a pool.
+pub(crate) fn shared_capacity(brokers: usize) -> Capacity {
+    let Capacity { request_bytes, files, .. } = capacity();
+    Capacity {
+        request_bytes: (request_bytes / brokers).max(MIN_REQUEST_BYTES as usize),
+        files,
+        shared_files: Some(files - files / EIGHTHS_FOR_CONNECTIONS),
+    }
+}
+
 /// Gives memory back to the system whenever the broker has freed much.
 pub(crate) async fn give_back_memory(broker: Option<&Broker>) -> Infallible {
     let Some(broker) = broker else { return std::future::pending().await };

@@ -7,6 +7,9 @@
 //! | is cut off from clients | wait, or are reset | is served |
 //! | is down | are refused | is refused |
 //! | is down, and so are all others | are closed at once | is served |
+//!
+//! Invariant: no connection is closed here while its node is running and reachable. If too many are silent, the oldest one
+//! is passed to the node, which applies Kafka's limits such as `max.connections.per.ip`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,26 +17,62 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use net::links::{self, Node};
 use net::{Backlog, Listener, Site, Visit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
-use tokio::sync::{Mutex, Semaphore, watch};
+use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::Setup;
 use super::faults::NodeFaults;
 use super::node_state::NodeState;
 
-/// The most connections that wait here for a node. Any more are closed.
-const WAITING_MAX: usize = 1024;
+/// The most connections in one stage, however many files the process may open.
+const STAGE_MAX: usize = 4096;
+/// The same for a port that only other nodes use.
+const INTERNAL_STAGE_MAX: usize = 512;
 /// How long a new connection may be silent before it counts as one of Kafka.
 const FIRST_BYTES_TIME: Duration = Duration::from_secs(2);
+
+impl Setup {
+    /// The brokers leave a sixth of the files for connections to four stages: waiting for the first bytes, waiting for a
+    /// node, waiting for the HTTP server, and being served by it.
+    pub(crate) fn connections_per_stage(&self) -> usize {
+        (self.capacity.files / 6 / 4).clamp(16, STAGE_MAX)
+    }
+}
+
+/// Passes connections that speak HTTP to the HTTP server.
+pub(super) struct Visits {
+    sender: mpsc::Sender<Visit>,
+    /// Whether one has come.
+    pub(super) is_visited: Arc<AtomicBool>,
+    /// One port's share of each stage.
+    per_port: usize,
+}
+
+impl Visits {
+    pub(super) fn new(sender: mpsc::Sender<Visit>, setup: &Setup) -> Arc<Self> {
+        let per_port = (setup.connections_per_stage() / setup.nodes.len().max(1)).max(16);
+        Arc::new(Self { sender, is_visited: Arc::default(), per_port })
+    }
+}
+
+impl Site for Visits {
+    fn welcome(&self, visit: Visit) {
+        self.is_visited.store(true, Ordering::Relaxed);
+        // If too many wait, the connection is closed.
+        let _ = self.sender.try_send(visit);
+    }
+}
 
 /// The way of HTTP from a port to steering.
 #[derive(Clone)]
 pub(super) struct Door {
-    pub(super) site: Arc<dyn Site>,
+    pub(super) site: Arc<Visits>,
     /// A node with TLS or SASL would take HTTP for a failed login. So its connections are looked at here.
     pub(super) looks_first: bool,
     /// So are those of a node that may end at any moment. It would take them with it.
@@ -59,6 +98,14 @@ struct Way {
     door: Option<Door>,
     state: watch::Receiver<NodeState>,
     node: Node,
+}
+
+/// What the connections that a port holds share.
+struct Held {
+    /// Ends the wait for the first bytes of the oldest silent connection.
+    hurry: Notify,
+    /// The places of Kafka connections that wait for the node.
+    waiting: Semaphore,
 }
 
 enum Socket {
@@ -90,7 +137,7 @@ impl Port {
 
     /// The listener for one run of the node.
     pub(super) fn listener(&self) -> Listener {
-        let site = self.door().map(|door| door.site.clone());
+        let site = self.door().map(|door| door.site.clone() as Arc<dyn Site>);
         Listener::of_backlog(self.address, self.way.backlog.clone()).with_site(site)
     }
 
@@ -123,17 +170,15 @@ impl Way {
     }
 
     async fn accept(mut self, socket: TcpListener) {
-        let (mut waiting, places) = (JoinSet::new(), Arc::new(Semaphore::new(WAITING_MAX)));
+        let most = self.door.as_ref().map_or(INTERNAL_STAGE_MAX, |door| door.site.per_port);
+        let (mut tasks, unsorted) = (JoinSet::new(), Arc::new(Semaphore::new(most)));
+        let held = Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(most) });
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
             let looks_first = self.door.as_ref().is_some_and(|door| {
-                // Many silent connections must not keep a client from a node that runs.
-                let has_room = places.available_permits() > WAITING_MAX / 2;
-                door.looks_first
-                    || door.faults.may_end_node()
-                    || has_room && door.is_visited.load(Ordering::Relaxed)
+                door.looks_first || door.faults.may_end_node() || door.is_visited.load(Ordering::Relaxed)
             });
-            while waiting.try_join_next().is_some() {}
+            while tasks.try_join_next().is_some() {}
             if !looks_first && !self.node.is_cut(links::Way::Clients) {
                 let place = tokio::select! {
                     biased;
@@ -145,32 +190,51 @@ impl Way {
                     continue;
                 }
             }
-            if let Ok(place) = places.clone().try_acquire_owned() {
-                let sorted = self.clone().sort(stream, peer);
-                waiting.spawn(async move {
-                    sorted.await;
-                    drop(place);
-                });
+            if unsorted.available_permits() == 0 {
+                held.hurry.notify_one();
             }
+            let Ok(place) = unsorted.clone().acquire_owned().await else { return };
+            // An unused notification must not hit a later connection.
+            held.hurry.notified().now_or_never();
+            tasks.spawn(self.clone().sort((stream, peer), place, held.clone()));
         }
     }
 
     /// Tells HTTP from Kafka, and nodes from clients, by the first bytes. A client that is cut off gets no handshake either.
-    async fn sort(mut self, stream: TcpStream, peer: SocketAddr) {
+    async fn sort(
+        mut self,
+        (stream, peer): (TcpStream, SocketAddr),
+        place: OwnedSemaphorePermit,
+        held: Arc<Held>,
+    ) -> io::Result<()> {
         let mut first = [0; 4];
-        let seen = tokio::time::timeout(FIRST_BYTES_TIME, stream.peek(&mut first)).await;
-        if let Some(door) = self.door.as_ref().filter(|_| matches!(seen, Ok(Ok(4))) && net::is_http(first)) {
-            Visit::new(stream).map(|visit| door.site.welcome(visit)).unwrap_or_default();
-            return;
+        tokio::select! {
+            _ = tokio::time::timeout(FIRST_BYTES_TIME, stream.peek(&mut first)) => {}
+            () = held.hurry.notified() => {}
         }
-        if Node::behind(&stream).is_none() && self.node.gate(links::Way::Clients).pass(&stream).await.is_err()
-        {
-            return;
+        // The socket is asked directly, because in a burst the runtime may not have noticed the bytes that are there.
+        let stream = stream.into_std()?;
+        let is_http = matches!(stream.peek(&mut first), Ok(4)) && net::is_http(first);
+        let stream = TcpStream::from_std(stream)?;
+        if let Some(door) = self.door.as_ref().filter(|_| is_http) {
+            return Visit::new(stream).map(|visit| door.site.welcome(visit));
+        }
+        let is_client = Node::behind(&stream).is_none();
+        // Without room to wait, the connection keeps its place, so further ones stay in the system's backlog. That also
+        // holds up HTTP, and is therefore only done while the node takes connections.
+        let waiting = held.waiting.try_acquire();
+        let kept = waiting.is_err().then_some(place);
+        if is_client {
+            if kept.is_some() && self.node.is_cut(links::Way::Clients) {
+                return Ok(());
+            }
+            self.node.gate(links::Way::Clients).pass(&stream).await?;
         }
         tokio::select! {
             biased;
-            _ = self.state.wait_for(|state| state.is_down()) => {}
-            place = self.backlog.reserve() => stream.into_std().map(|stream| place.send((stream, peer))).unwrap_or_default(),
+            _ = self.state.wait_for(|state| state.is_down() || kept.is_some() && *state != NodeState::Running) => {}
+            turn = self.backlog.reserve() => turn.send((stream.into_std()?, peer)),
         }
+        Ok(())
     }
 }

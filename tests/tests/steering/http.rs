@@ -9,6 +9,7 @@ use minikafka_tests::needs::Need;
 use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::{Steered, call};
 use minikafka_tests::wire::{Wire, batch};
+use protocol::messages::ApiVersionsRequest;
 use serde_json::{Value, json};
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -226,4 +227,32 @@ fn an_unsent_body_times_out_when_its_memory_is_needed() {
     // Any request that is still open now ends with 400.
     streams.iter().for_each(|stream| drop(stream.shutdown(Shutdown::Write)));
     assert!(streams.iter_mut().any(|stream| status(stream) == "408"));
+}
+
+#[test]
+fn silent_connections_do_not_lock_out_another_address() {
+    let options =
+        ["--security-protocol=SASL_PLAINTEXT", "--steer=loopback", "--override=max.connections.per.ip=20"];
+    let kafka = Steered::with_open_files(512, &options);
+    let _silent: Vec<_> =
+        (0..200).map(|_| Wire::connect_from(kafka.address(1), [127, 0, 0, 2].into())).collect();
+    Wire::connect(kafka.address(1)).unwrap().call(0, &ApiVersionsRequest::default()).unwrap();
+    kafka.get("cluster");
+}
+
+#[test]
+fn brokers_share_the_open_files() {
+    let kafka = Steered::with_open_files(512, &["--brokers=2"]);
+    let connect = |node| {
+        let mut wire = Wire::connect(kafka.address(node)).unwrap();
+        wire.send(0, &ApiVersionsRequest::default()).unwrap();
+        wire
+    };
+    // Together they may have 320 connections, however these are spread.
+    let mut first: Vec<_> = (0..300).map(|_| connect(1)).collect();
+    assert!(first[299].is_answered(WAIT_TIMEOUT).unwrap());
+    let mut second: Vec<_> = (0..21).map(|_| connect(2)).collect();
+    assert!(!second[20].is_answered(Duration::from_millis(300)).unwrap());
+    drop(first);
+    assert!(second[20].is_answered(WAIT_TIMEOUT).unwrap());
 }
