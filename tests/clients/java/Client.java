@@ -61,7 +61,8 @@ public class Client {
 
     private static KafkaConsumer<byte[], byte[]> consumer(Object... more) {
         Properties p = properties(more);
-        p.put("enable.auto.commit", "false");
+        p.putIfAbsent("enable.auto.commit", "false");
+        p.put("auto.commit.interval.ms", "50");
         p.put("auto.offset.reset", "earliest");
         return new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
     }
@@ -134,11 +135,13 @@ public class Client {
             String group = request.get("group").asText();
             String protocol = System.getenv("GROUP_PROTOCOL");
             Class<?> assignor = "cooperative".equals(protocol) ? CooperativeStickyAssignor.class : RangeAssignor.class;
+            String autoCommit = request.path("autoCommit").asText("false");
+            String heartbeatMs = request.path("heartbeatMs").asText("300");
             // With the newer protocol, the broker chooses the times and the assignor.
             consumer = "consumer".equals(protocol)
-                ? consumer("group.id", group, "group.protocol", "consumer")
-                : consumer("group.id", group, "heartbeat.interval.ms", "300", "session.timeout.ms", "10000",
-                    "partition.assignment.strategy", assignor.getName());
+                ? consumer("group.id", group, "group.protocol", "consumer", "enable.auto.commit", autoCommit)
+                : consumer("group.id", group, "heartbeat.interval.ms", heartbeatMs, "session.timeout.ms", "10000",
+                    "partition.assignment.strategy", assignor.getName(), "enable.auto.commit", autoCommit);
             setDaemon(true);
         }
 

@@ -78,8 +78,11 @@ const ops = {
     return { records };
   },
 
-  async join({ member, group, topic }) {
-    const consumer = kafka.consumer({ groupId: group, heartbeatInterval: 300, sessionTimeout: 10000 });
+  async join({ member, group, topic, autoCommit = false, heartbeatMs }) {
+    // kafkajs sends heartbeats only between fetches.
+    const consumer = kafka.consumer({
+      groupId: group, heartbeatInterval: heartbeatMs ?? 300, maxWaitTimeInMs: heartbeatMs, sessionTimeout: 10000,
+    });
     const next = {};
     members[member] = { consumer, topic, next };
     consumer.on(consumer.events.REBALANCING, () => say({ event: "assigned", member, partitions: [] }));
@@ -91,7 +94,7 @@ const ops = {
     await consumer.connect();
     await consumer.subscribe({ topic, fromBeginning: true });
     consumer.run({
-      autoCommit: false,
+      autoCommit,
       eachMessage: async ({ partition, message }) => {
         next[partition] = Number(message.offset) + 1;
         say({ event: "record", member, p: partition, o: Number(message.offset) });

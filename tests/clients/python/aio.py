@@ -56,8 +56,9 @@ class Client:
 
     async def on_join(self, r):
         name = r["member"]
-        c = AIOKafkaConsumer(**self.base, group_id=r["group"], enable_auto_commit=False, auto_offset_reset="earliest",
-                             heartbeat_interval_ms=300, session_timeout_ms=10000)
+        c = AIOKafkaConsumer(**self.base, group_id=r["group"], auto_offset_reset="earliest",
+                             enable_auto_commit=r.get("autoCommit", False), auto_commit_interval_ms=50,
+                             heartbeat_interval_ms=r.get("heartbeatMs", 300), session_timeout_ms=10000)
         c.subscribe([r["topic"]], listener=Told(name))
 
         async def run():

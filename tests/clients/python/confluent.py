@@ -121,7 +121,9 @@ class Client:
 
     def join(self, r):
         name = r["member"]
-        c = Consumer({**self.base, **GROUPS, "group.id": r["group"], "enable.auto.commit": False,
+        heartbeat = {"heartbeat.interval.ms": r["heartbeatMs"]} if "heartbeatMs" in r and PROTOCOL != "consumer" else {}
+        c = Consumer({**self.base, **GROUPS, **heartbeat, "group.id": r["group"],
+                      "enable.auto.commit": r.get("autoCommit", False), "auto.commit.interval.ms": 50,
                       "auto.offset.reset": "earliest", "client.rack": r.get("rack", "")})
         owned = set()
 

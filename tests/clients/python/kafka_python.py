@@ -52,8 +52,9 @@ class Client:
 
     def join(self, r):
         name = r["member"]
-        c = KafkaConsumer(**self.base, group_id=r["group"], enable_auto_commit=False, auto_offset_reset="earliest",
-                          heartbeat_interval_ms=300, session_timeout_ms=10000)
+        c = KafkaConsumer(**self.base, group_id=r["group"], auto_offset_reset="earliest",
+                          enable_auto_commit=r.get("autoCommit", False), auto_commit_interval_ms=50,
+                          heartbeat_interval_ms=r.get("heartbeatMs", 300), session_timeout_ms=10000)
         # If a member joins before it knows the topic, it gets no partitions and joins again. In 3.0.12, it stays without
         # partitions forever if a poll times out during the second join.
         c.partitions_for_topic(r["topic"])
