@@ -14,6 +14,9 @@ function requestLine(request: RequestInfo): string {
     .filter(Boolean).join(' ')
 }
 
+const sinceReset = (log: string[]): string[] =>
+  log.slice(Math.max(0, log.map((line) => line.includes('INFO The cluster was reset to ')).lastIndexOf(true)))
+
 /** Never fails: the log of a cluster that has died is needed most. */
 export async function report(http: Http, rules: string[], log: string[] | undefined): Promise<string> {
   const lost = (error: Error): string[] => [error.message]
@@ -21,7 +24,7 @@ export async function report(http: Http, rules: string[], log: string[] | undefi
     http.json<{ events: EventInfo[] }>('GET', 'events').then(({ events }) => events.slice(-50).map((it) => `${clock(it.time)} ${it.text}`), lost),
     http.json<{ requests: RequestInfo[] }>('GET', 'requests').then(({ requests }) => requests.slice(-50).map(requestLine), lost),
   ])
-  return Object.entries({ rules, events, requests, log })
+  return Object.entries({ rules, events, requests, log: log && sinceReset(log) })
     .flatMap(([title, lines]) => (lines?.length ? [`minikafka ${title}:`, ...lines.map((line) => `  ${printable(line)}`)] : []))
     .join('\n')
 }

@@ -21,7 +21,8 @@ def report(http: Http, rules: list[Rule], log: list[str]) -> str:
     except Error as error:
         # The test's own failure matters more, and the log may tell why the cluster is silent.
         sections["The cluster is not responding"] = [str(error)]
-    sections["Last lines of the log"] = log
+    resets = (at for at, line in enumerate(log) if "INFO The cluster was reset to " in line)
+    sections["Last lines of the log"] = log[max(resets, default=0) :]
     blocks = ([f"{title}:", *map(printable, lines)] for title, lines in sections.items() if lines)
     return "\n".join("\n  ".join(block) for block in blocks)
 
