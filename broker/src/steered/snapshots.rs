@@ -55,9 +55,15 @@ impl BrokerService {
 
     /// Gives up all leaderships without a word to the controller, so that parked requests end. The node must be killed next.
     /// This blocks.
-    pub fn resign_all(&self) {
+    pub fn resign_as_leader(&self) {
         for partition in self.ctx.replicas.all() {
             partition.resign();
+        }
+    }
+
+    /// Like [`Self::resign_as_leader`], for the requests that coordinators have parked.
+    pub fn resign_as_coordinator(&self) {
+        for partition in self.ctx.replicas.all() {
             let index = partition.name.partition;
             match &*partition.name.topic {
                 GROUP_METADATA_TOPIC => self.ctx.groups.resign(index, None),

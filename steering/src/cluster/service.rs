@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker::{BrokerService, ConnectionState};
 use net::{ConnectionInfo, Credentials, Kept, Outbox, Reception, RequestOutcome, Service};
-use protocol::Principal;
+use protocol::{ErrorCode, Principal};
 use tokio::time::Instant;
 
 use super::Cluster;
@@ -58,13 +58,20 @@ impl Service for SteeredService {
         let release = self.cluster.setup.apis.filter(|_| connection.from().is_none());
         connection.broker.offer_apis_of(release);
         let from = connection.from();
-        if from.is_none()
-            && let Some(outcome) = self.cluster.snapshots.intercept(connection.ends.0, frame, out)
-        {
-            return outcome;
-        }
-        if let Some(outcome) = from.is_none().then(|| self.cluster.hold_for_coordinators(frame)).flatten() {
-            return outcome;
+        if from.is_none() {
+            let snapshots = &self.cluster.snapshots;
+            if let Some(held) = snapshots.hold(frame).or_else(|| self.cluster.hold_for_coordinators(frame)) {
+                return held;
+            }
+            if snapshots.is_from_former_member(connection.ends.0, frame) {
+                return self.broker.refuse(
+                    &mut connection.broker,
+                    frame,
+                    out,
+                    ErrorCode::UNKNOWN_MEMBER_ID,
+                    None,
+                );
+            }
         }
 
         let first = || Requester::new(self.cluster.clone(), self.broker.clone(), self.node, from);

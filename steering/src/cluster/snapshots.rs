@@ -18,6 +18,7 @@ mod reset;
 mod saved_log;
 mod snapshot;
 mod stored_members;
+mod stored_transactions;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -27,7 +28,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use hyper::Method;
-use net::{Outbox, RequestOutcome};
+use net::RequestOutcome;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
@@ -144,15 +145,14 @@ pub(super) fn routes() -> Vec<Route> {
 }
 
 impl Snapshots {
-    /// Holds the request of a client during a pause, and answers the heartbeat of a member that a reset has removed. `None`
-    /// for all other requests.
-    pub(super) fn intercept(
-        &self,
-        peer: SocketAddr,
-        frame: &[u8],
-        out: &mut Outbox,
-    ) -> Option<RequestOutcome> {
-        self.pause.hold(frame).or_else(|| self.members.hear(peer, frame, out))
+    /// Holds the request of a client while a snapshot is taken or restored.
+    pub(super) fn hold(&self, frame: &[u8]) -> Option<RequestOutcome> {
+        self.pause.hold(frame)
+    }
+
+    /// Notes the request of a client. Returns whether it comes from a group member that a reset has removed.
+    pub(super) fn is_from_former_member(&self, peer: SocketAddr, frame: &[u8]) -> bool {
+        self.members.hear(peer, frame)
     }
 
     fn find(&self, field: &str, name: &str) -> Result<Arc<Snapshot>, Problem> {
@@ -165,6 +165,11 @@ impl Snapshots {
 }
 
 impl Cluster {
+    /// Keeps the members of a group from committing their old positions without a member id. Call it before removing them.
+    pub fn refuse_stale_commits(&self, group: &str) {
+        self.snapshots.members.mark_stale(group);
+    }
+
     /// The snapshots.
     pub fn snapshots(&self) -> SnapshotList {
         list(&self.snapshots.named.lock())
@@ -244,7 +249,8 @@ impl Cluster {
             ));
         }
         let newest = self.newest_broker().map_err(|problem| Setback::Lasting(problem.detail))?;
-        let take = move || Snapshot::of(&brokers, &newest, nodes, znodes, clock, room);
+        let settings = self.settings();
+        let take = move || Snapshot::of(&brokers, &newest, nodes, znodes, (clock, settings), room);
         if is_empty {
             // The start of a cluster needs no further thread.
             return take();

@@ -1,5 +1,7 @@
 //! Snapshots, and the reset beneath clients that live on.
 
+mod auto_commit;
+mod leftovers;
 mod residents;
 
 use std::io::{Read, Write};
@@ -11,7 +13,7 @@ use client::{Client, Record};
 use minikafka_tests::node::process::dying_with_the_test;
 use minikafka_tests::setup;
 use minikafka_tests::steered::Steered;
-use minikafka_tests::wire::{Wire, batch, name};
+use minikafka_tests::wire::{Wire, batch, name, produce_request};
 use protocol::batch::BatchBuilder;
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -98,7 +100,7 @@ fn the_data_goes_back_and_what_clients_remember_rises(mode: &[&str]) {
     let cluster = kafka.post("reset", json!({"to": "warm"}));
     assert!(cluster["nodes"].as_array().unwrap().iter().all(|node| node["state"] == "running"), "{cluster}");
     let ended = first.receive::<FetchRequest>(12, parked).unwrap().responses[0].partitions[0].error_code;
-    assert_eq!(ErrorCode(ended), ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(ErrorCode(ended), ErrorCode::NONE);
     assert_eq!(
         first.receive::<MetadataRequest>(9, behind).unwrap().topics.len(),
         1,
@@ -210,15 +212,35 @@ fn warm_group(words: &[&str]) -> (Steered, Wire, (StrBytes, i32)) {
 fn a_member_is_unknown_after_a_reset_and_its_commit_does_not_land(mode: &[&str]) {
     let (kafka, mut wire, member) = warm_group(mode);
     assert_eq!(commit(&mut wire, &member, 2), ErrorCode::NONE, "a snapshot leaves the live group alone");
+    let nobody = (StrBytes::default(), -1);
     std::thread::scope(|scope| {
         let reset = scope.spawn(|| kafka.post("reset", json!({"to": "warm"})));
         // A heartbeat that meets the old node while it resigns finds no coordinator.
         while [ErrorCode::NONE, ErrorCode::NOT_COORDINATOR].contains(&heartbeat(&mut wire, &member)) {}
         assert_eq!(commit(&mut wire, &member, 2), ErrorCode::UNKNOWN_MEMBER_ID);
+        for wire in [&mut wire, &mut self::wire(&kafka, 1)] {
+            assert_eq!(commit(wire, &nobody, 2), ErrorCode::UNKNOWN_MEMBER_ID, "as aiokafka sends it");
+        }
         assert_eq!(committed(&mut wire), 1);
         assert!(!reset.is_finished(), "it waits for the member");
         join(&mut wire);
     });
+    kafka.post("groups/billing/expire", json!({}));
+    assert_eq!(commit(&mut wire, &nobody, 2), ErrorCode::NONE, "after the join, Kafka's rules apply again");
+}
+
+#[test]
+fn a_held_write_finishes_before_the_reset() {
+    let kafka = Steered::start(&[]);
+    let mut wire = wire(&kafka, 1);
+    wire.create_by_metadata("orders");
+    kafka.post("snapshots", json!({"name": "warm"}));
+    let rule = kafka.post("rules", json!({"when": {"api": "Produce"}, "then": {"hold": true}}));
+    let held = wire.send(9, &produce_request("orders", 0, batch(&["stale"]))).unwrap();
+    kafka.post("expect", json!({"that": [{"rule": rule["id"], "hits": 1}], "within": "30s"}));
+    kafka.post("reset", json!({"to": "warm"}));
+    let response = wire.receive::<ProduceRequest>(9, held).unwrap();
+    assert_eq!((response.responses[0].partition_responses[0].error_code, end(&mut wire, 0)), (0, 0));
 }
 
 fn a_transactional_producer_goes_on(mode: &[&str]) {
@@ -242,6 +264,8 @@ fn a_transactional_producer_goes_on(mode: &[&str]) {
     kafka.post("snapshots", json!({"name": "warm"}));
     for (to, offset) in [("warm", 2), ("warm", 2), ("cold", 0), ("warm", 2)] {
         kafka.post("reset", json!({"to": to}));
+        let committed = json!({"that": [{"transaction": "tx", "state": "CompleteCommit"}]});
+        assert_eq!(kafka.call("POST", "expect", &committed).0, if to == "warm" { 200 } else { 409 });
         assert_eq!(send(), Some(offset));
         runtime.block_on(producer.commit()).unwrap();
     }

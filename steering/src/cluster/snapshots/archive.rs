@@ -9,6 +9,7 @@
 //!
 //! An archive is read into memory, never unpacked. Each entry must be a plain file with one of these names.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs::File;
@@ -38,8 +39,21 @@ const CLOCK: &str = "clock";
 const ZNODES: &str = "zookeeper/version-2/snapshot.0";
 /// The most bytes of an archive: the logs, and as much again for the metadata and the headers.
 const ARCHIVE_MAX: u64 = 2 * BYTES_MAX;
+/// The size limit of the manifest, and of the headers of one entry, which the `tar` crate reads into memory.
+const HEADER_MAX: u64 = 1024 * 1024;
 
 type Refusal = Box<dyn Error>;
+
+/// Like [`Read::take`], with a limit that can be changed while an [`Archive`] owns the reader.
+struct Limited<'a, R>(R, &'a Cell<u64>);
+
+impl<R: Read> Read for Limited<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.0.by_ref().take(self.1.get()).read(buffer)?;
+        self.1.set(self.1.get() - read as u64);
+        Ok(read)
+    }
+}
 
 impl Snapshot {
     /// The archive. This blocks.
@@ -131,11 +145,12 @@ impl Snapshot {
 /// All files of an archive that begins as ours do, by their paths.
 fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, Refusal> {
     let foreign = || format!("this is not a minikafka snapshot: it does not begin with {MANIFEST}");
-    let (mut archive, mut files) = (Archive::new(archive.take(ARCHIVE_MAX)), BTreeMap::new());
+    let allowed = Cell::new(HEADER_MAX);
+    let (mut archive, mut files) = (Archive::new(Limited(archive, &allowed)), BTreeMap::new());
     for entry in archive.entries()? {
         let mut entry = entry.map_err(|error| match files.is_empty() {
             true => foreign(),
-            false => format!("the archive is damaged or larger than {} MiB: {error}", ARCHIVE_MAX >> 20),
+            false => format!("the archive is damaged: {error}"),
         })?;
         let path: String = String::from_utf8_lossy(&entry.path_bytes()).chars().take(1000).collect();
         if files.is_empty() && path != MANIFEST {
@@ -144,13 +159,16 @@ fn files_of(archive: impl Read) -> Result<BTreeMap<String, SavedFile>, Refusal> 
         if !entry.header().entry_type().is_file() {
             return Err(format!("{path} is not a regular file").into());
         }
+        let (size, limit) = (entry.size(), if path == MANIFEST { HEADER_MAX } else { ARCHIVE_MAX });
+        if entry.raw_file_position().saturating_add(size) > limit {
+            return Err(
+                format!("the archive up to the end of {path} is larger than {} MiB", limit >> 20).into()
+            );
+        }
+        allowed.set(size + HEADER_MAX);
         let (modified, mut bytes) = (Duration::from_secs(entry.header().mtime()?), Vec::new());
-        if entry.read_to_end(&mut bytes)? as u64 != entry.size() {
-            return Err(format!(
-                "the archive is truncated at {path} or larger than {} MiB",
-                ARCHIVE_MAX >> 20
-            )
-            .into());
+        if entry.read_to_end(&mut bytes)? as u64 != size {
+            return Err(format!("the archive is truncated at {path}").into());
         }
         if files.is_empty() {
             check_version(&bytes)?;
@@ -261,8 +279,13 @@ mod tests {
         let files =
             BTreeMap::from([("00000000000000000003.log".to_owned(), SavedFile::new([0; 7].to_vec()))]);
         let log = (TopicPartition::new("orders", 0), SavedLog { files, start: 1, end: 3, cleaned: 2 });
-        let manifest =
-            Manifest { version: VERSION, time: 5, cluster_id: protocol::base64_id(topic_id), nodes: vec![1] };
+        let manifest = Manifest {
+            version: VERSION,
+            time: 5,
+            cluster_id: protocol::base64_id(topic_id),
+            nodes: vec![1],
+            settings: Default::default(),
+        };
         let (image, logs) = (delta.after().clone(), BTreeMap::from([log]));
         Snapshot { manifest, image, znodes: None, clock: vec![9], logs, tar: OnceLock::new() }.pack().unwrap()
     }
@@ -310,6 +333,15 @@ mod tests {
         let other = with_entry("other-0/00000000000000000000.log", EntryType::Regular, 0);
         assert!(refusal(&other).contains("no partition other-0"));
         assert!(refusal(&archive_with("../up")).contains("Topic name is invalid"));
+    }
+
+    #[test]
+    fn an_oversized_entry_is_refused_before_it_is_read() {
+        for kind in [EntryType::Regular, EntryType::GNULongName, EntryType::XHeader] {
+            let (start, mut rest) = (with_entry("x", kind, ARCHIVE_MAX), io::repeat(1).take(ARCHIVE_MAX));
+            assert!(Snapshot::unpack(start.as_slice().chain(&mut rest)).is_err());
+            assert!(rest.limit() >= ARCHIVE_MAX - HEADER_MAX, "{kind:?}");
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use broker::selector::Selector;
 use protocol::versions::ApiKey;
 use tokio::time::{Instant, sleep};
 
+use crate::cluster::nodes::pause_after;
 use crate::cluster::{Cluster, MemberView};
 
 /// How long members may take. One that has paused a partition never fetches it.
@@ -20,6 +21,21 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 const LOOK_PAUSE: Duration = Duration::from_millis(5);
 
 impl Cluster {
+    /// Waits until the members have joined again, and returns their groups. Parked fetches end early meanwhile, because kafkajs
+    /// sends heartbeats and joins only between two fetches.
+    pub(super) async fn wait_for_members(&self) -> BTreeSet<String> {
+        let began = Instant::now();
+        let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
+        let fetches = Selector { apis: Some(vec![ApiKey::FETCH]), ..Selector::default() };
+        loop {
+            tokio::select! {
+                groups = self.snapshots.members.wait_for_return() => return groups,
+                _ = async { tokio::join!(sleep(LOOK_PAUSE), pause_after(began)) } => {}
+            }
+            self.journal.hurry(&fetches, &nodes, &[]);
+        }
+    }
+
     /// Waits until each member of these groups has fetched each of its partitions without an error.
     pub(super) async fn wait_for_fetches(&self, groups: &BTreeSet<String>) {
         let deadline = Instant::now() + FETCH_TIMEOUT;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
 use metadata::image::{ConfigResource, TopicImage};
@@ -16,7 +16,7 @@ use metadata::zookeeper::znode::{
     ConfigEntity, ControllerEpochZnode, PartitionStateZnode, ProducerIdBlockZnode, TopicZnode,
 };
 use metadata::{MetadataDelta, MetadataImage, PartitionRegistration};
-use protocol::records::{ConfigRecord, Record, RemoveTopicRecord, TopicRecord};
+use protocol::records::{ConfigRecord, Record, TopicRecord};
 use storage::TopicPartition;
 use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint, MetaProperties};
 use uuid::Uuid;
@@ -43,40 +43,31 @@ pub(super) fn checkpoint<'a>(
 }
 
 impl Snapshot {
-    /// Replaces the transactional ids by those in the directories of the nodes, which are down. A producer whose id had gone
-    /// back to an earlier epoch would be fenced for good.
-    pub(super) fn keep_transactional_ids(
+    /// Adds `__transaction_state` without records, if it was created after the snapshot. A running producer would not look
+    /// for its coordinator again, so nothing else would create it. `last` and `now` are the cluster's latest metadata.
+    pub(super) fn keep_transactions_topic(
         &mut self,
         last: &MetadataImage,
-        dirs: &BTreeMap<i32, PathBuf>,
+        now: Option<&Znodes>,
     ) -> io::Result<()> {
-        let Some(topic) = last.topics.by_name(TRANSACTIONS_TOPIC) else { return Ok(()) };
-        self.logs.retain(|name, _| &*name.topic != TRANSACTIONS_TOPIC);
-        for (index, partition) in &topic.partitions {
-            let name = TopicPartition::new(TRANSACTIONS_TOPIC, *index);
-            let best = [partition.leader]
-                .into_iter()
-                .chain(partition.isr.iter().chain(&partition.replicas).copied());
-            let mut folders = best.filter_map(|node| Some(dirs.get(&node)?.join(name.to_string())));
-            let Some(folder) = folders.find(|folder| folder.exists()) else { continue };
-            let mut log = SavedLog::read(&folder)?;
-            if log.segments().any(|segment| !segment.bytes.is_empty()) {
-                self.logs.insert(name, log);
+        let is_missing = self.image.topics.by_name(TRANSACTIONS_TOPIC).is_none();
+        let Some(topic) = last.topics.by_name(TRANSACTIONS_TOPIC).filter(|_| is_missing) else {
+            return Ok(());
+        };
+        self.image = with_topic(&self.image, topic, last)?;
+        if let Some((znodes, now)) = self.znodes.as_mut().zip(now) {
+            let config = ConfigEntity::Resource(ConfigResource::topic(TRANSACTIONS_TOPIC)).path();
+            for path in [TopicZnode::path(TRANSACTIONS_TOPIC)].into_iter().chain(config) {
+                znodes.take_from(now, &path);
             }
-        }
-        let old = self.image.topics.by_name(TRANSACTIONS_TOPIC);
-        if old.is_none_or(|old| old.id != topic.id) {
-            self.image = with_topic(&self.image, topic, last)?;
         }
         Ok(())
     }
 
     /// Takes from what ZooKeeper has now what must not go back, and gives each partition its new state.
     pub(super) fn renew_znodes(&self, mut znodes: Znodes, now: &Znodes, highest: Highest) -> Znodes {
-        let config = ConfigEntity::Resource(ConfigResource::topic(TRANSACTIONS_TOPIC)).path();
-        let counters = [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH].map(str::to_owned);
-        for path in counters.into_iter().chain([TopicZnode::path(TRANSACTIONS_TOPIC)]).chain(config) {
-            znodes.take_from(now, &path);
+        for counter in [ControllerEpochZnode::PATH, ProducerIdBlockZnode::PATH] {
+            znodes.take_from(now, counter);
         }
         for topic in self.image.topics.iter() {
             for (index, partition) in &topic.partitions {
@@ -177,9 +168,7 @@ impl Snapshot {
 
 /// Adds the topic of the transactional ids, with its preferred leaders.
 fn with_topic(image: &MetadataImage, topic: &TopicImage, from: &MetadataImage) -> io::Result<MetadataImage> {
-    let old = image.topics.by_name(&topic.name).map(|old| RemoveTopicRecord { topic_id: old.id });
-    let mut records: Vec<Record> = old.map(Record::RemoveTopic).into_iter().collect();
-    records.push(Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id }));
+    let mut records = vec![Record::Topic(TopicRecord { name: topic.name.to_string(), topic_id: topic.id })];
     records.extend(topic.partitions.iter().map(|(index, partition)| {
         let partition =
             PartitionRegistration { leader: NO_LEADER, ..PartitionRegistration::clone(partition) };

@@ -3,25 +3,21 @@
 //! A member learns of a reset only from the response to its next heartbeat. Until then it reads on from its own position, and
 //! would get the first records of the next test twice. So a reset waits until the living members have joined again.
 //!
-//! That heartbeat is answered here, at whichever node it arrives. The broker might not be the coordinator any more, or say
-//! GROUP_ID_NOT_FOUND, which ends a consumer.
+//! Its heartbeats and commits get UNKNOWN_MEMBER_ID here, at whichever node they arrive. The broker might not be the coordinator
+//! any more, or say GROUP_ID_NOT_FOUND, which ends a consumer.
+//!
+//! aiokafka then forgets its member id and commits its old positions without one, which an empty group would accept. Such a
+//! commit is recognized by its connection, or by its client id if the consumer has reconnected.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::BytesMut;
-use net::{Outbox, RequestOutcome};
 use parking_lot::Mutex;
-use protocol::messages::{
-    ConsumerGroupHeartbeatResponse, HeartbeatResponse, ShareGroupHeartbeatResponse,
-    StreamsGroupHeartbeatResponse,
-};
-use protocol::request::{HeaderView, put_response_header};
+use protocol::request::HeaderView;
 use protocol::versions::{ApiKey, is_flexible};
 use protocol::wire::Reader;
-use protocol::{Encodable, ErrorCode};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -36,10 +32,18 @@ const ID_BYTES: usize = 1024;
 /// A group, and a member of it.
 type Ids = (String, String);
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct Seen {
     peer: SocketAddr,
+    client: String,
     at: Instant,
+}
+
+/// A consumer that was removed from its group, and still has its old positions.
+struct Stale {
+    client: String,
+    /// Until then, its client id identifies it too. The time is limited because other clients may have the same id.
+    until: Instant,
 }
 
 #[derive(Default)]
@@ -51,6 +55,8 @@ struct State {
     told: HashSet<Ids>,
     /// For each group, the members for which the last reset waits, and until when.
     awaited: HashMap<String, HashMap<String, Instant>>,
+    /// By group and connection, until the consumer joins again or leaves.
+    stale: HashMap<(String, SocketAddr), Stale>,
 }
 
 #[derive(Default)]
@@ -64,16 +70,28 @@ pub(super) struct Members {
 enum Sign {
     Joins,
     Stays,
+    Commits,
     Leaves,
 }
 
 impl Members {
-    /// Notes a request of a member, and answers it if that is the heartbeat of a former one.
-    pub(super) fn hear(&self, peer: SocketAddr, frame: &[u8], out: &mut Outbox) -> Option<RequestOutcome> {
-        let (header, ids, sign) = read(frame)?;
-        let is_former = self.state.lock().note(ids, sign, Seen { peer, at: Instant::now() });
+    /// Notes a request of a member. Returns whether it must be refused, because a reset has removed that member.
+    pub(super) fn hear(&self, peer: SocketAddr, frame: &[u8]) -> bool {
+        let Some((header, ids, sign)) = read(frame) else { return false };
+        let client = header.client_id(frame).unwrap_or_default();
+        let client = client[..client.floor_char_boundary(ID_BYTES)].to_owned();
+        let is_former = self.state.lock().note(ids, sign, Seen { peer, client, at: Instant::now() });
         self.changed.notify_waiters();
-        is_former.then(|| dismiss(&header, out)).flatten()
+        is_former
+    }
+
+    /// The members of a group are about to be removed without a reset. Their old positions must not be committed either.
+    pub(super) fn mark_stale(&self, group: &str) {
+        let (mut state, until) = (self.state.lock(), Instant::now() + HEARTBEAT_TIMEOUT);
+        let members = state.current.iter().filter(|(ids, _)| ids.0 == group);
+        for seen in members.map(|(_, seen)| seen.clone()).collect::<Vec<_>>() {
+            state.mark_stale(group, seen, until);
+        }
     }
 
     /// All members are former ones from now on. Those whose connections `is_open` are waited for. No heartbeat was served
@@ -86,10 +104,15 @@ impl Members {
         state.former.extend(state.current.drain());
         state.awaited.clear();
         state.told.clear();
-        for ((group, member), seen) in state.former.iter().filter(|(_, seen)| is_open(seen.peer)) {
+        state.stale.retain(|(_, peer), _| is_open(*peer));
+        let living = state.former.iter().filter(|(_, seen)| is_open(seen.peer));
+        for ((group, member), seen) in
+            living.map(|(ids, seen)| (ids.clone(), seen.clone())).collect::<Vec<_>>()
+        {
             let deadline = seen.at + paused + HEARTBEAT_TIMEOUT;
+            state.mark_stale(&group, seen, deadline);
             if deadline > Instant::now() {
-                state.awaited.entry(group.clone()).or_default().insert(member.clone(), deadline);
+                state.awaited.entry(group).or_default().insert(member, deadline);
             }
         }
     }
@@ -111,7 +134,10 @@ impl State {
     /// Returns whether the request takes its member for one of the group, although a reset has removed it.
     fn note(&mut self, ids: Ids, sign: Sign, seen: Seen) -> bool {
         if let Some(known) = self.current.get_mut(&ids).filter(|_| sign != Sign::Leaves) {
-            *known = seen;
+            // Some clients commit on another connection than that of their heartbeats.
+            if sign != Sign::Commits {
+                *known = seen;
+            }
             return false;
         }
         let was_former = self.former.remove(&ids).is_some();
@@ -119,10 +145,25 @@ impl State {
         if let Some(deadline) = awaited.filter(|_| was_former) {
             *deadline = seen.at + JOIN_TIMEOUT;
         }
-        if sign == Sign::Stays && (was_former || self.told.contains(&ids)) {
+        if matches!(sign, Sign::Stays | Sign::Commits) && (was_former || self.told.contains(&ids)) {
+            let until = seen.at + JOIN_TIMEOUT;
+            self.mark_stale(&ids.0, seen, until);
             self.told.insert(ids);
             return true;
         }
+        if sign == Sign::Commits {
+            return ids.1.is_empty() && self.is_stale(&ids.0, &seen);
+        }
+        // A consumer that has forgotten its id may send one more heartbeat. It has not joined.
+        if sign == Sign::Stays && ids.1.is_empty() {
+            return false;
+        }
+        self.stale.remove(&(ids.0.clone(), seen.peer));
+        let namesakes = self
+            .stale
+            .iter_mut()
+            .filter(|((group, _), stale)| *group == ids.0 && stale.client == seen.client);
+        namesakes.for_each(|(_, stale)| stale.until = seen.at);
         // The connection had this member under another id.
         let is_other = |(group, _): &Ids, other: &mut Seen| *group != ids.0 || other.peer != seen.peer;
         self.former.retain(is_other);
@@ -136,6 +177,20 @@ impl State {
             self.current.insert(ids, seen);
         }
         false
+    }
+
+    fn mark_stale(&mut self, group: &str, Seen { peer, client, .. }: Seen, until: Instant) {
+        if self.stale.len() >= MEMBERS_MAX {
+            self.stale.clear();
+        }
+        self.stale.insert((group.to_owned(), peer), Stale { client, until });
+    }
+
+    fn is_stale(&self, group: &str, seen: &Seen) -> bool {
+        let mut of_group = self.stale.iter().filter(|((known, _), _)| known == group);
+        of_group.any(|((_, peer), stale)| {
+            *peer == seen.peer || stale.client == seen.client && seen.at < stale.until
+        })
     }
 
     fn returned(&self) -> BTreeSet<String> {
@@ -157,7 +212,7 @@ impl State {
 /// `None` for a request of another API, or one that the broker will refuse as malformed.
 fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
     let is_classic = match i16::from_be_bytes(*frame.first_chunk()?) {
-        ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP | ApiKey::LEAVE_GROUP => true,
+        ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP | ApiKey::LEAVE_GROUP | ApiKey::OFFSET_COMMIT => true,
         ApiKey::CONSUMER_GROUP_HEARTBEAT
         | ApiKey::SHARE_GROUP_HEARTBEAT
         | ApiKey::STREAMS_GROUP_HEARTBEAT => false,
@@ -173,7 +228,8 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
     }
     if is_classic {
         let _generation = body.array::<4>().ok()?;
-        return Some((header, (group, text(&mut body, is_compact)?), Sign::Stays));
+        let sign = if header.api_key == ApiKey::OFFSET_COMMIT { Sign::Commits } else { Sign::Stays };
+        return Some((header, (group, text(&mut body, is_compact)?), sign));
     }
     let member = text(&mut body, is_compact)?;
     let sign = match i32::from_be_bytes(body.array().ok()?) {
@@ -191,32 +247,4 @@ fn text(body: &mut Reader<'_>, is_compact: bool) -> Option<String> {
     };
     let bytes = body.bytes(len).ok().filter(|_| len <= ID_BYTES)?;
     String::from_utf8(bytes.to_vec()).ok()
-}
-
-/// Answers a heartbeat with UNKNOWN_MEMBER_ID. `None` for another request.
-fn dismiss(header: &HeaderView, out: &mut Outbox) -> Option<RequestOutcome> {
-    let (error_code, version, mut bytes) =
-        (ErrorCode::UNKNOWN_MEMBER_ID.code(), header.api_version, BytesMut::new());
-    put_response_header(header.api_key, version, header.correlation_id, &mut bytes);
-    let encoded = match header.api_key {
-        ApiKey::HEARTBEAT => {
-            HeartbeatResponse::default().with_error_code(error_code).encode(&mut bytes, version)
-        }
-        ApiKey::CONSUMER_GROUP_HEARTBEAT => {
-            ConsumerGroupHeartbeatResponse::default().with_error_code(error_code).encode(&mut bytes, version)
-        }
-        ApiKey::SHARE_GROUP_HEARTBEAT => {
-            ShareGroupHeartbeatResponse::default().with_error_code(error_code).encode(&mut bytes, version)
-        }
-        ApiKey::STREAMS_GROUP_HEARTBEAT => {
-            let response = StreamsGroupHeartbeatResponse { error_code, ..Default::default() };
-            Encodable::encode(&response, &mut bytes, version)
-        }
-        _ => return None,
-    };
-    encoded.ok()?;
-    let mark = out.begin_frame();
-    out.buffer().extend_from_slice(&bytes);
-    out.end_frame(mark);
-    Some(RequestOutcome::Answered)
 }

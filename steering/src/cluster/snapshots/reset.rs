@@ -3,18 +3,20 @@
 //! Invariants: no client is served from the first step until every node is ready again. A directory is written only after all
 //! threads of its node have ended.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::io;
-use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use broker::BrokerService;
+use broker::journal::Query;
+use broker::selector::Selector;
 use futures_util::future::join_all;
 use net::{Backlog, Recalled};
-use protocol::StrBytes;
-use protocol::messages::ListTransactionsRequest;
+use protocol::versions::ApiKey;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::snapshot::{BYTES_MAX, Snapshot};
 use crate::cluster::node_state::NodeState;
@@ -24,8 +26,12 @@ use crate::problem::Problem;
 
 /// How long parked requests may take to end. Then their connections are closed.
 const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the markers of a transaction may take.
-const MARKER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long of that time the leaders keep their partitions.
+const RESIGN_AFTER: Duration = Duration::from_millis(200);
+/// How long the requests in flight may take to finish. A fault can keep them from ever finishing.
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// The requests that wait for other clients, and so need not finish by themselves.
+const WAITING_APIS: [i16; 4] = [ApiKey::FETCH, ApiKey::SHARE_FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP];
 /// How long the brokers may take to know of each other, and to take their roles.
 const KNOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,10 +53,12 @@ impl Cluster {
     /// Like [`Cluster::start`], with the data of `from` if there is any. Remembers the ready cluster for a reset.
     pub async fn start_from(
         self: &Arc<Self>,
-        from: Option<Snapshot>,
+        mut from: Option<Snapshot>,
         launcher: Arc<Launcher>,
     ) -> Result<(), String> {
-        if let Some(snapshot) = &from {
+        if let Some(snapshot) = &mut from {
+            // The options of `dev` take precedence.
+            snapshot.manifest.settings = snapshot.manifest.settings.with(self.setup.settings);
             let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
             let refused = match &snapshot.manifest.nodes {
                 _ if !self.setup.is_throw_away => Err(Problem::conflict(KEPT)),
@@ -95,11 +103,15 @@ impl Cluster {
                 .cloned()
                 .ok_or(Problem::conflict("the cluster is not ready yet"))?,
         };
-        // A response that a rule holds would keep its connection from being recalled.
-        self.delete_rules();
+        // The next test sees neither the events of this one nor the restart of the nodes.
+        self.mute_events(true);
+        self.slots.iter().for_each(|slot| thaw(slot));
+        // The requests that rules have held go first. The pause would keep them for the new nodes.
+        let is_stuck = !self.delete_rules().rules.is_empty() && !self.drain_requests().await;
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
-        // A fault may keep a marker from its partition. The reset must end that fault all the same.
-        let _ = timeout(MARKER_TIMEOUT, self.end_transactions()).await;
+        if !is_stuck {
+            self.drain_requests().await;
+        }
         let connections = self.recall_clients().await;
         let peers: HashSet<_> = connections.iter().flat_map(|(_, all)| all).map(|one| one.peer).collect();
         let replaced = self.replace_nodes(&snapshot, connections).await;
@@ -108,48 +120,52 @@ impl Cluster {
         self.snapshots
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
+        self.page.clear_events();
+        self.mute_events(false);
+        if replaced.is_ok() {
+            let text = format!("The cluster was reset to {}", to.unwrap_or("its start"));
+            // The kits' failure reports show the log from this line on.
+            tracing::info!("{}", text.escape_debug());
+            self.note_event(text);
+        }
         drop((paused, turn));
         self.changed.notify_waiters();
         replaced?;
-        self.note_event(format!("The cluster was reset to {}", to.unwrap_or("its start")));
-        let groups = self.snapshots.members.wait_for_return().await;
+        let groups = self.wait_for_members().await;
         self.wait_for_fetches(&groups).await;
         Ok(self.view())
     }
 
-    /// Aborts the open transactions, and lets the decided ones come to their end. Transactional ids outlive a reset, so the next
-    /// coordinator would write their markers into the logs of the snapshot.
-    async fn end_transactions(&self) {
-        let open = self.transactions_in(&["Ongoing"]).await;
-        join_all(open.iter().map(|id| self.fence(id))).await;
-        while !self.transactions_in(&["PrepareCommit", "PrepareAbort", "PrepareEpochFence"]).await.is_empty()
-        {
-            sleep(Duration::from_millis(1)).await;
-        }
+    /// Waits for the responses to the requests in flight, which their clients would otherwise retry after the reset. Returns
+    /// whether all have finished.
+    async fn drain_requests(&self) -> bool {
+        let apis = broker::refusals::apis().map(|(key, _)| key).filter(|key| !WAITING_APIS.contains(key));
+        let selector = Selector { apis: Some(apis.collect()), ..Selector::default() };
+        let (requests, _) = self.journal.find(&Query { selector, ..Query::default() });
+        let in_flight = requests.iter().filter(|request| request.ending.is_none() && request.from.is_none());
+        let in_flight: Vec<u64> = in_flight.map(|request| request.seq).collect();
+        wait_for_roles(DRAIN_TIMEOUT, || !self.journal.has_waiting(&in_flight)).await
     }
 
-    /// The transactional ids that running coordinators have in one of these states.
-    async fn transactions_in(&self, states: &[&'static str]) -> Vec<String> {
-        let states = states.iter().map(|state| StrBytes::from_static_str(state)).collect();
-        let request = ListTransactionsRequest::default().with_state_filters(states);
-        let asked = self.slots.iter().map(|slot| {
-            let request = request.clone();
-            self.ask_node(slot.id(), MARKER_TIMEOUT, |broker| async move { broker.request(0, request).await })
-        });
-        let listed = join_all(asked).await.into_iter().flatten().flatten();
-        listed.flat_map(|all| all.transaction_states).map(|one| one.transactional_id.to_string()).collect()
+    async fn resign(&self, roles: fn(&BrokerService)) {
+        let resigned = self.brokers().map(|(_, broker)| spawn_blocking(move || roles(&broker)));
+        let _ = timeout(RECALL_TIMEOUT, join_all(resigned)).await;
     }
 
     /// Ends the parked requests of clients, and takes their connections from the nodes.
     async fn recall_clients(&self) -> Connections {
-        self.slots.iter().for_each(|slot| thaw(slot));
-        let resigned = self.brokers().map(|(_, broker)| spawn_blocking(move || broker.resign_all()));
-        let _ = timeout(RECALL_TIMEOUT, join_all(resigned)).await;
+        self.resign(BrokerService::resign_as_coordinator).await;
         let ports = self.slots.iter().flat_map(|slot| slot.ports.lock().clone());
         let backlogs: Vec<_> =
             ports.filter(|port| port.door().is_some()).filter_map(|port| port.listener().backlog()).collect();
-        let recalled = join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))).await;
-        backlogs.into_iter().zip(recalled).collect()
+        let mut recall = pin!(join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))));
+        // The recall ends parked fetches without an error. After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once
+        // for each broker, and the surplus members would block the group until their sessions expire.
+        let recalled = match timeout(RESIGN_AFTER, &mut recall).await {
+            Ok(recalled) => recalled,
+            Err(_) => tokio::join!(recall, self.resign(BrokerService::resign_as_leader)).0,
+        };
+        backlogs.iter().cloned().zip(recalled).collect()
     }
 
     async fn replace_nodes(
@@ -206,20 +222,22 @@ impl Cluster {
     async fn restore(&self, snapshot: &Snapshot) -> Result<(), Problem> {
         let failed = |error: io::Error| Problem::conflict(format!("the files cannot be written: {error}"));
         self.reset_areas(&snapshot.clock)?;
-        let dirs: BTreeMap<i32, PathBuf> =
-            self.slots.iter().map(|slot| (slot.id(), slot.dir().to_owned())).collect();
-        let (mut snapshot, last, old) = (snapshot.clone(), self.snapshots.heard.transactions(), dirs.clone());
-        let snapshot = blocking(move || snapshot.keep_transactional_ids(&last, &old).map(|()| snapshot));
-        let snapshot = Arc::new(snapshot.await.map_err(failed)?);
+        self.restore_settings(snapshot.manifest.settings);
+        let (mut snapshot, znodes) = (snapshot.clone(), self.znodes().await?);
+        snapshot
+            .keep_transactions_topic(&self.snapshots.heard.transactions(), znodes.as_ref())
+            .map_err(failed)?;
+        let snapshot = Arc::new(snapshot);
         let highest = self.snapshots.heard.rise_above(&snapshot.image, self.slots.len());
-        let metadata = match snapshot.znodes.clone().zip(self.znodes().await?) {
+        let metadata = match snapshot.znodes.clone().zip(znodes) {
             Some((saved, now)) => {
                 self.restore_zookeeper(&snapshot.renew_znodes(saved, &now, highest).encode()).await?;
                 None
             }
             None => Some(Arc::new(snapshot.metadata_file(highest).map_err(failed)?)),
         };
-        let written = dirs.into_iter().map(|(node, dir)| {
+        let written = self.slots.iter().map(|slot| {
+            let (node, dir) = (slot.id(), slot.dir().to_owned());
             let (snapshot, metadata) = (snapshot.clone(), metadata.clone());
             blocking(move || snapshot.write_node(node, &dir, metadata.as_deref()))
         });

@@ -4,12 +4,15 @@
 //! with any number.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use protocol::batch::BatchBuilder;
+use protocol::compress::{LOG_RATIO, max_decompressed};
 use storage::Log;
 use storage::dirs::Checkpoint;
 use storage::leader_epochs::{LEADER_EPOCH_FILE, LeaderEpochs};
@@ -59,7 +62,7 @@ impl SavedLog {
     }
 
     /// Reads a folder, without the snapshots of its producers. The offsets are not known.
-    pub(super) fn read(folder: &Path) -> io::Result<Self> {
+    fn read(folder: &Path) -> io::Result<Self> {
         let mut saved = Self::default();
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
@@ -84,6 +87,45 @@ impl SavedLog {
     /// The files with the batches, in their order.
     pub(super) fn segments(&mut self) -> impl DoubleEndedIterator<Item = &mut SavedFile> {
         self.files.iter_mut().filter(|(name, _)| name.ends_with(FileKind::Log.suffix())).map(|(_, file)| file)
+    }
+
+    /// Passes the key and the value of each record that is not part of a transaction to `visit`.
+    pub(super) fn visit_records(
+        &mut self,
+        mut visit: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Box<dyn Error>>,
+    ) -> Result<(), Box<dyn Error>> {
+        let mut scratch = Vec::new();
+        for segment in self.segments() {
+            for batch in protocol::batch::batches(&segment.bytes) {
+                let batch = batch?;
+                if batch.header()?.is_transactional() {
+                    continue;
+                }
+                for record in
+                    batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch)?
+                {
+                    let record = record?;
+                    visit(record.key.unwrap_or_default(), record.value)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends keys with their values to the last segment.
+    pub(super) fn append(&mut self, records: Vec<(Vec<u8>, Option<Bytes>)>, leader_epoch: i32, now_ms: i64) {
+        let mut end = self.end;
+        if let Some(last) = self.segments().next_back().filter(|_| !records.is_empty()) {
+            let mut bytes = last.bytes.to_vec();
+            for (key, value) in records {
+                let mut batch = BatchBuilder::new(end).leader_epoch(leader_epoch);
+                batch.push_pair(now_ms, Some(&key), value.as_deref());
+                bytes.extend_from_slice(&batch.build());
+                end += 1;
+            }
+            *last = SavedFile::new(bytes);
+        }
+        self.end = end;
     }
 
     /// Whether a batch has the id of a producer.

@@ -14,8 +14,10 @@ use serde::{Deserialize, Serialize};
 use storage::{Log, TopicPartition};
 use zookeeper::Znodes;
 
+use super::heard::TRANSACTIONS_TOPIC;
 use super::saved_log::SavedLog;
-use super::stored_members;
+use super::{stored_members, stored_transactions};
+use crate::cluster::Settings;
 use crate::problem::Problem;
 
 /// The most bytes in the logs of all snapshots together.
@@ -31,6 +33,8 @@ pub(super) struct Manifest {
     pub(super) time: i64,
     pub(super) cluster_id: String,
     pub(super) nodes: Vec<i32>,
+    #[serde(default)]
+    pub(super) settings: Settings,
 }
 
 /// The data of a cluster at one time.
@@ -66,7 +70,7 @@ impl Snapshot {
         newest: &BrokerService,
         nodes: Vec<i32>,
         znodes: Option<Znodes>,
-        clock: Vec<u8>,
+        (clock, settings): (Vec<u8>, Settings),
         mut room: u64,
     ) -> Result<Self, Setback> {
         let known: Vec<_> = brokers.values().map(|broker| broker.image()).collect();
@@ -93,7 +97,7 @@ impl Snapshot {
             }
         }
         let cluster_id = newest.cluster_id().to_owned();
-        let manifest = Manifest { version: VERSION, time: net::wall_ms(), cluster_id, nodes };
+        let manifest = Manifest { version: VERSION, time: net::wall_ms(), cluster_id, nodes, settings };
         Ok(Self { manifest, image, znodes, clock, logs, tar: OnceLock::new() })
     }
 
@@ -122,7 +126,7 @@ fn copy(
     if log.log_end_offset() == 0 {
         return Ok(None);
     }
-    // Transactional ids outlive a reset. So after one, no coordinator would end this transaction.
+    // Its producer will have moved on by the time of a reset, so nobody would end this transaction.
     if log.producers().first_undecided_offset().is_some() {
         return Err(Setback::Passing(format!("{name} has an open transaction. Commit or abort it first")));
     }
@@ -133,8 +137,10 @@ fn copy(
     }
     let mut copy = || {
         let mut saved = SavedLog::of(log)?;
-        if &*name.topic == OFFSETS_TOPIC {
-            stored_members::remove(&mut saved, leader_epoch, net::wall_ms())?;
+        match &*name.topic {
+            OFFSETS_TOPIC => stored_members::remove(&mut saved, leader_epoch, net::wall_ms())?,
+            TRANSACTIONS_TOPIC => stored_transactions::complete(&mut saved, leader_epoch, net::wall_ms())?,
+            _ => {}
         }
         if saved.has_producers() {
             saved.forget_producers();

@@ -4,43 +4,18 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 use bytes::{Bytes, BytesMut};
-use protocol::batch::BatchBuilder;
-use protocol::compress::{LOG_RATIO, max_decompressed};
 use protocol::internal_topics::offsets::{GroupMetadataValue, OffsetsRecord};
 
-use super::saved_log::{SavedFile, SavedLog};
+use super::saved_log::SavedLog;
 
 /// The records to write, by their step and their key. An assignment goes before its member.
 type Leaves = BTreeMap<(u8, Vec<u8>), Option<Bytes>>;
 
 /// Appends the records in the epoch of the log's leader. Groups and their offsets stay.
 pub(super) fn remove(log: &mut SavedLog, leader_epoch: i32, now_ms: i64) -> Result<(), Box<dyn Error>> {
-    let (mut leaves, mut scratch) = (Leaves::new(), Vec::new());
-    for segment in log.segments() {
-        for batch in protocol::batch::batches(&segment.bytes) {
-            let batch = batch?;
-            // A transaction has only offsets.
-            if batch.header()?.is_transactional() {
-                continue;
-            }
-            for record in batch.open_records(max_decompressed(batch.bytes.len(), LOG_RATIO), &mut scratch)? {
-                let record = record?;
-                note(&mut leaves, record.key.unwrap_or_default(), record.value, now_ms)?;
-            }
-        }
-    }
-    let mut end = log.end;
-    if let Some(last) = log.segments().next_back().filter(|_| !leaves.is_empty()) {
-        let mut bytes = last.bytes.to_vec();
-        for ((_, key), value) in leaves {
-            let mut batch = BatchBuilder::new(end).leader_epoch(leader_epoch);
-            batch.push_pair(now_ms, Some(&key), value.as_deref());
-            bytes.extend_from_slice(&batch.build());
-            end += 1;
-        }
-        *last = SavedFile::new(bytes);
-    }
-    log.end = end;
+    let mut leaves = Leaves::new();
+    log.visit_records(|key, value| note(&mut leaves, key, value, now_ms))?;
+    log.append(leaves.into_iter().map(|((_, key), value)| (key, value)).collect(), leader_epoch, now_ms);
     Ok(())
 }
 

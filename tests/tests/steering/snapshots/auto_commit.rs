@@ -1,0 +1,71 @@
+//! Consumers that commit automatically outlive resets, and never bring their old positions into the next test.
+//!
+//! `MINIKAFKA_RESETS` sets the number of resets.
+
+use minikafka_tests::clients::CLIENTS;
+use minikafka_tests::clients::program::{Event, Program};
+use minikafka_tests::node::WAIT_TIMEOUT;
+use minikafka_tests::steered::Steered;
+use serde_json::json;
+
+use crate::expect::wait_for;
+
+/// Produces records that get these partitions and offsets, and expects the consumer to receive exactly them.
+fn pass(kafka: &Steered, consumer: &mut Program, records: &[(i32, i64)]) {
+    kafka
+        .post("topics/orders/records", records.iter().map(|record| json!({"partition": record.0})).collect());
+    let mut received = Vec::new();
+    while received.len() < records.len() {
+        if let Event::Record { partition, offset, .. } = consumer.event(2 * WAIT_TIMEOUT).unwrap() {
+            received.push((partition, offset));
+        }
+    }
+    received.sort_unstable();
+    assert_eq!(received, records);
+}
+
+fn leaks_no_commit(client: &str) {
+    let command = (CLIENTS.iter().find(|known| known.name == client).unwrap().command)();
+    let kafka = Steered::three(&[]);
+    kafka.put("topics/orders", json!({"partitions": 3}));
+    let mut consumer = Program::start(command, kafka.address(1));
+    let member =
+        json!({"member": "m", "group": "billing", "topic": "orders", "autoCommit": true, "heartbeatMs": 50});
+    consumer.call("join", member).unwrap();
+    pass(&kafka, &mut consumer, &[(0, 0), (0, 1), (1, 0)]);
+    let of_snapshot = [(0, 2), (1, 1), (2, 0)]
+        .map(|(index, offset)| json!({"group": "billing", "topic": "orders", "partition": index, "committed": offset}));
+    wait_for(&kafka, json!(of_snapshot));
+    kafka.post("snapshots", json!({"name": "warm"}));
+    for _ in 0..std::env::var("MINIKAFKA_RESETS").map_or(5, |resets| resets.parse().unwrap()) {
+        pass(&kafka, &mut consumer, &[(0, 2), (1, 1), (1, 2), (2, 0)]);
+        kafka.post("reset", json!({"to": "warm"}));
+        // The consumers commit every 50 ms.
+        kafka.post("expect", json!({"that": of_snapshot, "stays": "70ms"}));
+    }
+}
+
+#[test]
+fn aiokafka_leaks_no_commit() {
+    leaks_no_commit("aiokafka");
+}
+
+#[test]
+fn kafka_python_leaks_no_commit() {
+    leaks_no_commit("kafka-python");
+}
+
+#[test]
+fn kafkajs_leaks_no_commit() {
+    leaks_no_commit("kafkajs");
+}
+
+#[test]
+fn librdkafka_leaks_no_commit() {
+    leaks_no_commit("confluent-kafka");
+}
+
+#[test]
+fn java_leaks_no_commit() {
+    leaks_no_commit("java");
+}

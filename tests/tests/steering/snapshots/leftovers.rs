@@ -1,0 +1,49 @@
+//! A property test: after any sequence of operations and a reset, the cluster cannot be told from its snapshot.
+//!
+//! `MINIKAFKA_SEED` repeats the choices of a run, and `MINIKAFKA_RESETS` sets the number of rounds.
+
+mod observe;
+mod operations;
+
+use minikafka_tests::random::Random;
+use minikafka_tests::steered::Steered;
+use serde_json::json;
+
+use self::observe::observe;
+use self::operations::{CHANGES, FAULTS, GROUPS, Session};
+use crate::topics::column;
+
+minikafka_tests::steered_in_both_modes!(a_reset_leaves_nothing_behind);
+
+fn a_reset_leaves_nothing_behind(mode: &[&str]) {
+    let mut random = Random::from_env("a_reset_leaves_nothing_behind");
+    let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
+    let sizes = topics.map(|topic| format!("--override={topic}.num.partitions=2"));
+    let kafka = Steered::three(&[mode, &sizes.each_ref().map(String::as_str)].concat());
+    kafka.put("topics/orders", json!({"partitions": 2, "replicas": 3}));
+    // ZooKeeper mode has only classic groups.
+    let kinds = &GROUPS[..if mode.is_empty() { GROUPS.len() } else { 1 }];
+    Session::new(&kafka, random.fork(), kinds).fill_every_coordinator();
+    kafka.post("snapshots", json!({"name": "warm"}));
+    let wanted = observe(&kafka, kinds);
+
+    for round in 0..std::env::var("MINIKAFKA_RESETS").map_or(6, |resets| resets.parse().unwrap()) {
+        let mut session = Session::new(&kafka, random.fork(), kinds);
+        // The fault comes last, because most changes would only wait for its end.
+        let mut operations: Vec<_> = (0..random.between(1, 20)).map(|_| session.pick(CHANGES)).collect();
+        operations.push(session.pick(FAULTS));
+        for (name, operation) in operations {
+            println!("round {round}: {name}");
+            operation(&mut session);
+        }
+        kafka.post("reset", json!({"to": "warm"}));
+        assert_eq!(kafka.get("requests")["requests"], json!([]));
+        let differences: Vec<_> = (observe(&kafka, kinds).into_iter())
+            .map(|(subject, found)| (wanted.get(&subject).map_or("nothing", String::as_str), found, subject))
+            .filter(|(wanted, found, _)| wanted != found)
+            .map(|(wanted, found, subject)| format!("{subject}\n  snapshot: {wanted}\n  now: {found}"))
+            .collect();
+        assert!(differences.is_empty(), "{}", differences.join("\n"));
+        assert_eq!(column(&kafka.get("events")["events"], "text"), ["The cluster was reset to warm"]);
+    }
+}
