@@ -192,7 +192,6 @@ impl Cluster {
 
     /// A node has a new state.
     pub(super) fn node_entered(&self, node: i32, state: NodeState) {
-        self.brokers().for_each(|(_, broker)| self.observe_groups(&broker));
         let news = match state {
             NodeState::Running => "is running",
             NodeState::Frozen => "is frozen",

@@ -1,5 +1,7 @@
 //! Groups of all kinds, sessions that are ended, and producers that are fenced.
 
+mod reading;
+
 use std::time::Instant;
 
 use client::Record;
@@ -21,6 +23,7 @@ use crate::topics::{assert_refused, client, column, transaction};
 
 minikafka_tests::steered_in_both_modes!(
     a_member_that_is_expired_joins_again,
+    a_group_is_given_offsets_rebalanced_and_deleted,
     a_fenced_producer_cannot_commit
 );
 
@@ -77,6 +80,61 @@ fn a_member_that_is_expired_joins_again(mode: &[&str]) {
         kafka.put(&format!("nodes/{}", after["coordinator"]), json!({"state": "frozen"}));
         assert_refused(&kafka, &[("GET", "groups/billing", Value::Null, 409, "is not running")]);
     });
+}
+
+fn event_kinds(kafka: &Steered, group: &str) -> Vec<Value> {
+    column(&kafka.get(&format!("events?group={group}"))["events"], "kind")
+}
+
+fn a_group_is_given_offsets_rebalanced_and_deleted(mode: &[&str]) {
+    let kafka = Steered::three(mode);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    kafka.post("topics/orders/records", json!([{}, {}, {}]));
+    let (path, to) = ("groups/billing/offsets", |offset: Value| json!({"topic": "orders", "offset": offset}));
+    assert_eq!(kafka.put(path, json!({"offsets": [to(json!(2))]}))["lag"], 1);
+    let wrong = |offsets: Value, status, text| ("PUT", path, json!({"offsets": offsets}), status, text);
+    assert_refused(
+        &kafka,
+        &[
+            wrong(json!([]), 400, "at least one"),
+            wrong(json!([to(json!(-1))]), 400, "offsets[0].offset"),
+            wrong(json!([to(json!("end"))]), 400, "earliest or latest"),
+            wrong(json!([to(json!(0)), to(json!(1))]), 400, "orders-0 is given twice"),
+            wrong(json!([to(json!(0)), {"topic": "order", "offset": 0}]), 404, "offsets[1].topic"),
+            wrong(json!([{"topic": "orders", "partition": 1, "offset": 0}]), 404, "no partition 1"),
+            ("POST", "groups/billing/rebalance", json!({}), 409, "no members"),
+        ],
+    );
+    let settings = [
+        ("group.id", "billing"),
+        ("group.protocol", "classic"),
+        ("enable.auto.commit", "false"),
+        ("heartbeat.interval.ms", "50"),
+    ];
+    Runtime::new().unwrap().block_on(async {
+        let mut consumer = client(&kafka, &settings).consumer().unwrap();
+        consumer.subscribe(["orders"]).unwrap();
+        assert_eq!(consumer.recv().await.unwrap().offset, 2);
+        assert_refused(
+            &kafka,
+            &[
+                wrong(json!([to(json!(0))]), 409, "removeMembers"),
+                ("DELETE", "groups/billing", Value::Null, 409, "has members"),
+            ],
+        );
+        kafka.post("groups/billing/rebalance", Value::Null);
+        assert_eq!(consumer.recv().await.unwrap().offset, 2, "what was not committed comes again");
+        kafka.put(path, json!({"offsets": [to(json!("earliest"))], "removeMembers": true}));
+        assert_eq!(consumer.recv().await.unwrap().offset, 0);
+        consumer.close().await.unwrap();
+    });
+    assert_eq!(kafka.put(path, json!({"offsets": [to(json!("latest"))]}))["offsets"][0]["committed"], 3);
+    assert_eq!(kafka.delete("groups/billing")["group"], "billing");
+    assert_refused(&kafka, &[("DELETE", "groups/billing", Value::Null, 404, "not a known group")]);
+    let mut kinds = event_kinds(&kafka, "billing");
+    // The member may rejoin before the call that set the offsets returns.
+    kinds.retain(|kind| kind != "offsets");
+    assert_eq!(kinds, ["joined", "rebalance", "rebalance", "left", "joined", "rebalance", "left", "deleted"]);
 }
 
 fn a_fenced_producer_cannot_commit(mode: &[&str]) {
@@ -160,11 +218,26 @@ fn groups_of_the_newer_kinds_are_shown_and_expired() {
             }
         };
         assert_eq!((&group["kind"], &group["lag"]), (&json!(kind), &json!(3)));
+        kafka.post(&format!("{path}/rebalance"), json!({}));
+        let before = epoch;
+        while epoch == before {
+            epoch = beat(&mut wire, kind, epoch).1;
+            assert!(epoch >= before && began.elapsed() < WAIT_TIMEOUT, "{kind}");
+        }
         assert_eq!(kafka.post(&format!("{path}/expire"), json!({})), json!({"expired": ["one"]}));
         assert_eq!(kafka.get(&path)["state"], "Empty");
         assert_eq!(beat(&mut wire, kind, epoch).0, ErrorCode::UNKNOWN_MEMBER_ID.code());
+        let offsets = json!({"offsets": [{"topic": "orders", "offset": 1}]});
+        assert_eq!(column(&kafka.put(&format!("{path}/offsets"), offsets)["offsets"], "committed"), [1, 1]);
+        let mut kinds = event_kinds(&kafka, kind);
+        kinds.dedup();
+        assert_eq!(kinds, ["joined", "rebalance", "left", "offsets"], "{kind}");
     }
     assert_eq!(column(&kafka.get("groups")["groups"], "group"), ["consumer", "share", "streams"]);
+    for kind in ["consumer", "share", "streams"] {
+        kafka.delete(&format!("groups/{kind}"));
+    }
+    assert_eq!(kafka.get("groups")["groups"], json!([]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -174,7 +247,8 @@ async fn the_lag_of_a_share_group_ends_with_its_acknowledgements() {
     kafka.put("topics/orders", json!({"partitions": 1}));
     let mut consumer = client(&kafka, &[("group.id", "workers")]).share_consumer(["orders"]).unwrap();
     let received = tokio::spawn(async move { (consumer.recv().await.unwrap(), consumer) });
-    wait_for(&kafka, json!([{"group": "workers", "committed": 0}]));
+    wait_for(&kafka, json!([{"group": "workers", "reading": true}]));
+    kafka.post("expect", json!({"that": [{"group": "workers", "committed": 0}]}));
     kafka.post("topics/orders/records", json!([{"value": "7"}]));
     let (record, mut consumer) = received.await.unwrap();
     assert_eq!(kafka.get("groups/workers")["lag"], 1);

@@ -48,7 +48,7 @@ pub(super) fn describe(
                 ChangeCause::ControlApi if !has_left => "requested through the control API",
                 _ => "a member left",
             };
-            ("rebalance", format!("Group {group:.256} is rebalancing: {why}"))
+            ("rebalance", format!("Group {group:.256} started a rebalance: {why}"))
         }
     };
     changes.iter().map(event).collect()

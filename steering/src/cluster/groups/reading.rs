@@ -111,13 +111,14 @@ fn assigned(group: &SeenGroup) -> impl Iterator<Item = (String, i32, String)> {
 /// Counts the open connections that have fetched each partition without an error. A consumer has a connection to each
 /// node, and leaders move, so the counts of different nodes are not added up.
 fn connections(fetches: &[Entry]) -> Readers {
-    let has_succeeded = |fetch: &Entry| fetch.ending.is_none_or(|ending| !ending.error.is_error());
+    let has_succeeded =
+        |fetch: &Entry| fetch.ending.map_or(fetch.is_parked(), |ending| !ending.error.is_error());
     let mut by_node = BTreeMap::<_, BTreeSet<_>>::new();
-    for fetch in fetches.iter().filter(|fetch| has_succeeded(fetch)) {
+    for fetch in fetches.iter().filter(|fetch| fetch.connection.strong_count() > 0 && has_succeeded(fetch)) {
         fetch.subjects(&mut |subject| {
             if let Subject::Partition(topic, index) = subject {
                 let key = (topic.to_owned(), index, fetch.client(), fetch.node);
-                by_node.entry(key).or_default().insert(fetch.seq);
+                by_node.entry(key).or_default().insert(fetch.connection.as_ptr());
             }
         });
     }
