@@ -20,9 +20,10 @@
  * @typedef {{topic: string, partition: number, committed: number | null, end?: number | null, lag: number | null}} Offset
  * @typedef {{group: string, kind: string, state: string, coordinator?: number, members: Member[] | null, offsets: Offset[],
  *   lag: number | null}} Group
- * @typedef {{seq: number, time: number, text: string}} ClusterEvent
+ * @typedef {{seq: number, time: number, text: string, group?: string, kind?: string}} ClusterEvent
+ * @typedef {{topic: string, partitions: number[], offsets?: Record<number, number>}} RequestedTopic
  * @typedef {{seq: number, time: number, node: number, from?: number, client: string, api: string, version: number,
- *   topics: {topic: string, partitions: number[]}[], group: string | null, state: string, requestBytes: number,
+ *   topics: RequestedTopic[], group: string | null, state: string, requestBytes: number,
  *   responseBytes: number | null, error: string | null, tookMs: number | null, rule: string | null}} KafkaRequest
  * @typedef {Record<string, string | number | null | undefined>} Query
  */
@@ -71,12 +72,14 @@ export function look(path, query = {}) {
 }
 
 /**
- * @param {"PUT" | "POST"} method
+ * @param {"PUT" | "POST" | "DELETE"} method
  * @param {string} path
- * @param {unknown} body
+ * @param {unknown} [body]
  */
 export const order = (method, path, body) =>
   call(path, { method, headers: { "content-type": "application/json" }, body: JSON.stringify(body) });
 
 /** @param {string} topic */
 export const topicPath = topic => `v1/topics/${encodeURIComponent(topic)}`;
+/** @param {string} group */
+export const groupPath = group => `v1/groups/${encodeURIComponent(group)}`;

@@ -134,3 +134,19 @@ export function dialog(id, send) {
     box.showModal();
   };
 }
+
+let remove = async () => {};
+const openDeletion = dialog("delete-dialog", () => remove());
+
+/**
+ * Asks for confirmation, and then calls `send`.
+ * @param {string} what
+ * @param {string} consequence
+ * @param {() => Promise<void>} send
+ */
+export function confirmDeletion(what, consequence, send) {
+  remove = send;
+  update(byId("delete-title"), `Delete ${what}?`);
+  update(byId("delete-text"), consequence);
+  openDeletion();
+}

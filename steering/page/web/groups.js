@@ -1,10 +1,19 @@
-// The list of groups, and the members of one with its lag in each partition.
+// The list of groups, the members, lag and events of one, and the forms that set its offsets or delete it.
 
-import { ROWS, byId, empty, link, make, soft, table, tag, update } from "./dom.js";
-import { count } from "./format.js";
-import { href, place, state } from "./state.js";
+import { groupPath, look, order, topicPath } from "./api.js";
+import { ROWS, byId, confirmDeletion, dialog, empty, field, link, make, soft, table, tag, update } from "./dom.js";
+import { count, counted } from "./format.js";
+import { eventTable } from "./journal.js";
+import { href, place, recordHref, refresh, state } from "./state.js";
 
-/** @import { Group, Member } from "./api.js" */
+/** @import { Group, Member, Offset, RecordPage } from "./api.js" */
+
+/** A group is unstable if this many members have left it recently, or it has rebalanced this often without a new member. */
+const UNSTABLE_FROM = 3;
+const RECENT_MINUTES = 5;
+const EVENTS_SHOWN = 20;
+/** How many records Skip reads to find one that is not aborted. */
+const SKIP_RECORDS = 500;
 
 /** The group that was shown last. It stays when another one comes before it. */
 let chosen = "";
@@ -19,32 +28,134 @@ function memberTable(members) {
     soft(member.member)]);
 }
 
+/** The group and the partitions that the offsets form was opened for. */
+let target = { group: "", partitions: /** @type {Offset[]} */ ([]) };
+const openOffsets = dialog("offsets-dialog", async () => {
+  const to = field("offsets-to").value, offset = to === "offset" ? field("offsets-offset").valueAsNumber : to;
+  const offsets = target.partitions.map(({ topic, partition }) => ({ topic, partition, offset }));
+  await order("PUT", `${groupPath(target.group)}/offsets`, { offsets, removeMembers: true });
+  refresh();
+});
+const enableOffset = () => void (field("offsets-offset").disabled = field("offsets-to").value !== "offset");
+byId("offsets-to").onchange = enableOffset;
+
+/**
+ * @param {string} title
+ * @param {string} group
+ * @param {Offset[]} partitions
+ * @param {number} [offset]
+ */
+function setOffsets(title, group, partitions, offset) {
+  target = { group, partitions };
+  update(byId("offsets-title"), title);
+  field("offsets-to").value = offset === undefined ? "earliest" : "offset";
+  field("offsets-offset").value = String(offset ?? "");
+  enableOffset();
+  openOffsets();
+}
+
+/**
+ * Offers to skip the next record. It is not at the committed offset if that is a transaction marker, aborted or deleted.
+ * @param {string} group
+ * @param {Offset} row
+ */
+async function skip(group, row) {
+  const { topic, partition, committed } = row, query = { partition, offset: committed ?? 0, limit: SKIP_RECORDS, maxBytes: 1 };
+  try {
+    /** @type {RecordPage} */
+    const page = await look(`${topicPath(topic)}/records`, query);
+    const next = page.records.find(record => record.transaction !== "aborted");
+    if (!next) throw new Error(`Found no record to skip in ${topic}-${partition}. Use Reset instead.`);
+    setOffsets(`Skip offset ${next.offset} of ${topic}-${partition}`, group, [row], next.offset + 1);
+  } catch (error) {
+    state.failedOrder = /** @type {Error} */ (error).message;
+    refresh();
+  }
+}
+
+/**
+ * @param {string} group
+ * @param {Offset} row
+ */
+function offsetButtons(group, row) {
+  const name = `${row.topic}-${row.partition}`, hasLag = (row.lag ?? 0) > 0;
+  const reset = () => setOffsets(`Reset the offset of ${name}`, group, [row]);
+  return make("span", { class: "joined steers" },
+    make("button", {
+      onclick: () => hasLag && skip(group, row), "aria-label": `Skip a record of ${name}`, "aria-disabled": String(!hasLag),
+    }, "Skip"),
+    make("button", { onclick: reset, "aria-label": `Reset ${name}` }, "Reset"));
+}
+
+/** @param {Offset} row */
+function lagLink({ topic, partition, committed, lag }) {
+  if (lag !== null && lag < 0) return tag(`${count(-lag)} beyond the end`, "bad");
+  if (!lag || state.refusal) return count(lag);
+  const title = "Show the record at the committed offset";
+  return make("a", { href: recordHref(topic, partition, committed ?? 0), title }, count(lag));
+}
+
 /** @param {Group} group */
-function lagTable({ offsets, members }) {
+function lagTable({ group, offsets, members }) {
   const most = offsets.reduce((most, offset) => Math.max(most, offset.lag ?? 0), 1);
-  const heads = ["Topic", "Partition", "Consumer", "#Committed", "#End offset", "#Lag", ""];
-  return table(heads, offsets, offset => `${offset.topic}-${offset.partition}`, ({ topic, partition, committed, end, lag }) => {
+  const heads = ["Topic", "Partition", "Consumer", "#Committed", "#End offset", "#Lag", "", "#"];
+  return table(heads, offsets, offset => `${offset.topic}-${offset.partition}`, row => {
+    const { topic, partition, committed, end, lag } = row;
     // A topic may be called `constructor`, which every object has.
     const readers = members?.filter(({ assignment = {} }) =>
       Object.hasOwn(assignment, topic) && assignment[topic].includes(partition));
     return [
       make("a", { href: href("topics", topic) }, topic), partition, readers?.map(member => member.client).join(", "),
-      committed === null ? soft("none") : count(committed), count(end), count(lag),
-      make("progress", { max: most, value: lag ?? 0, "aria-hidden": "true" })];
+      committed === null ? soft("none") : count(committed), count(end), lagLink(row),
+      make("progress", { max: most, value: lag ?? 0, "aria-hidden": "true" }), offsetButtons(group, row)];
   });
+}
+
+/**
+ * A group in a rebalance loop is Stable most of the time, so only its events show the problem. Empty for a healthy group.
+ * @param {string} group
+ */
+function instability(group) {
+  const since = Date.now() - RECENT_MINUTES * 60_000;
+  const recent = state.events.filter(event => event.group === group && event.time >= since);
+  const [joins, leaves, rebalances] = ["joined", "left", "rebalance"].map(kind => recent.filter(one => one.kind === kind).length);
+  // Members that leave for good are no loop. A cooperative group rebalances twice for each new member.
+  const lastJoin = recent.map(event => event.kind).lastIndexOf("joined");
+  const returns = recent.filter((event, at) => event.kind === "left" && at < lastJoin).length;
+  if (Math.max(returns, rebalances - 2 * joins - leaves) < UNSTABLE_FROM) return "";
+  return `${counted(leaves, "leave")} and ${counted(rebalances, "rebalance")} in the last ${RECENT_MINUTES} minutes`;
+}
+
+/** @param {Group} group */
+function groupButtons({ group, offsets }) {
+  const reset = () => setOffsets(`Reset all offsets of ${group}`, group, offsets);
+  const remove = () => confirmDeletion(`group ${group}`, "Its committed offsets will be lost.", async () => {
+    await order("DELETE", groupPath(group));
+    location.hash = href("groups");
+    refresh();
+  });
+  return [
+    offsets.length > 0 && make("button", { class: "steers", "data-key": "reset", onclick: reset }, "Reset offsets"),
+    make("button", { class: "steers", "data-key": "delete", onclick: remove }, "Delete"),
+  ];
 }
 
 /** @param {Group} group */
 function detail(group) {
-  const { members, offsets, coordinator } = group;
+  const { members, offsets, coordinator } = group, trouble = instability(group.group);
+  const events = state.events.filter(event => event.group === group.group).slice(-EVENTS_SHOWN);
   return [
     make("div", { class: "bar" }, make("h2", {}, group.group),
-      tag(group.state, group.state === "Stable" ? "good" : group.state === "Empty" ? "" : "warn"),
-      soft(`${group.kind} group`, coordinator !== undefined && ` · coordinated by node ${coordinator}`)),
+      tag(group.state, group.state === "Stable" && !trouble ? "good" : group.state === "Empty" ? "" : "warn"),
+      trouble && tag(trouble, "bad"),
+      make("span", { class: "soft grow" }, `${group.kind} group`,
+        coordinator !== undefined && ` · coordinated by node ${coordinator}`),
+      groupButtons(group)),
     make("h3", {}, "Members"),
     members?.length ? memberTable(members) : make("p", { class: "soft" }, members ? "None." : "Unknown."),
     make("h3", {}, "Lag"),
     offsets.length ? lagTable(group) : make("p", { class: "soft" }, "The group has no committed offsets."),
+    ...(events.length ? [make("h3", {}, "Latest events"), eventTable(events, false)] : []),
   ];
 }
 
@@ -54,7 +165,8 @@ export function drawGroups() {
   chosen = place().name || (groups.find(group => group.group === chosen) ?? groups[0])?.group || "";
   const group = groups.find(group => group.group === chosen);
   update(byId("group-list"), groups.slice(0, ROWS).map(({ group, lag }) =>
-    link(href("groups", group), group === chosen, make("span", {}, group), soft(`lag ${count(lag)}`))),
+    link(href("groups", group), group === chosen, make("span", {}, group),
+      instability(group) && tag("unstable", "bad"), soft(`lag ${count(lag)}`))),
   groups.length > ROWS && empty(`${groups.length - ROWS} more are not shown.`));
   update(byId("group"), group ? detail(group) : empty(chosen ? `Group ${chosen} does not exist.` : "No groups yet."));
 }

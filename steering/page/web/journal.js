@@ -3,13 +3,14 @@
 import { look } from "./api.js";
 import { byId, empty, field, hasSelection, make, soft, table, tag, update } from "./dom.js";
 import { count, time } from "./format.js";
-import { redraw, state } from "./state.js";
+import { href, recordHref, redraw, state } from "./state.js";
 
-/** @import { KafkaRequest } from "./api.js" */
+/** @import { ClusterEvent, KafkaRequest } from "./api.js" */
 
 /** As many requests as the cluster keeps. */
 const KEPT = 10_000;
 const SHOWN = 200;
+const OFFSETS_SHOWN = 12;
 /** Clients send these all the time, even if nothing happens. */
 const ROUTINE = /^(Share)?Fetch$|Heartbeat$/;
 
@@ -48,6 +49,17 @@ function subject({ topics, group }) {
 }
 
 /** @param {KafkaRequest} request */
+function offsetLinks({ topics }) {
+  const all = topics.flatMap(({ topic, offsets = {} }) =>
+    Object.entries(offsets).map(([partition, offset]) => ({ topic, partition: Number(partition), offset })));
+  const links = all.slice(0, OFFSETS_SHOWN).flatMap(({ topic, partition, offset }) => {
+    const text = `${topics.length > 1 ? `${topic}-` : ""}${partition}:${offset}`;
+    return [offset < 0 ? soft(text) : make("a", { href: recordHref(topic, partition, offset) }, text), " "];
+  });
+  return [...links, all.length > OFFSETS_SHOWN && soft(`and ${all.length - OFFSETS_SHOWN} more`)];
+}
+
+/** @param {KafkaRequest} request */
 function outcome({ error, state }) {
   if (error) return tag(error, "bad");
   if (state === "closed") return tag("connection closed", "warn");
@@ -63,20 +75,28 @@ export function drawRequests() {
     if (!error && !rule && (onlyFaults || (!hasRoutine && ROUTINE.test(api)))) return false;
     return words.every(word => [api, client, error, rule, subject(request)].join(" ").toLowerCase().includes(word));
   });
-  const heads = ["Time", "Node", "Client", "Request", "About", "Outcome", "#Bytes in", "#Bytes out", "#ms"];
+  const heads = ["Time", "Node", "Client", "Request", "About", "Part.:offset", "Outcome", "#Bytes in", "#Bytes out", "#ms"];
   const list = table(heads, matching.slice(-SHOWN).reverse(), request => request.seq, request => [
     time(request.time), request.node, request.from === undefined ? request.client : `node ${request.from}`,
-    [request.api, soft(`\u00a0v${request.version}`)], subject(request),
+    [request.api, soft(`\u00a0v${request.version}`)], subject(request), offsetLinks(request),
     [outcome(request), " ", request.rule && tag(`rule ${request.rule}`, "warn")],
     count(request.requestBytes), request.responseBytes?.toLocaleString("en"), request.tookMs?.toFixed(1)]);
   update(byId("request-list"), matching.length ? list : empty(requests.length ? "No request matches." : "No requests yet."),
     matching.length > SHOWN && empty(`Showing the latest ${SHOWN} of ${count(matching.length)}. Use the filter to find others.`));
 }
 
+/**
+ * @param {ClusterEvent[]} events oldest first
+ * @param {boolean} linksToGroups
+ */
+export function eventTable(events, linksToGroups) {
+  return make("div", { class: "events" }, table(["Time", "Event"], [...events].reverse(), event => event.seq, event => [
+    time(event.time),
+    [event.text, " ", linksToGroups && event.group && make("a", { href: href("groups", event.group) }, "Show\u00a0group")]]));
+}
+
 export function drawEvents() {
-  const { events } = state;
-  const list = table(["Time", "Event"], [...events].reverse(), event => event.seq, event => [time(event.time), event.text]);
-  update(byId("events"), events.length ? list : empty("No events yet."));
+  update(byId("events"), state.events.length ? eventTable(state.events, true) : empty("No events yet."));
 }
 
 export function drawNewestEvent() {

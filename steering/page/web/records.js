@@ -4,7 +4,7 @@ import { look, order, topicPath } from "./api.js";
 import { newestAsClient } from "./as-client.js";
 import { byId, dialog, empty, field, hasSelection, make, tag, update } from "./dom.js";
 import { counted, date, datum, hexToBase64, pairs, preview, time, whole } from "./format.js";
-import { redraw, refresh, state } from "./state.js";
+import { href, place, redraw, refresh, state } from "./state.js";
 
 /** @import { KafkaRecord, Query, RecordPage, Topic } from "./api.js" */
 
@@ -28,6 +28,8 @@ const wish = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   page: /** @type {RecordPage | null} */ (null),
   /** The partitions as they were when the page was read. While they stay so, it is not read again. */
   readAt: "",
+  /** The offset that a link points to. Its record is opened. */
+  linked: /** @type {number | null} */ (null),
   restsUntil: 0,
   isLoading: false,
   isHeld: false,
@@ -39,16 +41,38 @@ const wish = (topic, filter = {}, from = {}, isOldestFirst = false) => ({
   inFull: new Map(),
 });
 let shown = wish(null);
+/** The `partition:offset` in the address that `shown` was made for. */
+let followed = "";
 
 /** @param {KafkaRecord} record */
 const keyOf = record => `${record.partition}:${record.offset}:${record.timestamp}`;
 
 /** @param {Topic} topic */
 function choose(topic) {
-  if (shown.topic?.id === topic.id && shown.topic.topic === topic.topic) return;
+  const { record } = place();
+  if (shown.topic?.id === topic.id && shown.topic.topic === topic.topic && record === followed) return;
   shown = wish(topic);
+  followed = record;
   /** @type {HTMLFormElement} */ (byId("seek")).reset();
+  const [, partition, offset] = /^(\d+):(\d+)$/.exec(record) ?? [];
+  if (offset && !state.refusal) {
+    shown = { ...wish(topic, { partition }, { offset }, true), linked: Number(offset) };
+    drawPartitionChoice(topic);
+    for (const [id, value] of Object.entries({ partition, from: "offset", offset })) field(id).value = value;
+  }
   showSeekFields();
+}
+
+/** Removes the linked record from the address when the visitor moves on, so that the same link works again. */
+function leaveLink() {
+  if (followed) history.replaceState(null, "", href("topics", place().name, place().part));
+  followed = "";
+}
+
+/** @param {Topic} topic */
+function drawPartitionChoice(topic) {
+  update(byId("partition"), make("option", { value: "" }, "All partitions"),
+    topic.partitions.map(({ partition }) => make("option", { value: partition }, `Partition ${partition}`)));
 }
 
 /**
@@ -92,6 +116,8 @@ export async function loadRecords(topic) {
   mine.isLoading = true;
   try {
     const page = await (state.refusal ? newestAsClient(topic.topic) : read(topic.topic, mine.filter, mine.from));
+    const linked = page.records.find(record => record.offset === mine.linked);
+    if (linked && !mine.page && !field("open-all").checked) mine.toggled.add(keyOf(linked));
     mine.isHeld = mine.page !== null && wouldDisturb(page);
     if (!mine.isHeld) Object.assign(mine, { page, readAt: page.unavailable.length ? "" : now, isDrawn: false });
     // Whoever has paged up to the newest records follows them again.
@@ -168,6 +194,8 @@ function status({ records, older, hasNewer, stoppedEarly, unavailable }) {
     counted(records.length, shown.filter.search ? "matching record" : "record"), isPart ? " on this page" : "",
     aborted ? `, ${aborted} aborted` : "", records.length > 1 ? `, ${shown.isOldestFirst ? "oldest" : "newest"} first. ` : ". ",
     stoppedEarly && shown.filter.search ? "Go to the next page to continue searching. " : "",
+    shown.linked !== null && records[0]?.offset !== shown.linked && !unavailable.length
+      && make("span", { class: "warn" }, `There is no record at offset ${shown.linked}. `),
     shown.isHeld ? "Live updates are paused while you read. " : "",
     unavailable.length > 0 && make("span", { class: "warn" }, `Unavailable partitions: ${unavailable.join(", ")}. `),
   ];
@@ -177,8 +205,7 @@ function status({ records, older, hasNewer, stoppedEarly, unavailable }) {
 export function drawRecords(topic) {
   choose(topic);
   const { page, failure } = shown;
-  update(byId("partition"), make("option", { value: "" }, "All partitions"),
-    topic.partitions.map(({ partition }) => make("option", { value: partition }, `Partition ${partition}`)));
+  drawPartitionChoice(topic);
   update(byId("record-status"), page ? status(page) : !failure && "Reading…", make("span", { class: "bad" }, failure));
   byId("older").ariaDisabled = String(!page?.older);
   byId("newer").ariaDisabled = String(!page?.hasNewer);
@@ -209,6 +236,7 @@ function seek() {
 
 /** @param {Query} from */
 function turn(from, filter = shown.filter, isOldestFirst = shown.isOldestFirst) {
+  leaveLink();
   // The old rows stay until the new ones are here, or the window would scroll.
   shown = { ...wish(shown.topic, filter, from, isOldestFirst), isDrawn: true };
   refresh();
@@ -242,6 +270,7 @@ const openForm = dialog("record-dialog", async () => {
     partition: field("new-partition").value ? field("new-partition").valueAsNumber : undefined,
     headers: pairs(field("new-headers").value).map(([key, value]) => ({ key, value })),
   }]);
+  leaveLink();
   // The newest page without a filter has the new record.
   shown = wish(null);
   refresh();

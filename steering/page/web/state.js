@@ -44,13 +44,21 @@ export async function load(name, look) {
 
 /** Reads `#/topics/orders/partitions` and the like. `#orders` is short for that topic. */
 export function place() {
-  const [short, view, name = "", part = ""] = location.hash.slice(1).split("/");
+  const [short, view, name = "", part = "", record = ""] = location.hash.slice(1).split("/");
   try {
-    return { view: view || "topics", name: decodeURIComponent(short || name), part };
+    return { view: view || "topics", name: decodeURIComponent(short || name), part, record };
   } catch {
-    return { view: "topics", name: "", part: "" };
+    return { view: "topics", name: "", part: "", record: "" };
   }
 }
 
 /** @param {string[]} parts */
 export const href = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;
+
+/**
+ * The address of one record, in the Records tab of its topic.
+ * @param {string} topic
+ * @param {number} partition
+ * @param {number} offset
+ */
+export const recordHref = (topic, partition, offset) => `${href("topics", topic, "")}/${partition}:${offset}`;

@@ -1,7 +1,7 @@
 // The list of topics, the partitions and the configuration of one, and the form for a new one.
 
 import { look, order, topicPath } from "./api.js";
-import { ROWS, byId, dialog, empty, field, link, make, soft, table, tag, update } from "./dom.js";
+import { ROWS, byId, confirmDeletion, dialog, empty, field, link, make, soft, table, tag, update } from "./dom.js";
 import { count, counted, pairs } from "./format.js";
 import { drawRecords, loadRecords, produceTo } from "./records.js";
 import { href, load, place, redraw, refresh, state } from "./state.js";
@@ -79,7 +79,7 @@ export function drawTopics() {
   update(byId("topic-name"), topic.topic);
   update(byId("topic-tabs"), [["", "Records"], ["partitions", "Partitions"], ["configuration", "Configuration"]]
     .map(([name, text]) => link(href("topics", topic.topic, name), name === part, text)));
-  byId("produce").hidden = topic.internal;
+  byId("produce").hidden = byId("delete-topic").hidden = topic.internal;
   byId("records").hidden = Boolean(part);
   if (!part) drawRecords(topic);
   update(byId("topic-part"), part === "partitions" ? partitionTable(topic.partitions) : part ? configuration(topic) : null);
@@ -87,6 +87,14 @@ export function drawTopics() {
 
 byId("topic-filter").oninput = byId("internal").oninput = redraw;
 byId("produce").onclick = () => produceTo(chosen);
+byId("delete-topic").onclick = () => {
+  const name = chosen;
+  confirmDeletion(`topic ${name}`, "Its records and the offsets committed for it will be lost.", async () => {
+    await order("DELETE", topicPath(name));
+    location.hash = href("topics");
+    refresh();
+  });
+};
 byId("new-topic").onclick = dialog("topic-dialog", async () => {
   const name = field("new-name").value.trim();
   // A browser would take these for steps in the path.

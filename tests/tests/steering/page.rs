@@ -4,7 +4,15 @@ use client::{Client, Record};
 use minikafka_tests::browser::Browser;
 use minikafka_tests::scrape::exchange;
 use minikafka_tests::steered::Steered;
+use minikafka_tests::wire::Wire;
+use protocol::StrBytes;
+use protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use protocol::messages::leave_group_request::MemberIdentity;
+use protocol::messages::{GroupId, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest};
 use serde_json::{Value, json};
+
+use crate::expect::wait_for;
+use crate::groups::coordinator;
 
 fn open(kafka: &Steered, node: i64, place: &str) -> Browser {
     Browser::open(&format!("http://{}/#{place}", kafka.address(node)), (1200, 900))
@@ -76,6 +84,84 @@ fn a_visitor_reads_and_writes_records() {
     browser.wait_for("retention.ms\t-1");
     browser.click("#views [href$=requests]");
     browser.wait_for("till\tEndTxn");
+    assert_eq!(browser.complaints(), [Value::Null; 0]);
+}
+
+/// Joins the empty group `billing` and makes it stable. Returns the member id.
+fn join(wire: &mut Wire) -> StrBytes {
+    let join = JoinGroupRequest::default()
+        .with_group_id(GroupId("billing".into()))
+        .with_session_timeout_ms(600_000)
+        .with_protocol_type("consumer".into())
+        .with_protocols(vec![JoinGroupRequestProtocol::default().with_name("range".into())]);
+    let joined = wire.call(0, &join).unwrap();
+    let sync = SyncGroupRequest::default()
+        .with_group_id(join.group_id)
+        .with_generation_id(joined.generation_id)
+        .with_member_id(joined.member_id);
+    assert_eq!(wire.call(0, &sync).unwrap().error_code, 0);
+    sync.member_id
+}
+
+#[test]
+fn a_visitor_finds_and_skips_the_record_that_stops_a_consumer() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    // Each record is followed by a marker, so they have the offsets 0, 2, 4 and 6.
+    transact(&kafka, &["fine", "poison", "regretted", "more poison"]);
+    kafka.put(
+        "groups/billing/offsets",
+        json!({"offsets": [{"topic": "orders", "partition": 0, "offset": 2}]}),
+    );
+    let mut wire = coordinator(&kafka);
+    let mut member = join(&mut wire);
+    let browser = open(&kafka, 1, "/groups/billing");
+    browser.wait_until("document.querySelector('#group .tag.good')?.innerText == 'Stable'");
+    for _ in 0..3 {
+        let leaving =
+            MemberIdentity::default().with_member_id(member).with_reason(Some("<b>slow</b>".into()));
+        let leave = LeaveGroupRequest::default().with_group_id(GroupId("billing".into()));
+        wire.call(5, &leave.with_members(vec![leaving])).unwrap();
+        member = join(&mut wire);
+    }
+    for text in ["unstable", "3 leaves and 4 rebalances", "it asked to leave, saying \"<b>slow</b>\""] {
+        browser.wait_for(text);
+    }
+    browser.wait_until("document.querySelector('#group .tag.warn')?.innerText == 'Stable'");
+    browser.click("#group [data-key=delete]");
+    browser.click("#delete-dialog [type=submit]");
+    browser.wait_for("stop its consumers first");
+    browser.click("#delete-dialog [type=button]");
+
+    browser.click("#group .number a");
+    browser.wait_for("Partition 0 · offset 2 ·");
+    browser.click("#views [href$=groups]");
+    let submit = |committed: i64| {
+        browser.click("#offsets-dialog [type=submit]");
+        wait_for(&kafka, json!([{"group": "billing", "committed": committed, "members": 0}]));
+        browser.wait_until(&format!("document.querySelector('#group td.number').innerText == {committed}"));
+    };
+    for committed in [3, 7] {
+        browser.click("[aria-label='Skip a record of orders-0']");
+        submit(committed);
+    }
+    browser.click("#group [data-key=reset]");
+    submit(0);
+    browser.click("[aria-label='Reset orders-0']");
+    browser.click("#offsets-to [value=offset]");
+    browser.type_into("#offsets-offset", "10");
+    submit(10);
+    browser.wait_for("2 beyond the end");
+    browser.click("#group [data-key=delete]");
+    browser.click("#delete-dialog [type=submit]");
+    browser.wait_for("No groups yet.");
+
+    browser.click("#views [href$=requests]");
+    browser.click("#request-list [href$='0:6']");
+    browser.wait_for("Partition 0 · offset 6 ·");
+    browser.click("#delete-topic");
+    browser.click("#delete-dialog [type=submit]");
+    browser.wait_for("No topics yet.");
     assert_eq!(browser.complaints(), [Value::Null; 0]);
 }
 
