@@ -47,3 +47,16 @@ fn a_frozen_leader_is_replaced_unless_the_cluster_waits_for_it(mode: &[&str]) {
     kafka.put("settings", json!({"waitForSlowNodes": false}));
     kafka.post("expect", json!({"that": is_led_by(controller), "within": "30s"}));
 }
+
+#[test]
+fn a_reset_restores_the_settings_of_its_snapshot() {
+    let kafka = Steered::three(&["--wait-for-auto-created-topics", "false"]);
+    kafka.put("settings", settings(false, true));
+    kafka.post("snapshots", json!({"name": "changed"}));
+    kafka.put("nodes/2", json!({"state": "killed"}));
+    kafka.post("reset", json!({}));
+    assert_eq!(kafka.get("settings"), settings(true, false));
+    assert_eq!(wire(&kafka, 2).metadata("orders").unwrap(), [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION]);
+    kafka.post("reset", json!({"to": "changed"}));
+    assert_eq!(kafka.get("settings"), settings(false, true));
+}
