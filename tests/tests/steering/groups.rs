@@ -10,10 +10,11 @@ use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, name};
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::Subtopology;
+use protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use protocol::messages::streams_group_heartbeat::Topology;
 use protocol::messages::{
-    ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId, ShareGroupHeartbeatRequest,
-    StreamsGroupHeartbeatRequest,
+    ConsumerGroupHeartbeatRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest,
+    ShareGroupHeartbeatRequest, StreamsGroupHeartbeatRequest,
 };
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -255,4 +256,21 @@ async fn the_lag_of_a_share_group_ends_with_its_acknowledgements() {
     consumer.acknowledge(&record, client::Acknowledge::Accept);
     consumer.close().await.unwrap();
     wait_for(&kafka, json!([{"group": "workers", "lag": 0, "committed": 1}]));
+}
+
+/// aiokafka forgets its member id when it is removed, and then commits its old positions without one.
+#[test]
+fn a_removed_member_cannot_overwrite_new_offsets() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    let mut wire = coordinator(&kafka);
+    assert_eq!(beat(&mut wire, "consumer", 0).0, 0);
+    let offsets = json!([{"topic": "orders", "offset": 0}]);
+    kafka.put("groups/consumer/offsets", json!({"offsets": offsets, "removeMembers": true}));
+    let partitions = vec![OffsetCommitRequestPartition::default().with_committed_offset(7)];
+    let topic = OffsetCommitRequestTopic::default().with_name(name("orders")).with_partitions(partitions);
+    let commit = OffsetCommitRequest::default().with_group_id(GroupId("consumer".into()));
+    let response = wire.call(8, &commit.with_topics(vec![topic])).unwrap();
+    assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::UNKNOWN_MEMBER_ID.code());
+    assert_eq!(kafka.get("groups/consumer")["offsets"][0]["committed"], 0);
 }

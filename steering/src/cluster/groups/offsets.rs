@@ -83,6 +83,10 @@ impl Cluster {
                     "the group has members; stop its consumers, or set removeMembers",
                 ));
             }
+            if new.remove_members {
+                // Otherwise a removed aiokafka member overwrites the new offsets with its old positions.
+                self.refuse_stale_commits(id);
+            }
             let write = |broker| write_offsets(broker, id.to_owned(), seen, offsets.clone());
             let error = self.ask_node(coordinator, ORDER_TIMEOUT, write).await?.map_err(Problem::conflict)?;
             let has_new_member = matches!(error, ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP);
