@@ -217,8 +217,8 @@ impl Cluster {
                 "the limit of {SNAPSHOTS_MAX} snapshots is reached. Delete one"
             )));
         }
-        let (room, deadline) =
-            (BYTES_MAX.saturating_sub(others.iter().sum()), Instant::now() + QUIET_TIMEOUT);
+        let limit = BYTES_MAX.min(self.setup.capacity.request_bytes as u64);
+        let (room, deadline) = (limit.saturating_sub(others.iter().sum()), Instant::now() + QUIET_TIMEOUT);
         let snapshot = loop {
             let paused = self.snapshots.pause.begin();
             match self.capture(room).await {

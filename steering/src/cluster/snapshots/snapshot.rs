@@ -132,7 +132,10 @@ fn copy(
     }
     if log.size() > room {
         let most = BYTES_MAX >> 20;
-        let why = format!("snapshots are limited to {most} MiB of logs in total. Delete snapshots or topics");
+        let why = format!(
+            "snapshots are limited to {most} MiB of logs in total, or a quarter of the memory if that is less. \
+             Delete snapshots or topics"
+        );
         return Err(Setback::Lasting(why));
     }
     let mut copy = || {
