@@ -20,6 +20,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use net::links::{self, Node};
 use net::{Backlog, Listener, Site, Visit};
+use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, Notify, OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -214,7 +215,8 @@ impl Way {
         }
         // The socket is asked directly, because in a burst the runtime may not have noticed the bytes that are there.
         let stream = stream.into_std()?;
-        let is_http = matches!(stream.peek(&mut first), Ok(4)) && net::is_http(first);
+        let peeked = stream.peek(&mut first);
+        let is_http = matches!(peeked, Ok(4)) && net::is_http(first);
         let stream = TcpStream::from_std(stream)?;
         if let Some(door) = self.door.as_ref().filter(|_| is_http) {
             return Visit::new(stream).map(|visit| door.site.welcome(visit));
@@ -230,10 +232,17 @@ impl Way {
             }
             self.node.gate(links::Way::Clients).pass(&stream).await?;
         }
-        tokio::select! {
+        let was_starting = *self.state.borrow() == NodeState::Starting;
+        let turn = tokio::select! {
             biased;
-            _ = self.state.wait_for(|state| state.is_down() || kept.is_some() && *state != NodeState::Running) => {}
-            turn = self.backlog.reserve() => turn.send((stream.into_std()?, peer)),
+            _ = self.state.wait_for(|state| state.is_down() || kept.is_some() && *state != NodeState::Running) => return Ok(()),
+            turn = self.backlog.reserve() => turn,
+        };
+        // In a reset, a node is down too briefly for every waiting connection to notice. What the old nodes or a departed
+        // client have sent must not reach the new node.
+        let is_new_run = was_starting || *self.state.borrow() == NodeState::Starting;
+        if !(is_new_run && peeked.is_ok() && stream.ready(Interest::READABLE).await?.is_read_closed()) {
+            turn.send((stream.into_std()?, peer));
         }
         Ok(())
     }

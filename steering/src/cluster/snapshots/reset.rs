@@ -42,7 +42,6 @@ impl Cluster {
     /// Takes the other areas back to no fault, and the clock to that of a snapshot. All nodes are down.
     fn reset_areas(&self, clock: &[u8]) -> Result<(), Problem> {
         self.delete_rules();
-        self.reset_journal();
         self.reset_links();
         self.reset_disks();
         self.reset_leaders();
@@ -120,6 +119,7 @@ impl Cluster {
         self.snapshots
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
+        self.reset_journal();
         self.page.clear_events();
         self.mute_events(false);
         if replaced.is_ok() {
