@@ -19,7 +19,9 @@ fn a_reset_leaves_nothing_behind(mode: &[&str]) {
     let mut random = Random::from_env("a_reset_leaves_nothing_behind");
     let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
     let sizes = topics.map(|topic| format!("--override={topic}.num.partitions=2"));
-    let kafka = Steered::three(&[mode, &sizes.each_ref().map(String::as_str)].concat());
+    // With the one second of `dev`, a follower on a busy machine could leave an ISR between the reset and the comparison.
+    let lag: &[&str] = &["--override=replica.lag.time.max.ms=30000"];
+    let kafka = Steered::three(&[mode, lag, &sizes.each_ref().map(String::as_str)].concat());
     kafka.put("topics/orders", json!({"partitions": 2, "replicas": 3}));
     // ZooKeeper mode has only classic groups.
     let kinds = &GROUPS[..if mode.is_empty() { GROUPS.len() } else { 1 }];
