@@ -4,6 +4,7 @@
 //! range of both, above all earlier ones.
 
 const EPOCHS: i32 = 1_000_000;
+const MAX_NUMBER: i32 = 1_000;
 const PRODUCER_IDS: i64 = 1_000_000_000_000;
 
 /// The number of a restore. It is 0 for a cluster that was never restored.
@@ -18,13 +19,18 @@ impl Restore {
     pub fn parse(text: &str) -> Option<Self> {
         match text.trim() {
             "" => Some(Self::FIRST),
-            number => number.parse().ok().filter(|number| (1..=1000).contains(number)).map(Self),
+            number => number.parse().ok().filter(|number| (1..=MAX_NUMBER).contains(number)).map(Self),
         }
     }
 
     /// The restore whose range has this leader epoch.
     pub fn of_epoch(epoch: i32) -> Self {
         Self(epoch / EPOCHS)
+    }
+
+    /// The restore whose range has this producer id.
+    pub fn of_producer_id(id: i64) -> Self {
+        Self((id / PRODUCER_IDS).clamp(0, MAX_NUMBER.into()) as i32)
     }
 
     /// The first restore whose range is above this leader epoch.

@@ -123,6 +123,11 @@ replica_log! {
         /// # Errors
         /// The disk failed.
         fn begin_replacement(&mut self, offset: i64) -> Result<DoomedFiles, StorageError>;
+        /// Keeps a copy of the records from `offset` on, for the administrator.
+        ///
+        /// # Errors
+        /// The disk failed.
+        fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError>;
         /// Syncs the log, and gives up the records that were set aside.
         ///
         /// # Errors

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use metadata::config::alter::validate_topic_name;
 use metadata::image::TopicImage;
 use metadata::partition::PartitionRegistration;
+use metadata::restore::Restore;
 use metadata::snapshot::partition_record_version;
 use protocol::messages::create_topics_request::CreatableTopic;
 use protocol::messages::create_topics_response::CreatableTopicResult;
@@ -226,7 +227,9 @@ pub(super) fn all_fenced(partition: i32) -> ApiError {
 pub(super) fn new_partition(view: View<'_>, replicas: Vec<i32>) -> Option<PartitionRegistration> {
     let isr: Vec<i32> = replicas.iter().copied().filter(|id| view.image.cluster.is_active(*id)).collect();
     let directories = replicas.iter().map(|id| partition_change::default_directory(view, *id)).collect();
-    let (leader, leader_epoch) = (*isr.first()?, view.rules.reset_epochs.leader_epoch);
+    // After a restore, an absent broker may still have a log of a partition that is added again.
+    let first_epoch = Restore::of_producer_id(view.image.next_producer_id).first_epoch();
+    let (leader, leader_epoch) = (*isr.first()?, first_epoch.max(view.rules.reset_epochs.leader_epoch));
     Some(PartitionRegistration { replicas, directories, isr, leader, leader_epoch, ..Default::default() })
 }
 

@@ -22,6 +22,7 @@ use super::Log;
 use super::api::{DoomedFiles, OpenArgs};
 use super::clean::rename_all;
 use super::error::OpenError;
+use super::flush::sync_files;
 use super::inventory::{list, logs_named, next_offset_of, remove};
 use crate::dirs::remove_dir;
 use crate::durable;
@@ -68,6 +69,26 @@ impl Log {
         self.listed_to = 0;
         self.record_truncation(0).map_err(StorageError::lasting)?;
         Ok(DoomedFiles { paths: vec![self.dir.join(DONE)], log_bytes: 0 })
+    }
+
+    /// Keeps the segments with the records from `offset` on in a subfolder, before the log is truncated there.
+    pub fn quarantine_from(&mut self, offset: i64) -> Result<(), StorageError> {
+        if offset >= self.log_end_offset {
+            return Ok(());
+        }
+        let folder = self.dir.join(quarantine_name(&self.dir));
+        durable::create_dir_all(&folder).map_err(StorageError::of("create", &folder))?;
+        for (at, segment) in self.segments[self.segment_index(offset)..].iter().enumerate() {
+            let (from, to) =
+                (segment.path(FileKind::Log), folder.join(FileKind::Log.name(segment.base_offset())));
+            // The truncation changes only the first file, and removes the others.
+            if at == 0 || fs::hard_link(&from, &to).is_err() {
+                fs::copy(&from, &to).map_err(StorageError::of("copy", &from))?;
+            }
+            sync_files(&[to])?;
+        }
+        tracing::warn!("The records from offset {offset} on are kept in {}", folder.display());
+        durable::sync_dir(&folder)
     }
 
     /// Removes the new records, and brings the old segments back.
@@ -131,13 +152,18 @@ fn retire(dir: &Path, is_all_replaced: bool) -> Result<(), StorageError> {
         remove_dir(&dir.join(DONE))?;
         return rename_folder(dir, REPLACED, DONE);
     }
-    let mut names = (1..u32::MAX).map(|number| format!("{REPLACED}.{number}.quarantined"));
-    let kept = names.find(|name| !dir.join(name).exists()).unwrap_or_default();
+    let kept = quarantine_name(dir);
     tracing::warn!(
         "Some records may not have been refetched, so the old segments are kept in {}",
         dir.join(&kept).display()
     );
     rename_folder(dir, REPLACED, &kept)
+}
+
+/// An unused name for a subfolder that only an administrator removes.
+fn quarantine_name(dir: &Path) -> String {
+    let mut names = (1..u32::MAX).map(|number| format!("{REPLACED}.{number}.quarantined"));
+    names.find(|name| !dir.join(name).exists()).unwrap_or_default()
 }
 
 /// The files of the segments from `base_offset` on, last first. The producer snapshot at that offset describes earlier records.

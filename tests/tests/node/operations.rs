@@ -210,7 +210,7 @@ fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) 
     let roles = [Role::Broker, Role::Broker, Role::Broker, Role::Controller];
     let settings = [("broker.heartbeat.interval.ms", "200"), ("unclean.leader.election.enable", "true")];
     let mut cluster = Cluster::start(Target::Ours, &roles, mode, &settings);
-    let topics = ["t", "empty"];
+    let topics = ["t", "empty", "moved"];
     for topic in topics {
         cluster.create_assigned(1, topic, &[&BROKERS]);
     }
@@ -224,10 +224,15 @@ fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) 
         }
     }
     restore_metadata(&mut cluster, &backup);
+    // As after a reassignment since the backup.
+    [1, 2].into_iter().for_each(|id| fs::remove_dir_all(cluster.node(id).data().join("moved-0")).unwrap());
+    let only_copy = cluster.log_bytes(3, "t", 0);
     announce_restore(&cluster);
     start_without_broker_3(&mut cluster);
+    cluster.create_assigned(1, "new", &[&[1]]);
+    cluster.wait_partition(1, "new", 0, |view| view.epoch >= 1_000_000);
     // The leaders wait 30 seconds for broker 3.
-    assert_eq!(topics.map(|topic| cluster.produce(topic, 0, "while broker 3 is absent")), [1, 0]);
+    assert_eq!(topics.map(|topic| cluster.produce(topic, 0, "while broker 3 is absent")), [1, 0, 0]);
     let logs = topics.map(|topic| cluster.wait_identical(&[1, 2], topic, 0));
 
     cluster.start_all();
@@ -235,6 +240,8 @@ fn a_late_broker_does_not_replace_records_written_since_the_restore(mode: Mode) 
         assert_continues(&cluster, topic, &BROKERS, &before);
     }
     wait_for("the warning", || cluster.node(3).output().text(0).contains("t-0: discarding offsets 1 to 4"));
+    let kept = cluster.node(3).data().join("t-0/replaced.1.quarantined/00000000000000000000.log");
+    assert_eq!(fs::read(kept).unwrap(), only_copy);
 }
 
 in_both_modes!(

@@ -192,7 +192,7 @@ impl ReplicaManager {
                 if found.topic_id.is_none() {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }
-                self.compare_with_metadata(&name, &mut found, mine);
+                self.compare_with_metadata(&mut found, &mine.state);
                 found
             }
             None => self.create_log(mine, &name, &settings)?,

@@ -6,21 +6,19 @@
 //! others before it serves ([`crate::replica::recovery`]).
 //!
 //! Invariant: records written after the restore have higher epochs than all older ones. So a replica that returns late is an
-//! ordinary follower, and truncates where its log differs.
+//! ordinary follower, and truncates where its log differs. It keeps a copy of those records.
 //!
 //! The logs also have producer ids that the controller would grant again ([`crate::cluster::producer_ids`]).
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use metadata::local::LocalPartition;
 use metadata::partition::PartitionRegistration;
 use metadata::restore::Restore;
-use storage::{Log, TopicPartition};
+use storage::Log;
 use tokio::sync::watch;
-use uuid::Uuid;
 
 use super::load::Loaded;
 use super::{DirState, ReplicaManager};
@@ -38,8 +36,6 @@ pub(super) struct Announcement {
     restore: Restore,
     /// The same, or a later one if the logs show that the number was used before.
     of_producer_ids: Restore,
-    /// The logs that were on the disk at startup, with their topic ids. All others are newer than the restore.
-    logs: HashSet<(TopicPartition, Option<Uuid>)>,
     /// Whether the broker has started, and has not removed the file yet.
     is_ending: AtomicBool,
 }
@@ -54,14 +50,12 @@ impl Announcement {
         };
         let restore = signal_files(dirs).map(read).max()?;
         tracing::warn!("Found the file {SIGNAL_FILE}: replicas compare their logs before one of them leads");
-        let logs = || loaded.logs.iter().flat_map(|(name, logs)| logs.iter().map(move |found| (name, found)));
-        let epochs = logs().filter_map(|(_, found)| found.log.latest_epoch());
+        let epochs = loaded.logs.values().flatten().filter_map(|found| found.log.latest_epoch());
         // A damaged epoch may have no range above it.
         let later = epochs.map(Restore::after_epoch).filter(|later| later.first_epoch() < i32::MAX);
         Some(Self {
             restore,
             of_producer_ids: later.fold(restore, Restore::max),
-            logs: logs().map(|(name, found)| (name.clone(), found.topic_id)).collect(),
             is_ending: AtomicBool::new(false),
         })
     }
@@ -74,16 +68,10 @@ fn signal_files(dirs: &[DirState]) -> impl Iterator<Item = PathBuf> {
 
 impl ReplicaManager {
     /// The restore that has happened since this log was written, if any.
-    fn restore_since(
-        &self,
-        name: &TopicPartition,
-        topic_id: Uuid,
-        log: &Log,
-        state: &PartitionRegistration,
-    ) -> Option<Restore> {
-        let announced = self.announcement.as_ref().filter(|announced| {
-            [Some(topic_id), None].into_iter().any(|id| announced.logs.contains(&(name.clone(), id)))
-        });
+    fn restore_since(&self, log: &Log, state: &PartitionRegistration) -> Option<Restore> {
+        // A replica that a reassignment is adding has nothing to compare, and must not be elected.
+        let is_added = log.latest_epoch().is_none() && state.adding_replicas.contains(&self.node_id);
+        let announced = self.announcement.as_ref().filter(|_| !is_added);
         let old_epoch = log.latest_epoch().filter(|epoch| announced.is_some() || *epoch > state.leader_epoch);
         old_epoch.map(Restore::after_epoch).max(announced.map(|announced| announced.restore))
     }
@@ -91,7 +79,7 @@ impl ReplicaManager {
     /// The leader epoch that the partition must reach before this replica takes its first role.
     pub(super) fn awaited_epoch(&self, partition: &Partition, state: &PartitionRegistration) -> Option<i32> {
         let own = partition.enter().ok().filter(|own| own.leader_epoch < 0)?;
-        let restore = self.restore_since(&partition.name, partition.topic_id, &own.log, state)?;
+        let restore = self.restore_since(&own.log, state)?;
         Some(restore.first_epoch()).filter(|epoch| *epoch > state.leader_epoch)
     }
 
@@ -141,13 +129,11 @@ impl ReplicaManager {
     }
 
     /// Notes the producers of a log that was found on the disk, and whether the metadata may be older than the log.
-    pub(super) fn compare_with_metadata(
-        &self,
-        name: &TopicPartition,
-        found: &mut FoundLog,
-        mine: &LocalPartition,
-    ) {
-        if self.restore_since(name, mine.topic_id, &found.log, &mine.state).is_some()
+    pub(super) fn compare_with_metadata(&self, found: &mut FoundLog, state: &PartitionRegistration) {
+        // A log without epochs may belong to a topic that was created after the restore.
+        let is_new = found.log.latest_epoch().is_none() && state.partition_epoch == 0;
+        let restore = self.restore_since(&found.log, state);
+        if restore.is_some_and(|restore| !is_new || state.leader_epoch < restore.first_epoch())
             && matches!(found.loss, Loss::None | Loss::Possible)
         {
             // Nobody knows whether this replica was in sync.

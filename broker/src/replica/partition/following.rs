@@ -9,6 +9,7 @@
 
 use std::sync::atomic::Ordering;
 
+use metadata::restore::Restore;
 use storage::{AppendError, AppendInfo, DoomedFiles, StorageError};
 
 use super::{Partition, PartitionState};
@@ -121,7 +122,14 @@ impl<L: ReplicaLog> Partition<L> {
         state.truncations += 1;
         let checkpointed = state.log.log_start_offset().max(state.log.recovery_point());
         let doomed = match truncation {
-            Truncation::To(offset) => state.log.truncate_to(offset)?,
+            Truncation::To(offset) => {
+                let written_in = state.log.latest_epoch().map(Restore::of_epoch);
+                if written_in.is_some_and(|restore| restore < Restore::of_epoch(state.leader_epoch)) {
+                    // The leader was elected without this replica, which may have the only copy.
+                    state.log.quarantine_from(offset)?;
+                }
+                state.log.truncate_to(offset)?
+            }
             Truncation::FullyAndStartAt(offset) => state.log.truncate_fully_and_start_at(offset)?,
             Truncation::ToReplace => self.begin_replacement(state)?,
         };

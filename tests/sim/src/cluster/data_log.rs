@@ -381,6 +381,10 @@ impl ReplicaLog for DataLog {
         Ok(DoomedFiles::default())
     }
 
+    fn quarantine_from(&mut self, _: i64) -> Result<(), StorageError> {
+        unreachable!("the simulation restores no metadata")
+    }
+
     fn begin_replacement(&mut self, offset: i64) -> Result<DoomedFiles, StorageError> {
         self.replaced = Some(Box::new(self.copy()));
         self.truncate_fully_and_start_at(offset.min(self.start))
