@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -34,11 +35,13 @@ type step struct {
 	Do, Name, Topic, API, Client, Group, Error, Method, Path, TransactionalID string
 	Node, Partition, Partitions, Replicas, After, Times, Count, Bytes         int
 	Ms, WithinMs, StaysMs, LatencyMs                                          time.Duration
-	Optional, Held                                                            bool
-	Full                                                                      *bool
+	Key, Note                                                                 string
+	Frame                                                                     []byte
+	Optional, Held, RemoveMembers, ExpireProducers                            bool
+	Full, WaitForSlowNodes, WaitForAutoCreatedTopics                          *bool
 	Clients                                                                   minikafka.LinkState
 	Configs                                                                   map[string]string
-	Has                                                                       []string
+	Has, Lacks                                                                []string
 	To, Gives                                                                 json.RawMessage
 	That                                                                      []map[string]json.RawMessage
 	Records                                                                   []struct {
@@ -46,10 +49,16 @@ type step struct {
 		ValueBase64 []byte
 		Headers     []struct{ Key, Value string }
 	}
+	Offsets []struct {
+		Topic     string
+		Partition *int
+		Offset    json.RawMessage
+	}
 	Fails *struct {
-		Status int
-		Unmet  bool
-		Says   string
+		Status  int
+		Unmet   bool
+		Says    string
+		Context any
 	}
 }
 
@@ -117,6 +126,9 @@ func (r *runner) check(s step) {
 			!s.Fails.Unmet && !(errors.As(err, &problem) && problem.Status == s.Fails.Status) {
 			r.t.Fatalf("got %#v, want %+v", err, s.Fails)
 		}
+		if s.Fails.Context != nil && !matches(s.Fails.Context, parse[any](problem.Context)) {
+			r.t.Fatalf("got %s, want %v", problem.Context, s.Fails.Context)
+		}
 		return
 	}
 	wantError(r.t, err, "")
@@ -131,11 +143,27 @@ func (r *runner) check(s step) {
 
 func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 	when := minikafka.When{API: s.API, Topic: s.Topic, Client: s.Client, Group: s.Group, Node: s.Node, After: s.After, Times: s.Times, Optional: s.Optional}
+	matcher := k.Matching(minikafka.Match{TransactionalID: s.TransactionalID, Key: s.Key})
 	switch s.Do {
 	case "info":
 		return k.Info()
 	case "settings":
 		return k.Client
+	case "clusterSettings":
+		return k.ClusterSettings()
+	case "configure":
+		if s.WaitForSlowNodes != nil {
+			k.SetWaitForSlowNodes(*s.WaitForSlowNodes)
+		}
+		if s.WaitForAutoCreatedTopics != nil {
+			k.SetWaitForAutoCreatedTopics(*s.WaitForAutoCreatedTopics)
+		}
+	case "nodeInfo":
+		return k.Node(s.Node)
+	case "request":
+		if receive(r.t, sendFrame(k.Bootstrap[s.Node-1], s.Frame)) == "closed" {
+			r.t.Fatalf("no response to %s", s.Note)
+		}
 	case "ping":
 		return receive(r.t, send(k.Bootstrap[s.Node-1], "ping"))
 	case "send":
@@ -146,6 +174,8 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 		return k.Topic(s.Name, minikafka.TopicSpec{Partitions: s.Partitions, Replicas: s.Replicas, Configs: s.Configs})
 	case "deleteTopic":
 		k.DeleteTopic(s.Name)
+	case "compact":
+		return k.Compact(s.Topic)
 	case "produce":
 		return k.ProduceRecords(s.Topic, s.newRecords()...)
 	case "produceMany":
@@ -163,17 +193,19 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 		}
 		return object{"count": len(records), "bytes": size}
 	case "fail":
-		r.rule = k.Fail(when, s.Error)
+		r.rule = matcher.Fail(when, s.Error)
 	case "close":
-		r.rule = k.CloseConnection(when)
+		r.rule = matcher.CloseConnection(when)
 	case "loseResponse":
-		r.rule = k.LoseResponse(when)
+		r.rule = matcher.LoseResponse(when)
 	case "delay":
-		r.rule = k.Delay(when, s.Ms*time.Millisecond)
+		r.rule = matcher.Delay(when, s.Ms*time.Millisecond)
 	case "throttle":
-		r.rule = k.Throttle(when, s.Ms*time.Millisecond)
+		r.rule = matcher.Throttle(when, s.Ms*time.Millisecond)
 	case "hold":
-		r.rule = k.Hold(when)
+		r.rule = matcher.Hold(when)
+	case "removeMember":
+		r.rule = matcher.RemoveMember(when)
 	case "hits":
 		return k.Hits(r.rule)
 	case "release":
@@ -185,13 +217,27 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 		}
 		k.Expect(all...)
 	case "requests":
-		return k.Requests(minikafka.Filter{API: s.API, Client: s.Client, Error: s.Error})
+		filter := minikafka.Filter{API: s.API, Client: s.Client, Error: s.Error}
+		details := matcher.RequestDetails(filter)
+		if plain := matcher.Requests(filter); len(plain) != len(details) {
+			r.t.Fatalf("Requests gave %v, and RequestDetails %v", plain, details)
+		}
+		return details
+	case "events":
+		if s.Group == "" {
+			return k.Events()
+		}
+		return k.GroupEvents(s.Group)
 	case "call":
 		k.Call(s.Method, s.Path, nil, &result)
 	case "leader":
 		return k.Leader(s.Topic, s.Partition)
 	case "moveLeader":
 		k.MoveLeader(s.Topic, s.Partition, parse[int](s.To))
+	case "electUncleanLeader":
+		k.ElectUncleanLeader(s.Topic, s.Partition, s.Node)
+	case "partition":
+		return k.Partition(s.Topic, s.Partition)
 	case "shrinkIsr":
 		k.ShrinkISR(s.Topic, s.Partition, parse[[]int](s.To)...)
 	case "restoreIsr":
@@ -216,6 +262,17 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 			disk.Latency = minikafka.Ptr(s.LatencyMs * time.Millisecond)
 		}
 		k.SetDisk(s.Node, disk)
+	case "group":
+		return k.Group(s.Group)
+	case "rebalance":
+		return k.Rebalance(s.Group)
+	case "setOffsets":
+		if s.RemoveMembers {
+			return k.RemoveMembersAndSetOffsets(s.Group, s.newOffsets()...)
+		}
+		return k.SetOffsets(s.Group, s.newOffsets()...)
+	case "deleteGroup":
+		k.DeleteGroup(s.Group)
 	case "moveCoordinator":
 		k.MoveCoordinator(s.Group, parse[int](s.To))
 	case "expire":
@@ -223,11 +280,20 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 	case "fence":
 		k.Fence(s.TransactionalID)
 	case "advance":
+		if s.ExpireProducers {
+			return k.AdvanceAndExpireProducers(s.Ms * time.Millisecond)
+		}
 		return k.Advance(s.Ms * time.Millisecond)
 	case "holdSessions":
 		k.HoldSessions(s.Held)
 	case "snapshot":
 		k.Snapshot(s.Name)
+	case "saveSnapshot":
+		file := filepath.Join(r.t.TempDir(), "snapshot.tar")
+		k.SaveSnapshot(s.Name, file)
+		tar, err := os.ReadFile(file)
+		wantError(r.t, err, "")
+		return string(tar[257:262])
 	case "reset":
 		if s.To == nil {
 			k.Reset()
@@ -248,7 +314,13 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 		wantError(r.t, r.current.Close(), "")
 		r.current = r.own
 	case "report":
-		wantText(r.t, k.Report(), s.Has...)
+		report := k.Report()
+		wantText(r.t, report, s.Has...)
+		for _, part := range s.Lacks {
+			if strings.Contains(report, part) {
+				r.t.Fatalf("%q is in:\n%s", part, report)
+			}
+		}
 	default:
 		r.t.Fatalf("unknown step %s", s.Do)
 	}
@@ -260,17 +332,33 @@ func (r *runner) expectation(that map[string]json.RawMessage) (e minikafka.Expec
 	case that["rule"] != nil:
 		return minikafka.Fired(r.rule, parse[int](that["hits"]))
 	case that["requests"] != nil:
-		return minikafka.Requests(parse[minikafka.Filter](that["requests"]), parse[int](that["count"]))
+		e = minikafka.Requests(parse[minikafka.Filter](that["requests"]), parse[int](that["count"]))
+		if id := parse[minikafka.Match](that["requests"]).TransactionalID; id != "" {
+			return e.TransactionalID(id)
+		}
+		return e
 	case that["node"] != nil:
 		return minikafka.Node(parse[int](that["node"])).State(parse[string](that["state"]))
+	case that["transaction"] != nil:
+		return minikafka.Transaction(parse[string](that["transaction"])).State(parse[string](that["state"]))
+	case that["group"] != nil:
+		e = minikafka.Group(parse[string](that["group"]))
+	default:
+		e = minikafka.Topic(parse[string](that["topic"]))
 	}
-	e = minikafka.Topic(parse[string](that["topic"]))
 	for field, value := range that {
 		number := map[string]func(int) minikafka.Expectation{
 			"partition": e.Partition, "records": e.Records, "start": e.Start, "end": e.End, "leader": e.Leader,
+			"members": e.Members, "lag": e.Lag, "committed": e.Committed,
 		}[field]
 		switch {
+		case field == "group":
 		case field == "topic":
+			e = e.Topic(parse[string](value))
+		case field == "state":
+			e = e.State(parse[string](value))
+		case field == "reading":
+			e = e.Reading(parse[bool](value))
 		case field == "isr":
 			e = e.ISR(parse[[]int](value)...)
 		case number == nil:
@@ -300,6 +388,25 @@ func (s step) newRecords() (records []minikafka.NewRecord) {
 		records = append(records, record)
 	}
 	return records
+}
+
+func (s step) newOffsets() (offsets []minikafka.NewOffset) {
+	for _, o := range s.Offsets {
+		var offset minikafka.NewOffset
+		switch string(o.Offset) {
+		case `"earliest"`:
+			offset = minikafka.Earliest(o.Topic)
+		case `"latest"`:
+			offset = minikafka.Latest(o.Topic)
+		default:
+			offset = minikafka.OffsetAt(o.Topic, parse[int64](o.Offset))
+		}
+		if o.Partition != nil {
+			offset = offset.Partition(*o.Partition)
+		}
+		offsets = append(offsets, offset)
+	}
+	return offsets
 }
 
 func shown(records []minikafka.Record) []object {
@@ -356,12 +463,16 @@ func parse[T any](text []byte) (value T) {
 
 // send sends ApiVersions 0. It returns nil if the connection is refused.
 func send(address, client string) net.Conn {
+	return sendFrame(address, append([]byte{0, 0, 0, byte(10 + len(client)), 0, 18, 0, 0, 0, 0, 0, 1, 0, byte(len(client))}, client...))
+}
+
+func sendFrame(address string, frame []byte) net.Conn {
 	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		return nil
 	}
 	// A failed write shows in receive.
-	_, _ = conn.Write(append([]byte{0, 0, 0, byte(10 + len(client)), 0, 18, 0, 0, 0, 0, 0, 1, 0, byte(len(client))}, client...))
+	_, _ = conn.Write(frame)
 	return conn
 }
 

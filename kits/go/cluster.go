@@ -32,22 +32,31 @@ func (c *Cluster) Info() (info Info) {
 	return info
 }
 
-// MoveCoordinator makes a node the group's coordinator. Groups in the same __consumer_offsets partition move too.
-func (c *Cluster) MoveCoordinator(group string, node int) {
-	c.t.Helper()
-	c.Call("PUT", "groups/"+url.PathEscape(group), object{"coordinator": node}, nil)
+// ClusterSettings says where a cluster is more lenient than Apache Kafka. See [Cluster.SetWaitForSlowNodes] and
+// [Cluster.SetWaitForAutoCreatedTopics].
+type ClusterSettings struct {
+	WaitForSlowNodes, WaitForAutoCreatedTopics bool
+	_                                          struct{}
 }
 
-// Expire expires the sessions of all members of a group, which forces a rebalance.
-func (c *Cluster) Expire(group string) {
+// ClusterSettings returns the current settings.
+func (c *Cluster) ClusterSettings() (settings ClusterSettings) {
 	c.t.Helper()
-	c.Call("POST", "groups/"+url.PathEscape(group)+"/expire", object{}, nil)
+	c.Call("GET", "settings", nil, &settings)
+	return settings
 }
 
-// ExpireMember expires the sessions of the members with this member id, client id or instance id.
-func (c *Cluster) ExpireMember(group, member string) {
+// SetWaitForSlowNodes sets whether an unresponsive broker is treated as slow (the default), or as dead as in Apache Kafka.
+func (c *Cluster) SetWaitForSlowNodes(wait bool) {
 	c.t.Helper()
-	c.Call("POST", "groups/"+url.PathEscape(group)+"/expire", object{"member": member}, nil)
+	c.Call("PUT", "settings", object{"waitForSlowNodes": wait}, nil)
+}
+
+// SetWaitForAutoCreatedTopics sets whether the first Metadata response for an auto-created topic has leaders (the
+// default), or an error as in Apache Kafka.
+func (c *Cluster) SetWaitForAutoCreatedTopics(wait bool) {
+	c.t.Helper()
+	c.Call("PUT", "settings", object{"waitForAutoCreatedTopics": wait}, nil)
 }
 
 // Fence fences a producer, and aborts its open transaction.
@@ -60,6 +69,14 @@ func (c *Cluster) Fence(transactionalID string) {
 func (c *Cluster) Advance(by time.Duration) (aged Aged) {
 	c.t.Helper()
 	c.Call("POST", "clock/advance", object{"by": span(by)}, &aged)
+	return aged
+}
+
+// AdvanceAndExpireProducers is like [Cluster.Advance], but a running producer whose transactional id expires gets
+// Kafka's fatal error.
+func (c *Cluster) AdvanceAndExpireProducers(by time.Duration) (aged Aged) {
+	c.t.Helper()
+	c.Call("POST", "clock/advance", object{"by": span(by), "producers": "expire"}, &aged)
 	return aged
 }
 

@@ -46,7 +46,7 @@ func Stays(d time.Duration) Expectation { return Expectation{timing: object{"sta
 // Topic starts a condition on a topic. Continue with Partition, Records, Start, End, Leader or ISR.
 func Topic(name string) Expectation { return Expectation{}.with("topic", name) }
 
-// Group starts a condition on a group. Continue with Topic, Partition, State, Members, Lag or Committed.
+// Group starts a condition on a group. Continue with Topic, Partition, State, Members, Reading, Lag or Committed.
 func Group(id string) Expectation { return Expectation{}.with("group", id) }
 
 // Node starts a condition on a node. Continue with State.
@@ -69,6 +69,11 @@ func Fired(rule *Rule, n int) Expectation {
 
 // Topic restricts a group condition to one topic.
 func (e Expectation) Topic(name string) Expectation { return e.with("topic", name) }
+
+// TransactionalID restricts a [Requests] condition to one transactional id.
+func (e Expectation) TransactionalID(id string) Expectation {
+	return e.with("requests", Match{TransactionalID: id}.and(e.subject["requests"]))
+}
 
 // Partition restricts the condition to one partition.
 func (e Expectation) Partition(index int) Expectation { return e.with("partition", index) }
@@ -93,6 +98,10 @@ func (e Expectation) State(state string) Expectation { return e.with("state", st
 
 // Members expects the group to have n members.
 func (e Expectation) Members(n int) Expectation { return e.amount("members", n) }
+
+// Reading expects that the group's members are fetching their partitions, so that they will receive the next record; or
+// that they are not.
+func (e Expectation) Reading(reading bool) Expectation { return e.with("reading", reading) }
 
 // Lag expects this consumer lag, summed over the selected partitions.
 func (e Expectation) Lag(n int) Expectation { return e.amount("lag", n) }

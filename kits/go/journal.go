@@ -34,20 +34,78 @@ type Request struct {
 	}
 }
 
+// RequestDetails is a [Request] with its transactional id, and the offsets and errors of each topic.
+type RequestDetails struct {
+	Seq, Node, Version                                      int
+	API, Client, Group, TransactionalID, State, Error, Rule string
+	Topics                                                  []RequestTopic
+	_                                                       struct{}
+}
+
+// A RequestTopic is the part of a request that concerns one topic.
+type RequestTopic struct {
+	Topic      string
+	Partitions []int
+	Offsets    map[int]int64  // what was produced, fetched, committed or looked up, by partition
+	Error      string         // the topic's first error
+	Errors     map[int]string // by partition
+	_          struct{}
+}
+
+// An Event is a cluster event, such as a leader change or a member that leaves its group.
+type Event struct {
+	Seq   int
+	Time  time.Time
+	Text  string // the wording may change between releases
+	Group string
+	Kind  string // for a group's event: "joined", "left", "rebalance", "offsets" or "deleted"
+	_     struct{}
+}
+
 // Requests returns the matching entries of the request log, oldest first. The log keeps the latest 10,000 requests.
 func (c *Cluster) Requests(filter Filter) []Request {
 	c.t.Helper()
-	// The query has the names and the omissions of the filter's JSON.
-	text, _ := json.Marshal(filter)
-	decoder, fields, query := json.NewDecoder(strings.NewReader(string(text))), object{}, url.Values{}
-	decoder.UseNumber()
-	c.must(decoder.Decode(&fields))
-	for name, value := range fields {
+	return requests[Request](c, filter)
+}
+
+// RequestDetails is like [Cluster.Requests], but includes offsets, the errors of each topic, and transactional ids.
+func (c *Cluster) RequestDetails(filter Filter) []RequestDetails {
+	c.t.Helper()
+	return requests[RequestDetails](c, filter)
+}
+
+func requests[T any](c *Cluster, filter Filter) []T {
+	c.t.Helper()
+	query := url.Values{}
+	for name, value := range c.match.and(filter) {
 		query.Set(name, fmt.Sprint(value))
 	}
-	var journal struct{ Requests []Request }
+	var journal struct{ Requests []T }
 	c.Call("GET", "requests?"+query.Encode(), nil, &journal)
 	return journal.Requests
+}
+
+// Events returns recent cluster events, oldest first.
+func (c *Cluster) Events() []Event {
+	c.t.Helper()
+	return c.events("events")
+}
+
+// GroupEvents returns a group's recent events, such as joins, leaves and rebalances, oldest first.
+func (c *Cluster) GroupEvents(group string) []Event {
+	c.t.Helper()
+	return c.events("events?group=" + url.QueryEscape(group))
+}
+
+func (c *Cluster) events(path string) []Event {
+	c.t.Helper()
+	var list struct{ Events []entry }
+	c.Call("GET", path, nil, &list)
+	events := make([]Event, len(list.Events))
+	for i, e := range list.Events {
+		events[i] = Event{Seq: e.Seq, Time: time.UnixMilli(e.Time), Text: e.Text, Group: e.Group, Kind: e.Kind}
+	}
+	return events
 }
 
 // Report returns the failure report: the rules, recent events and requests, and the end of the server log.
@@ -66,16 +124,22 @@ func (h *Handle) Report() string {
 			return e.clock() + strings.TrimSpace(fmt.Sprintf("%s: %s %s %s", line, e.State, e.Error, e.Rule))
 		})
 	if h.program != nil {
-		report += "log:\n" + h.program.lastLines()
+		report += "log:\n" + sinceReset(h.program.lastLines())
 	}
 	return report
+}
+
+// sinceReset drops the log lines before the last reset, which belong to earlier tests.
+func sinceReset(log string) string {
+	reset := max(0, strings.LastIndex(log, "INFO The cluster was reset to "))
+	return log[strings.LastIndex(log[:reset], "\n")+1:]
 }
 
 // An entry is an event or a request.
 type entry struct {
 	Request
-	Time int64
-	Text string
+	Time       int64
+	Text, Kind string
 }
 
 func (e entry) clock() string { return time.UnixMilli(e.Time).Format("15:04:05.000 ") }

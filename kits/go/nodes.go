@@ -30,6 +30,13 @@ type Disk struct {
 
 func nodePath(node int) string { return fmt.Sprint("nodes/", node) }
 
+// Node returns a node's state and address.
+func (c *Cluster) Node(node int) (info NodeInfo) {
+	c.t.Helper()
+	c.Call("GET", nodePath(node), nil, &info)
+	return info
+}
+
 // Kill stops a node abruptly, like kill -9.
 func (c *Cluster) Kill(node int) {
 	c.t.Helper()

@@ -9,6 +9,7 @@ import (
 )
 
 // When selects the requests that a rule applies to. Every field that is set must match. A trailing * matches a prefix.
+// To select by transactional id or record key, see [Cluster.Matching].
 type When struct {
 	API       string `json:"api,omitempty"` // Kafka's name, such as "Produce"
 	Topic     string `json:"topic,omitempty"`
@@ -79,9 +80,15 @@ func (c *Cluster) Hold(when When) *Rule {
 	return c.addRule(when, object{"hold": true})
 }
 
+// RemoveMember removes the member that sends a matching request, such as OffsetCommit, from its group.
+func (c *Cluster) RemoveMember(when When) *Rule {
+	c.t.Helper()
+	return c.addRule(when, object{"removeMember": true})
+}
+
 func (c *Cluster) addRule(when When, then object) *Rule {
 	c.t.Helper()
-	body := object{"when": when, "then": then, "after": when.After, "between": when.Between, "serveAbandoned": when.ServeAbandoned}
+	body := object{"when": c.match.and(when), "then": then, "after": when.After, "between": when.Between, "serveAbandoned": when.ServeAbandoned}
 	if when.Times != 0 {
 		body["times"] = when.Times
 	}
@@ -92,7 +99,7 @@ func (c *Cluster) addRule(when When, then object) *Rule {
 	defer c.rules.Unlock()
 	var made struct{ ID string }
 	c.must(c.call("POST", "rules", body, &made))
-	text, _ := json.Marshal(object{"when": when, "then": then})
+	text, _ := json.Marshal(object{"when": body["when"], "then": then})
 	rule := &Rule{id: made.ID, text: escaped(string(text)), optional: when.Optional}
 	c.rules.all = append(c.rules.all, rule)
 	return rule

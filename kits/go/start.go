@@ -48,7 +48,8 @@ type Handle struct {
 // A method that fails stops the test with t.Fatal, so other goroutines must use [Handle.Try].
 type Cluster struct {
 	*Handle
-	t reporter
+	t     reporter
+	match Match
 }
 
 type reporter interface {
@@ -94,7 +95,7 @@ func Attach(t testing.TB, address string) *Cluster {
 
 func bind(t testing.TB, h *Handle, err error) *Cluster {
 	t.Helper()
-	c := &Cluster{h, t}
+	c := &Cluster{Handle: h, t: t}
 	c.must(err)
 	t.Cleanup(func() {
 		t.Helper()
@@ -187,7 +188,7 @@ func (h *Handle) Try(steps func(*Cluster)) (err error) {
 			panic(cause)
 		}
 	}()
-	steps(&Cluster{h, abort{}})
+	steps(&Cluster{Handle: h, t: abort{}})
 	return nil
 }
 

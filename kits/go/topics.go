@@ -27,6 +27,13 @@ type PartitionInfo struct {
 	Replicas, ISR []int
 }
 
+// PartitionDetails is a [PartitionInfo] with the partition's offsets.
+type PartitionDetails struct {
+	PartitionInfo
+	Start, End *int64 // the log start offset and the high watermark; nil if the leader is not running
+	_          struct{}
+}
+
 // A NewRecord is a record to produce. A nil key or value is sent as null, which differs from an empty one.
 type NewRecord struct {
 	Key, Value []byte
@@ -72,6 +79,14 @@ func (c *Cluster) Topic(name string, spec TopicSpec) (info TopicInfo) {
 func (c *Cluster) DeleteTopic(name string) {
 	c.t.Helper()
 	c.Call("DELETE", topicPath(name), nil, nil)
+}
+
+// Compact rolls the active segments of a compacted topic, compacts it, and returns the number of removed records.
+func (c *Cluster) Compact(topic string) int {
+	c.t.Helper()
+	var result struct{ RecordsRemoved int }
+	c.Call("POST", topicPath(topic)+"/compact", nil, &result)
+	return result.RecordsRemoved
 }
 
 // Produce produces one record without a key for each value.
@@ -158,11 +173,17 @@ func (c *Cluster) Records(topic string) (records []Record) {
 	}
 }
 
+// Partition returns a partition's leader, replicas and offsets.
+func (c *Cluster) Partition(topic string, partition int) (details PartitionDetails) {
+	c.t.Helper()
+	c.Call("GET", partitionPath(topic, partition), nil, &details)
+	return details
+}
+
 // Leader returns the node that leads a partition. It fails if none does.
 func (c *Cluster) Leader(topic string, partition int) int {
 	c.t.Helper()
-	var view struct{ Leader *int }
-	c.Call("GET", partitionPath(topic, partition), nil, &view)
+	view := c.Partition(topic, partition)
 	if view.Leader == nil {
 		c.must(fmt.Errorf("minikafka: %s-%d has no leader", topic, partition))
 	}
@@ -173,6 +194,12 @@ func (c *Cluster) Leader(topic string, partition int) int {
 func (c *Cluster) MoveLeader(topic string, partition, node int) {
 	c.t.Helper()
 	c.Call("PUT", partitionPath(topic, partition), object{"leader": node}, nil)
+}
+
+// ElectUncleanLeader makes a replica outside the ISR the leader. The records that it lacks are lost.
+func (c *Cluster) ElectUncleanLeader(topic string, partition, node int) {
+	c.t.Helper()
+	c.Call("PUT", partitionPath(topic, partition), object{"leader": node, "unclean": true}, nil)
 }
 
 // ShrinkISR restricts the ISR to these nodes until [Cluster.RestoreISR].

@@ -12,8 +12,8 @@ import type * as T from './types'
 
 /** A condition for `Cluster.expect`: a subject and its expected values. `records` counts only committed records. */
 export type Expectation =
-  | { topic: string; partition?: number; records?: T.Amount; start?: T.Amount; end?: T.Amount; leader?: number; isr?: number[]; lag?: never; committed?: never }
-  | { group: string; topic?: string; partition?: number; state?: string; members?: T.Amount; lag?: T.Amount; committed?: T.Amount }
+  | { topic: string; partition?: number; records?: T.Amount; start?: T.Amount; end?: T.Amount; leader?: number; isr?: number[]; lag?: never; committed?: never; reading?: never }
+  | { group: string; topic?: string; partition?: number; state?: string; members?: T.Amount; lag?: T.Amount; committed?: T.Amount; reading?: boolean }
   | { node: number; state: T.NodeState }
   | { transaction: string; state: string }
   | { requests: T.RequestFilter; count: T.Amount }
@@ -64,6 +64,9 @@ export class Cluster implements AsyncDisposable {
     const { mode, controller, nodes } = await this.call<T.ClusterInfo>('GET', 'cluster')
     return { mode, controller, nodes }
   }
+  clusterSettings(): Promise<T.ClusterSettings> { return this.call('GET', 'settings') }
+  /** Changes the given settings. `false` gives Apache Kafka's behavior. */
+  async configure(settings: Partial<T.ClusterSettings>): Promise<void> { await this.call('PUT', 'settings', settings) }
 
   /** Creates the topic, or updates the given settings if it already exists. */
   topic(name: string, shape: { partitions?: number; replicas?: number; configs?: T.Configs } = {}): Promise<T.TopicInfo> {
@@ -71,6 +74,10 @@ export class Cluster implements AsyncDisposable {
     return this.call('PUT', `topics/${encodeURIComponent(name)}`, { ...shape, configs })
   }
   async deleteTopic(name: string): Promise<void> { await this.call('DELETE', `topics/${encodeURIComponent(name)}`) }
+  /** Rolls the active segments of a compacted topic, compacts it, and returns the number of removed records. */
+  async compact(topic: string): Promise<number> {
+    return (await this.call<{ recordsRemoved: number }>('POST', `topics/${encodeURIComponent(topic)}/compact`)).recordsRemoved
+  }
   /** Produces records or plain values, up to 4 MiB of JSON. Keys are partitioned as in the Java producer. */
   produce(topic: string, records: readonly (T.Bytes | T.NewRecord)[]): Promise<T.RecordPlace[]> { return write(this.#http, topic, records) }
   /** Returns all records, oldest first, excluding aborted and open transactions. */
@@ -88,6 +95,8 @@ export class Cluster implements AsyncDisposable {
   loseResponse(api: string, options: Omit<T.RuleOptions, 'at'> = {}): Promise<Rule> { return this.closeConnection(api, { ...options, at: 'answer' }) }
   /** Blocks matching requests until the rule is released. */
   hold(api: string, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { hold: true }, options) }
+  /** Removes the member that sends a matching request, such as "OffsetCommit", from its group. */
+  removeMember(api: string, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { removeMember: true }, options) }
   /** Delays matching requests. Later requests on the same connection wait too. */
   async delay(api: string, by: T.Duration, options: T.RuleOptions = {}): Promise<Rule> { return this.#rule(api, { delay: span(by) }, options) }
   /** Throttles the client for this duration, as if it had exceeded a quota. */
@@ -118,26 +127,39 @@ export class Cluster implements AsyncDisposable {
   async requests(filter: T.RequestFilter = {}): Promise<T.RequestInfo[]> {
     return (await this.call<{ requests: T.RequestInfo[] }>('GET', `requests?${query(filter)}`)).requests
   }
-  /** Returns recent cluster events, such as leader changes, oldest first. */
-  async events(): Promise<T.EventInfo[]> { return (await this.call<{ events: T.EventInfo[] }>('GET', 'events')).events }
+  /** Returns the recent events of the cluster, or of one group, oldest first. */
+  async events(filter: { group?: string } = {}): Promise<T.EventInfo[]> {
+    return (await this.call<{ events: T.EventInfo[] }>('GET', `events?${query(filter)}`)).events
+  }
 
   node(id: number): Broker { return new Broker(this.#http, id) }
   group(id: string): Group { return new Group(this.#http, id) }
+  /** Returns the partition's current leader, replicas and offsets. */
+  partition(topic: string, partition: number): Promise<T.PartitionInfo> { return this.call('GET', partitionPath(topic, partition)) }
   /** Returns the partition's current leader. */
   async leader(topic: string, partition: number): Promise<Broker> {
-    const { leader } = await this.call<T.PartitionInfo>('GET', partitionPath(topic, partition))
+    const { leader } = await this.partition(topic, partition)
     if (leader == null) throw new MiniKafkaError(`${topic}-${partition} has no leader`)
     return this.node(leader)
   }
   async moveLeader(topic: string, partition: number, to: number): Promise<void> { await this.call('PUT', partitionPath(topic, partition), { leader: to }) }
+  /** Makes a replica outside the ISR the leader. The records that it lacks are lost. */
+  async electUncleanLeader(topic: string, partition: number, node: number): Promise<void> {
+    await this.call('PUT', partitionPath(topic, partition), { leader: node, unclean: true })
+  }
   /** Restricts the ISR to these nodes until `restoreIsr`. */
   async shrinkIsr(topic: string, partition: number, to: number[]): Promise<void> { await this.call('PUT', partitionPath(topic, partition), { isr: to }) }
   async restoreIsr(topic: string, partition: number): Promise<void> { await this.call('PUT', partitionPath(topic, partition), { isr: null }) }
   /** Fences a producer, and aborts its open transaction. */
   async fence(transactionalId: string): Promise<void> { await this.call('POST', 'producers/fence', { transactionalId }) }
 
-  /** Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected. */
-  async advance(by: T.Duration): Promise<T.Advanced> { return this.call('POST', 'clock/advance', { by: span(by) }) }
+  /**
+   * Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected. With `expireProducers`, a running producer
+   * whose transactional id expires gets Kafka's fatal error.
+   */
+  async advance(by: T.Duration, { expireProducers, ...rest }: { expireProducers?: boolean } = {}): Promise<T.Advanced> {
+    return this.call('POST', 'clock/advance', { ...rest, by: span(by), ...(expireProducers && { producers: 'expire' }) })
+  }
   /** Suspends or resumes the timeouts of group members, for example while you are at a breakpoint. */
   async holdSessions(held = true): Promise<void> { await this.call('PUT', 'clock', { sessions: held ? 'held' : 'running' }) }
   async zookeeperDown(): Promise<void> { await this.call('PUT', 'zookeeper', { state: 'down' }) }

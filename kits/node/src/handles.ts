@@ -1,5 +1,5 @@
 import { type Http, type MiniKafkaError, span } from './http'
-import type { Duration, GroupInfo, LinkState, NodeInfo } from './types'
+import type { Duration, GroupInfo, LinkState, NewOffset, NodeInfo } from './types'
 
 /** @internal */
 export interface RuleView { id: string; when: object; then: object; hits: number }
@@ -93,6 +93,14 @@ export class Group {
   }
 
   info(): Promise<GroupInfo> { return this.#http.json('GET', this.#path) }
+  /** Starts a rebalance without removing any member. */
+  rebalance(): Promise<GroupInfo> { return this.#http.json('POST', `${this.#path}/rebalance`, {}) }
+  /** Sets committed offsets. As in Kafka, this fails while the group has members, unless you set `removeMembers`. */
+  setOffsets(offsets: readonly NewOffset[], options: { removeMembers?: boolean } = {}): Promise<GroupInfo> {
+    return this.#http.json('PUT', `${this.#path}/offsets`, { ...options, offsets })
+  }
+  /** Deletes the group with its offsets. This fails while it has members. */
+  async delete(): Promise<void> { await this.#http.json('DELETE', this.#path) }
   /** Moves the group's coordinator to this node. Groups in the same offsets topic partition move too. */
   async moveCoordinator(to: number): Promise<void> { await this.#http.json('PUT', this.#path, { coordinator: to }) }
   /** Expires all members, or those with this member, client or instance id. Returns their member ids. */

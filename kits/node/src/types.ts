@@ -42,9 +42,11 @@ export interface Settings {
 export interface KafkaJsConfig { brokers: string[]; ssl?: { ca: string[] }; sasl?: { mechanism: 'plain'; username: string; password: string } }
 
 /** Selects requests. Every field that is set must match, and a trailing `*` matches a prefix. */
-export interface When { topic?: string; partition?: number; group?: string; client?: string; node?: number }
+export interface When { topic?: string; partition?: number; group?: string; client?: string; node?: number; transactionalId?: string }
 export interface RequestFilter extends When { api?: string; error?: string; rule?: string; since?: number }
 export interface RuleOptions extends When {
+  /** Matches Produce requests that contain a record with this key. */
+  key?: string
   /** The number of matching requests to let through before the rule starts firing. */
   after?: number
   /** The maximum number of times the rule fires. Unlimited by default. */
@@ -59,6 +61,16 @@ export interface RuleOptions extends When {
   optional?: boolean
 }
 
+/** Where the cluster is more lenient than Apache Kafka. Both are true by default. */
+export interface ClusterSettings {
+  /** Treats an unresponsive broker as slow rather than dead. */
+  waitForSlowNodes: boolean
+  /** Gives the first Metadata response for an auto-created topic leaders instead of an error. */
+  waitForAutoCreatedTopics: boolean
+}
+
+/** An offset for `Group.setOffsets`. Without `partition`, it applies to all partitions of the topic. */
+export interface NewOffset { topic: string; partition?: number; offset: number | 'earliest' | 'latest' }
 export interface NewRecord { key?: Bytes; value?: Bytes; headers?: { key: string; value: Bytes }[]; partition?: number; timestamp?: number }
 export interface RecordPlace { partition: number; offset: number }
 export interface KafkaRecord extends RecordPlace {
@@ -74,18 +86,20 @@ export interface PartitionInfo {
   partition: number; leader: number | null; leaderEpoch: number; replicas: number[]; isr: number[]; start: number | null; end: number | null
 }
 export interface TopicInfo { topic: string; id: string; partitions: PartitionInfo[]; configs: Record<string, string> }
+/** A partition's `lag` is negative if its committed offset is beyond the end. The group's `lag` is then null. */
 export interface GroupInfo {
-  group: string; state: string; coordinator: number; lag: number | null
-  members: { member: string; client: string; host: string; instance?: string | null }[]
+  group: string; kind?: string; state: string; coordinator: number; lag: number | null
+  members: { member: string; client: string; host: string; instance?: string | null; assignment?: Record<string, number[]> }[]
   offsets: { topic: string; partition: number; committed: number | null; end: number | null; lag: number | null }[]
 }
 export interface RequestInfo {
   seq: number; time: number; node: number; client: string; api: string; version: number
   state: 'waiting' | 'answered' | 'unanswered' | 'closed'
-  topics: { topic: string; partitions: number[] }[]
-  group?: string | null; error?: string | null; rule?: string | null; tookMs?: number | null
+  /** `offsets` and `errors` are by partition, and `error` is the topic's first error. */
+  topics: { topic: string; partitions: number[]; offsets?: Record<number, number>; error?: string; errors?: Record<number, string> }[]
+  transactionalId?: string; group?: string | null; error?: string | null; rule?: string | null; tookMs?: number | null
 }
-export interface EventInfo { seq: number; time: number; text: string }
+export interface EventInfo { seq: number; time: number; text: string; group?: string; kind?: 'joined' | 'left' | 'rebalance' | 'offsets' | 'deleted' }
 /** Counts of what was deleted, compacted or expired by advancing the clock. */
 export interface Advanced {
   segmentsDeleted: number; partitionsCompacted: number; offsetsExpired: number; groupsDeleted: number

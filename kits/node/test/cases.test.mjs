@@ -1,15 +1,18 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { attach, MiniKafkaError, start } from 'minikafka'
 
-/** Sends ApiVersions 0 as client `ping`, and gives the error code or 'closed'. */
-function ping(kafka, node) {
+/** Sends a request, by default ApiVersions 0 as client `ping`, and gives the error code or 'closed'. */
+function ping(kafka, node, frame = Buffer.from('0000000e' + '0012' + '0000' + '00000001' + '0004' + '70696e67', 'hex')) {
   const [host, port] = kafka.bootstrap.split(',')[node - 1].split(':')
   return new Promise((resolve) => {
     const socket = connect(Number(port), host).on('error', () => {}).on('close', () => resolve('closed'))
-    socket.write(Buffer.from('0000000e' + '0012' + '0000' + '00000001' + '0004' + '70696e67', 'hex'))
+    socket.write(frame)
     socket.on('readable', () => {
       const head = socket.read(10)
       if (head?.length !== 10) return
@@ -17,6 +20,16 @@ function ping(kafka, node) {
       socket.destroy()
     })
   })
+}
+
+async function saveSnapshot(kafka, { name }) {
+  const folder = await mkdtemp(join(tmpdir(), 'snapshot-'))
+  try {
+    await kafka.saveSnapshot(name, join(folder, 'snapshot.tar'))
+    return readFileSync(join(folder, 'snapshot.tar')).toString('ascii', 257, 262)
+  } finally {
+    await rm(folder, { recursive: true })
+  }
 }
 
 function assertPart(actual, wanted, path = 'result') {
@@ -35,11 +48,16 @@ function steps(own) {
   const table = {
     info: (k) => k.info(),
     settings: (k) => k.client,
+    clusterSettings: (k) => k.clusterSettings(),
+    configure: (k, settings) => k.configure(settings),
+    nodeInfo: (k, s) => k.node(s.node).info(),
     ping: (k, s) => ping(k, s.node),
     send: (k, s) => void (pending = ping(k, s.node)),
     receive: () => pending,
+    request: async (k, s) => assert.notEqual(await ping(k, s.node, Buffer.from(s.frame, 'base64')), 'closed', s.note),
     topic: (k, { name, ...shape }) => k.topic(name, shape),
     deleteTopic: (k, s) => k.deleteTopic(s.name),
+    compact: (k, s) => k.compact(s.topic),
     produce: (k, s) => k.produce(s.topic, s.records.map(({ valueBase64, ...rest }) => (valueBase64 ? { ...rest, value: Buffer.from(valueBase64, 'base64') } : rest))),
     produceMany: (k, s) => k.produce(s.topic, Array(s.count).fill('x'.repeat(s.bytes))),
     records: async (k, s) => (await k.records(s.topic)).map((it) => ({
@@ -51,33 +69,45 @@ function steps(own) {
     close: (k, { api, ...options }) => add(k.closeConnection(api, options)),
     loseResponse: (k, { api, ...options }) => add(k.loseResponse(api, options)),
     hold: (k, { api, ...options }) => add(k.hold(api, options)),
+    removeMember: (k, { api, ...options }) => add(k.removeMember(api, options)),
     delay: (k, { api, ms, ...options }) => add(k.delay(api, ms, options)),
     throttle: (k, { api, ms, ...options }) => add(k.throttle(api, `${ms / 1000}s`, options)),
     hits: () => rule.hits(),
     release: () => rule.release(),
     expect: (k, s) => k.expect(s.that.map((it) => (it.rule ? { ...it, rule } : it)), { within: s.withinMs, stays: s.staysMs }),
     requests: (k, filter) => k.requests(filter),
+    events: (k, filter) => k.events(filter),
     call: (k, s) => k.call(s.method, s.path, s.body),
     leader: async (k, s) => (await k.leader(s.topic, s.partition)).id,
     moveLeader: (k, s) => k.moveLeader(s.topic, s.partition, s.to),
+    electUncleanLeader: (k, s) => k.electUncleanLeader(s.topic, s.partition, s.node),
+    partition: (k, s) => k.partition(s.topic, s.partition),
     shrinkIsr: (k, s) => k.shrinkIsr(s.topic, s.partition, s.to),
     restoreIsr: (k, s) => k.restoreIsr(s.topic, s.partition),
     ...Object.fromEntries(['kill', 'stop', 'start', 'freeze', 'cutOff', 'reconnect'].map((name) => [name, (k, s) => k.node(s.node)[name]()])),
     link: (k, { node, ...links }) => k.node(node).link(links),
     disk: (k, { node, latencyMs, ...faults }) => k.node(node).disk({ latency: latencyMs, ...faults }),
+    group: (k, s) => k.group(s.group).info(),
+    rebalance: (k, s) => k.group(s.group).rebalance(),
+    setOffsets: (k, { group, offsets, ...options }) => k.group(group).setOffsets(offsets, options),
+    deleteGroup: (k, s) => k.group(s.group).delete(),
     moveCoordinator: (k, s) => k.group(s.group).moveCoordinator(s.to),
     expire: (k, s) => k.group(s.group).expire(s.member),
     fence: (k, s) => k.fence(s.transactionalId),
-    advance: (k, s) => k.advance(s.ms),
+    advance: (k, { ms, ...options }) => k.advance(ms, options),
     holdSessions: (k, s) => k.holdSessions(s.held),
     snapshot: (k, s) => k.snapshot(s.name),
+    saveSnapshot,
     reset: (k, s) => k.reset(s.to),
     zookeeperDown: (k) => k.zookeeperDown(),
     zookeeperUp: (k) => k.zookeeperUp(),
     zookeeperExpire: (k, s) => k.zookeeperExpire(s.node),
     attach: async () => void (attached = await attach(own.url)),
     detach: (k) => k.stop().then(() => (attached = undefined)),
-    report: (k, s) => k.report().then((report) => s.has.forEach((part) => assert.ok(report.includes(part), `no ${part} in ${report}`))),
+    report: async (k, { has, lacks = [] }) => {
+      const report = await k.report()
+      assert.deepEqual([...has, ...lacks].filter((part) => report.includes(part)), has, report)
+    },
   }
   return async ({ do: name, gives, fails, ...fields }) => {
     assert.ok(Object.hasOwn(table, name), `unknown step ${name}`)
@@ -85,6 +115,7 @@ function steps(own) {
     if (fails) {
       await assert.rejects(result, (error) => {
         assert.ok(error instanceof (fails.unmet ? assert.AssertionError : MiniKafkaError) && error.message.includes(fails.says), error)
+        if (fails.context) assertPart(error.context, fails.context, 'context')
         return error.status === fails.status
       })
     } else if (gives === undefined) await result

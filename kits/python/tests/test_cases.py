@@ -9,13 +9,15 @@ from base64 import b64decode, b64encode
 from contextlib import ExitStack, nullcontext, suppress
 from datetime import timedelta
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
-from minikafka import ApiError, Cluster, Error, ExpectationError, NewRecord, Node, Record, between
+from minikafka import ApiError, Cluster, Error, ExpectationError, NewRecord, Node, Record, Request, Rule, between
 
 CASES = json.loads((Path(__file__).parents[2] / "cases.json").read_text(encoding="utf-8"))
-RULES = {"fail", "close", "lose_response", "delay", "throttle", "hold"}
+PING = struct.pack(">ihhih4s", 14, 18, 0, 1, 4, b"ping")
+RULES = {"fail", "close", "lose_response", "delay", "throttle", "hold", "remove_member"}
 OF_NODES = {"kill", "stop", "start", "freeze", "cut_off", "reconnect", "link", "disk"}
 RENAMED = {"close": "disconnect", "ms": "by", "within_ms": "within", "stays_ms": "stays", "latency_ms": "latency"}
 
@@ -32,6 +34,11 @@ def arguments(fields):
 def assert_part(found, wanted):
     if isinstance(found, Node):
         found = found.id
+    elif isinstance(found, Request):
+        parts = {"partitions": found.topics, "offsets": found.offsets}
+        parts |= {"error": found.topic_errors, "errors": found.partition_errors}
+        topics = [{"topic": topic} | {name: parts[name].get(topic) for name in parts} for topic in found.topics]
+        found = dataclasses.replace(found, topics=json.loads(json.dumps(topics)))
     elif isinstance(found, Record):
         headers = [{"key": key, "value": value.decode()} for key, value in found.headers]
         value = {"value": found.text} if "value" in wanted else {"valueBase64": b64encode(found.value).decode()}
@@ -67,6 +74,18 @@ class Steps:
     def settings(self):
         return self.kafka.client
 
+    def node_info(self, node):
+        return self.kafka.node(node).info()
+
+    def set_offsets(self, group, offsets, **options):
+        by_topic = {o["topic"]: {o["partition"]: o["offset"]} if "partition" in o else o["offset"] for o in offsets}
+        return self.kafka.set_offsets(group, by_topic, **options)
+
+    def save_snapshot(self, name):
+        file = Path(self.stack.enter_context(TemporaryDirectory()), "snapshot.tar")
+        self.kafka.save_snapshot(name, file)
+        return file.read_bytes()[257:262].decode()
+
     def produce(self, topic, records):
         def record(key=None, value=None, valueBase64=None, headers=()):
             value = b64decode(valueBase64) if valueBase64 else value
@@ -85,6 +104,8 @@ class Steps:
         def native(name, value):
             if isinstance(value, dict) and "atLeast" in value:
                 return between(value["atLeast"], value["atMost"])
+            if name == "requests":
+                return arguments(value)
             return self.rule if name == "rule" else value
 
         self.kafka.expect(*({name: native(name, value) for name, value in each.items()} for each in that), **times)
@@ -102,16 +123,17 @@ class Steps:
         self.kafka.close()
         self.kafka = self.first
 
-    def report(self, has):
+    def report(self, has, lacks=()):
         report = self.kafka.report()
         assert [word for word in has if word not in report] == []
+        assert [word for word in lacks if word in report] == []
 
-    def send(self, node):
+    def send(self, node, frame=PING):
         host, port = self.kafka.bootstrap.split(",")[node - 1].split(":")
         self.socket = None
         with suppress(ConnectionError):
             self.socket = self.stack.enter_context(socket.create_connection((host, int(port)), timeout=120))
-            self.socket.sendall(struct.pack(">ihhih4s", 14, 18, 0, 1, 4, b"ping"))
+            self.socket.sendall(frame)
 
     def receive(self):
         if self.socket:
@@ -123,6 +145,10 @@ class Steps:
     def ping(self, node):
         self.send(node)
         return self.receive()
+
+    def request(self, node, note, frame):
+        self.send(node, b64decode(frame))
+        assert self.receive() != "closed", note
 
 
 def raises(kind, says):
@@ -144,7 +170,25 @@ def test_case(case):
                 result = steps.run(snake(step["do"]), fields)
             if "status" in fails:
                 assert raised.value.status == fails["status"]
+            if "context" in fails:
+                assert_part(raised.value.context, fails["context"])
             if "gives" in step:
                 assert_part(result, step["gives"])
         with raises(ExpectationError, case.get("endFails")):
             kafka.close()
+
+
+def test_every_public_call_has_a_step():
+    """Every kit fails on a step that it lacks, so this keeps the other kits from falling behind."""
+    steps = {snake(step["do"]) for case in CASES for step in case["steps"]}
+    steps |= {RENAMED[step] for step in steps if step in RENAMED}
+    calls = {name for kind in (Cluster, Node, Rule) for name in dir(kind) if not name.startswith("_")}
+    assert calls - steps == {"node"}
+
+
+@pytest.mark.kafka(brokers=1)
+def test_every_route_has_a_step_or_is_left_to_call(kafka):
+    routes = json.loads((Path(__file__).parents[2] / "routes.json").read_text(encoding="utf-8"))
+    paths = kafka.call("GET", "openapi.json")["paths"]
+    assert set(routes) == {f"{method.upper()} {path}" for path in paths for method in paths[path]}
+    assert set(routes.values()) <= {step["do"] for case in CASES for step in case["steps"] if "fails" not in step}

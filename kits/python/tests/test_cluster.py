@@ -90,6 +90,23 @@ def test_an_attached_handle_deletes_only_its_own_rules(kafka):
     assert [rule["when"] for rule in kafka.call("GET", "/v1/rules")["rules"]] == [{"api": "Produce"}]
 
 
+def test_an_attached_handle_connects_when_it_is_first_used(kafka):
+    assert Cluster.attach(kafka.url).bootstrap == kafka.bootstrap
+    other = Cluster.attach(kafka.url)
+    assert other.info() == kafka.info()
+    other.close()
+    with pytest.raises(Error, match="is closed"):
+        other.info()
+
+
+def test_none_as_an_expected_value_is_rejected(kafka):
+    kafka.topic("orders")
+    kafka.expect(topic="orders", partition=None, records=0)
+    with pytest.raises(ApiError) as raised:
+        kafka.expect(topic="orders", partition=0, records=0, leader=None)
+    assert raised.value.status == 400
+
+
 def test_a_block_that_fails_prints_the_report_and_keeps_its_error(capsys):
     def fail():
         with Cluster(brokers=1) as kafka:

@@ -11,7 +11,7 @@ use crate::error::{Error, ErrorKind, Result, printable};
 use crate::http::{Api, escaped, span};
 use crate::ledger::Ledger;
 use crate::report::report;
-use crate::views::{Advanced, ClusterInfo, Settings};
+use crate::views::{Advanced, ClusterInfo, ClusterSettings, Event, Settings};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -82,9 +82,40 @@ impl Cluster {
         self.api.get("cluster").await
     }
 
+    /// Returns recent cluster events, such as leader changes, oldest first.
+    pub async fn events(&self) -> Result<Vec<Event>> {
+        self.api.field(self.api.get("events").await?, "events")
+    }
+
+    /// Returns a group's recent events, such as joins, leaves and rebalances, oldest first.
+    pub async fn group_events(&self, group: &str) -> Result<Vec<Event>> {
+        self.api.field(self.api.get(&format!("events?group={}", escaped(group))).await?, "events")
+    }
+
+    /// Returns the settings that make the cluster more lenient than Apache Kafka.
+    pub async fn cluster_settings(&self) -> Result<ClusterSettings> {
+        self.api.get("settings").await
+    }
+
+    /// Sets whether an unresponsive broker is treated as slow (the default), or as dead as in Apache Kafka.
+    pub async fn set_wait_for_slow_nodes(&self, wait: bool) -> Result<()> {
+        self.api.order("PUT", "settings", json!({"waitForSlowNodes": wait})).await
+    }
+
+    /// Sets whether the first Metadata response for an auto-created topic has leaders (the default), or an error as in
+    /// Apache Kafka.
+    pub async fn set_wait_for_auto_created_topics(&self, wait: bool) -> Result<()> {
+        self.api.order("PUT", "settings", json!({"waitForAutoCreatedTopics": wait})).await
+    }
+
     /// Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected.
     pub async fn advance(&self, by: Duration) -> Result<Advanced> {
         self.api.call("POST", "clock/advance", json!({"by": span(by)})).await
+    }
+
+    /// Like [`Cluster::advance`], but a running producer whose transactional id expires gets Kafka's fatal error.
+    pub async fn advance_and_expire_producers(&self, by: Duration) -> Result<Advanced> {
+        self.api.call("POST", "clock/advance", json!({"by": span(by), "producers": "expire"})).await
     }
 
     /// Suspends or resumes the timeouts of group members, for example while you are at a breakpoint.

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use serde_json::Value;
+
 /// The result type of the kit's methods. Tests can return it too.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -28,18 +30,25 @@ pub enum ErrorKind {
 pub struct Error {
     pub(crate) kind: ErrorKind,
     pub(crate) message: String,
+    pub(crate) context: Option<Box<Value>>,
     /// The cluster counts the owners of this.
     pub(crate) _witness: Arc<()>,
 }
 
 impl Error {
     pub(crate) fn start(message: impl fmt::Display) -> Self {
-        Self { kind: ErrorKind::Start, message: message.to_string(), _witness: Arc::default() }
+        Self { kind: ErrorKind::Start, message: message.to_string(), context: None, _witness: Arc::default() }
     }
 
     /// What kind of failure it is.
     pub fn kind(&self) -> ErrorKind {
         self.kind
+    }
+
+    /// The details that came with the cluster's error response, such as the `outcomes` of the records of a failed
+    /// `produce`.
+    pub fn details(&self) -> Option<&Value> {
+        self.context.as_deref()
     }
 }
 

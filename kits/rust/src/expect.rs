@@ -106,7 +106,7 @@ pub fn topic(name: &str) -> Expectation {
     Expectation { fields: json!({"topic": name}) }
 }
 
-/// Starts a condition on a group's `state`, `members`, `lag` or `committed`.
+/// Starts a condition on a group's `state`, `members`, `reading`, `lag` or `committed`.
 pub fn group(id: &str) -> Expectation {
     Expectation { fields: json!({"group": id}) }
 }
@@ -148,6 +148,9 @@ impl Expectation {
         isr: &[i32] => "isr";
         /// Expects this state, such as "Stable" for a group, "killed" for a node or "Ongoing" for a transaction.
         state: &str => "state";
+        /// Expects that the group's members are fetching their partitions, so that they will receive the next record; or
+        /// that they are not.
+        reading: bool => "reading";
     }
 
     amounts! {
@@ -194,6 +197,8 @@ impl Filter {
         client: &str => "client";
         /// Matches requests sent to this node.
         node: i32 => "node";
+        /// Matches requests with this `transactional.id`.
+        transactional_id: &str => "transactionalId";
         /// Matches requests by the first error in their response, such as `NOT_ENOUGH_REPLICAS`.
         error: &str => "error";
         /// Matches requests affected by the rule with this id.

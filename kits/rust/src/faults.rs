@@ -1,4 +1,4 @@
-//! Faults of nodes, groups, producers and ZooKeeper.
+//! Faults of nodes, producers and ZooKeeper.
 
 use std::time::Duration;
 
@@ -7,18 +7,13 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::error::Result;
-use crate::http::{escaped, span};
+use crate::http::span;
 use crate::views::NodeInfo;
 
 impl Cluster {
     /// Returns a handle for the node with this id. Node ids start at 1.
     pub fn node(&self, id: i32) -> Node<'_> {
         Node { cluster: self, id }
-    }
-
-    /// Returns a handle for the group with this id.
-    pub fn group(&self, id: &str) -> Group<'_> {
-        Group { cluster: self, path: format!("groups/{}", escaped(id)) }
     }
 
     /// The built-in ZooKeeper server.
@@ -108,30 +103,6 @@ impl Node<'_> {
     /// Makes disk reads and writes fail. Clearing the fault restarts the node if it has failed.
     pub async fn disk_failing(&self, failing: bool) -> Result<()> {
         self.put("/disk", json!({"failing": failing})).await
-    }
-}
-
-/// A handle for injecting faults into a group.
-#[derive(Debug)]
-pub struct Group<'a> {
-    cluster: &'a Cluster,
-    path: String,
-}
-
-impl Group<'_> {
-    /// Moves the group's coordinator to this node. Groups in the same offsets topic partition move too.
-    pub async fn move_coordinator(&self, to: i32) -> Result<()> {
-        self.cluster.api.order("PUT", &self.path, json!({"coordinator": to})).await
-    }
-
-    /// Expires the sessions of all members, which forces a rebalance.
-    pub async fn expire(&self) -> Result<()> {
-        self.cluster.api.order("POST", &format!("{}/expire", self.path), json!({})).await
-    }
-
-    /// Expires the sessions of the members with this member id, client id or instance id.
-    pub async fn expire_member(&self, member: &str) -> Result<()> {
-        self.cluster.api.order("POST", &format!("{}/expire", self.path), json!({"member": member})).await
     }
 }
 

@@ -32,7 +32,7 @@ impl Api {
     }
 
     pub(crate) fn error(&self, kind: ErrorKind, message: impl Display) -> Error {
-        Error { kind, message: message.to_string(), _witness: self.witness.clone() }
+        Error { kind, message: message.to_string(), context: None, _witness: self.witness.clone() }
     }
 
     /// Whether somebody still has an error of this cluster.
@@ -76,12 +76,14 @@ impl Api {
         }
         let problem: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
         let (status, detail) = (answer.status(), problem["detail"].as_str().unwrap_or("no reason given"));
+        let context = problem.get("context").filter(|context| !context.is_null()).cloned().map(Box::new);
         if path == "expect" && problem["context"]["failed"].is_array() {
-            return Err(self.error(ErrorKind::Unmet, format!("the expectation is not met: {detail}")));
+            let message = format!("the expectation is not met: {detail}");
+            return Err(Error { context, ..self.error(ErrorKind::Unmet, message) });
         }
         let field = problem["field"].as_str().map(|field| format!("{field}: ")).unwrap_or_default();
         let message = format!("{method} /v1/{path}: {status}: {field}{detail}");
-        Err(self.error(ErrorKind::Refused(status.as_u16()), message))
+        Err(Error { context, ..self.error(ErrorKind::Refused(status.as_u16()), message) })
     }
 
     /// Two rounds, because the last port of a dead cluster closes when another node starts.

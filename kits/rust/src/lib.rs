@@ -32,6 +32,7 @@ mod cluster;
 mod error;
 mod expect;
 mod faults;
+mod groups;
 mod http;
 mod ledger;
 mod records;
@@ -50,7 +51,8 @@ pub use self::error::{Error, ErrorKind, Result};
 pub use self::expect::{
     Amount, Expect, Expectation, Filter, group, node, requests, rule, topic, transaction,
 };
-pub use self::faults::{Group, Node, ZooKeeper};
+pub use self::faults::{Node, ZooKeeper};
+pub use self::groups::{Group, NewOffset};
 pub use self::records::{Header, Record, StoredRecord};
 pub use self::rules::{Rule, When};
 pub use self::topics::{Partition, TopicChange};

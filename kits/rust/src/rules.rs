@@ -38,6 +38,10 @@ impl When<'_> {
         client: &str => "when"."client";
         /// Matches requests sent to this node.
         node: i32 => "when"."node";
+        /// Matches requests with this `transactional.id`.
+        transactional_id: &str => "when"."transactionalId";
+        /// Matches Produce requests that contain a record with this key.
+        key: &str => "when"."key";
         /// The number of matching requests to let through before the rule starts firing.
         after: u64 => "after";
         /// The maximum number of times the rule fires. Unlimited by default.
@@ -87,6 +91,11 @@ impl When<'_> {
     /// Blocks matching requests until [`Rule::release`].
     pub async fn hold(self) -> Result<Rule> {
         self.then(json!({"hold": true})).await
+    }
+
+    /// Removes the member that sends a matching request, such as `OffsetCommit`, from its group.
+    pub async fn remove_member(self) -> Result<Rule> {
+        self.then(json!({"removeMember": true})).await
     }
 
     async fn then(mut self, fault: Value) -> Result<Rule> {

@@ -18,6 +18,12 @@ impl Cluster {
         self.api.order("DELETE", &format!("topics/{}", escaped(name)), Value::Null).await
     }
 
+    /// Rolls the active segments of a compacted topic, compacts it, and returns the number of removed records.
+    pub async fn compact(&self, topic: &str) -> Result<u64> {
+        let path = format!("topics/{}/compact", escaped(topic));
+        self.api.field(self.api.call("POST", &path, Value::Null).await?, "recordsRemoved")
+    }
+
     /// A partition of a topic.
     pub fn partition(&self, topic: &str, partition: i32) -> Partition<'_> {
         Partition { cluster: self, path: format!("topics/{}/partitions/{partition}", escaped(topic)) }
@@ -73,6 +79,11 @@ impl Partition<'_> {
     /// Moves the partition's leadership to this node.
     pub async fn move_leader(&self, to: i32) -> Result<()> {
         self.cluster.api.order("PUT", &self.path, json!({"leader": to})).await
+    }
+
+    /// Makes a replica outside the ISR the leader. The records that it lacks are lost.
+    pub async fn elect_unclean_leader(&self, node: i32) -> Result<()> {
+        self.cluster.api.order("PUT", &self.path, json!({"leader": node, "unclean": true})).await
     }
 
     /// Restricts the ISR to these nodes until `restore_isr`.

@@ -119,6 +119,99 @@ views! {
         error: Option<String>,
         /// The id of the rule that matched the request.
         rule: Option<String>,
+        /// The request's `transactional.id`.
+        transactional_id: Option<String>,
+        /// The topics named in the request.
+        #[serde(default)]
+        topics: Vec<RequestTopic>,
+    }
+
+    /// The part of a request that concerns one topic.
+    #[derive(Debug)]
+    RequestTopic {
+        /// The topic's name.
+        topic: String,
+        /// The partition numbers.
+        partitions: Vec<i32>,
+        /// The offsets that were produced, fetched, committed or looked up, by partition.
+        #[serde(default)]
+        offsets: BTreeMap<i32, i64>,
+        /// The topic's first error.
+        error: Option<String>,
+        /// The errors by partition.
+        #[serde(default)]
+        errors: BTreeMap<i32, String>,
+    }
+
+    /// A cluster event, such as a leader change or a member that leaves its group.
+    #[derive(Debug)]
+    Event {
+        /// The sequence number, which increases by one per event.
+        seq: u64,
+        /// The timestamp in milliseconds since the Unix epoch.
+        time: i64,
+        /// A description, whose wording may change between releases.
+        text: String,
+        /// The group that the event concerns.
+        group: Option<String>,
+        /// For a group's event: `joined`, `left`, `rebalance`, `offsets` or `deleted`.
+        kind: Option<String>,
+    }
+
+    /// The state of a group.
+    #[derive(Debug)]
+    GroupInfo {
+        /// `classic`, `consumer`, `share` or `streams`.
+        kind: String,
+        /// Kafka's name for the state, such as `Stable` or `Empty`.
+        state: String,
+        /// The coordinator's node id.
+        coordinator: i32,
+        /// The current members.
+        members: Vec<MemberInfo>,
+        /// The progress in each partition.
+        offsets: Vec<GroupOffset>,
+        /// The total lag, unless any partition's lag is unknown or negative.
+        lag: Option<i64>,
+    }
+
+    /// A member of a group.
+    #[derive(Debug)]
+    MemberInfo {
+        /// The member id.
+        member: String,
+        /// `client.id`.
+        client: String,
+        /// `group.instance.id`.
+        instance: Option<String>,
+        /// The client's address.
+        host: String,
+        /// The assigned partitions, by topic.
+        assignment: BTreeMap<String, Vec<i32>>,
+    }
+
+    /// A group's progress in one partition.
+    #[derive(Debug)]
+    GroupOffset {
+        /// The topic's name.
+        topic: String,
+        /// The partition number.
+        partition: i32,
+        /// The committed offset, if there is one.
+        committed: Option<i64>,
+        /// The high watermark, if the leader is running.
+        end: Option<i64>,
+        /// The lag, if it is known. It is negative if the committed offset is beyond the end.
+        lag: Option<i64>,
+    }
+
+    /// Where a cluster is more lenient than Apache Kafka.
+    #[derive(Debug)]
+    ClusterSettings {
+        /// Whether an unresponsive broker is treated as slow rather than dead.
+        wait_for_slow_nodes: bool,
+        /// Whether the first Metadata response for an auto-created topic has leaders instead of an error.
+        wait_for_auto_created_topics: bool,
     }
 
     /// Counts of what was deleted, compacted or expired by advancing the clock.

@@ -18,16 +18,34 @@ from ._program import VERSION as __version__
 from ._records import NewRecord, Place, Record
 from ._rules import Rule
 from ._types import Duration, Options, Subject, at_least, at_most, between
-from ._views import Advanced, Info, NodeInfo, Partition, Request, Settings, Topic
+from ._views import (
+    Advanced,
+    ClusterSettings,
+    Event,
+    Group,
+    GroupOffset,
+    Info,
+    Member,
+    NodeInfo,
+    Partition,
+    Request,
+    Settings,
+    Topic,
+)
 
 __all__ = [
     "Advanced",
     "ApiError",
     "Cluster",
+    "ClusterSettings",
     "Duration",
     "Error",
+    "Event",
     "ExpectationError",
+    "Group",
+    "GroupOffset",
     "Info",
+    "Member",
     "NewRecord",
     "Node",
     "NodeInfo",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlencode
@@ -15,8 +15,21 @@ from ._lifetime import Lifetime
 from ._node import Node
 from ._records import NewRecord, Place, Record, decode, encode
 from ._rules import Rule, refresh, with_ids
-from ._types import Configs, Duration, RequestFilter, RuleOptions, Subject, seconds, span, strings
-from ._views import Advanced, Info, NodeInfo, Partition, Request, Topic, view
+from ._types import Configs, Duration, Offset, RequestFilter, RuleOptions, Subject, seconds, span, strings
+from ._views import (
+    Advanced,
+    ClusterSettings,
+    Event,
+    Group,
+    Info,
+    NodeInfo,
+    Partition,
+    Request,
+    Topic,
+    group_view,
+    request_view,
+    view,
+)
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -51,6 +64,23 @@ class Cluster(Lifetime):
         return view(Info, answer, nodes=[view(NodeInfo, node) for node in answer["nodes"]])
 
     @with_aio
+    def cluster_settings(self) -> ClusterSettings:
+        """Returns the settings that `configure` changes."""
+        return view(ClusterSettings, self.call("GET", "settings"))
+
+    @with_aio
+    def configure(
+        self, *, wait_for_slow_nodes: bool | None = None, wait_for_auto_created_topics: bool | None = None
+    ) -> None:
+        """Changes the given settings. Both are true by default; false gives Apache Kafka's behavior.
+
+        With `wait_for_slow_nodes`, an unresponsive broker is treated as slow rather than dead. With
+        `wait_for_auto_created_topics`, the first Metadata response for such a topic has leaders instead of an error.
+        """
+        body = given(waitForSlowNodes=wait_for_slow_nodes, waitForAutoCreatedTopics=wait_for_auto_created_topics)
+        self.call("PUT", "settings", body)
+
+    @with_aio
     def topic(
         self, name: str, *, partitions: int | None = None, replicas: int | None = None, configs: Configs | None = None
     ) -> Topic:
@@ -63,6 +93,11 @@ class Cluster(Lifetime):
     def delete_topic(self, name: str) -> None:
         """Deletes a topic with its records."""
         self.call("DELETE", route("topics", name))
+
+    @with_aio
+    def compact(self, topic: str) -> int:
+        """Rolls the active segments of a compacted topic, compacts it, and returns the number of removed records."""
+        return int(self.call("POST", route("topics", topic, "compact"))["recordsRemoved"])
 
     @with_aio
     def produce(self, topic: str, *records: NewRecord | str | bytes) -> list[Place]:
@@ -108,7 +143,12 @@ class Cluster(Lifetime):
     def requests(self, **which: Unpack[RequestFilter]) -> list[Request]:
         """Returns the matching entries of the request log, oldest first."""
         found = self.call("GET", f"requests?{urlencode(with_ids(which))}")["requests"]
-        return [view(Request, each, topics={t["topic"]: t["partitions"] for t in each["topics"]}) for each in found]
+        return [request_view(each) for each in found]
+
+    @with_aio
+    def events(self, *, group: str | None = None) -> list[Event]:
+        """Returns the recent events of the cluster, or of one group, oldest first."""
+        return [view(Event, each) for each in self.call("GET", f"events?{urlencode(given(group=group))}")["events"]]
 
     @with_aio
     def fail(self, api: str | None = None, *, error: str, **options: Unpack[RuleOptions]) -> Rule:
@@ -140,6 +180,11 @@ class Cluster(Lifetime):
         """Blocks matching requests until the rule is released."""
         return self._rule(api, options, hold=True)
 
+    @with_aio
+    def remove_member(self, api: str, **options: Unpack[RuleOptions]) -> Rule:
+        """Removes the member that sends a matching request, such as "OffsetCommit", from its group."""
+        return self._rule(api, options, removeMember=True)
+
     def _rule(self, api: str | None, options: RuleOptions, **then: object) -> Rule:
         self._rules.append(rule := Rule(self._http, api, then, options))
         return rule
@@ -149,9 +194,14 @@ class Cluster(Lifetime):
         return Node(id, self._http)
 
     @with_aio
+    def partition(self, topic: str, partition: int) -> Partition:
+        """Returns the partition's current leader, replicas and offsets."""
+        return view(Partition, self.call("GET", route("topics", topic, "partitions", partition)))
+
+    @with_aio
     def leader(self, topic: str, partition: int) -> Node:
         """Returns the partition's current leader."""
-        leader = self.call("GET", route("topics", topic, "partitions", partition)).get("leader")
+        leader = self.partition(topic, partition).leader
         if leader is None:
             raise Error(f"{topic}-{partition} has no leader")
         return self.node(leader)
@@ -162,6 +212,11 @@ class Cluster(Lifetime):
         self.call("PUT", route("topics", topic, "partitions", partition), {"leader": to})
 
     @with_aio
+    def elect_unclean_leader(self, topic: str, partition: int, *, node: int) -> None:
+        """Makes a replica outside the ISR the leader. The records that it lacks are lost."""
+        self.call("PUT", route("topics", topic, "partitions", partition), {"leader": node, "unclean": True})
+
+    @with_aio
     def shrink_isr(self, topic: str, partition: int, *, to: Sequence[int]) -> None:
         """Restricts the ISR to these nodes until `restore_isr`."""
         self.call("PUT", route("topics", topic, "partitions", partition), {"isr": list(to)})
@@ -170,6 +225,36 @@ class Cluster(Lifetime):
     def restore_isr(self, topic: str, partition: int) -> None:
         """Lets the replicas removed by `shrink_isr` rejoin the ISR."""
         self.call("PUT", route("topics", topic, "partitions", partition), {"isr": None})
+
+    @with_aio
+    def group(self, group: str) -> Group:
+        """Returns the group's current state, members and offsets."""
+        return group_view(self.call("GET", route("groups", group)))
+
+    @with_aio
+    def rebalance(self, group: str) -> Group:
+        """Starts a rebalance without removing any member."""
+        return group_view(self.call("POST", route("groups", group, "rebalance"), {}))
+
+    @with_aio
+    def set_offsets(
+        self, group: str, offsets: Mapping[str, Offset | Mapping[int, Offset]], *, remove_members: bool = False
+    ) -> Group:
+        """Sets committed offsets by topic or by partition: `{"orders": "earliest", "refunds": {0: 5, 1: "latest"}}`.
+
+        As in Kafka, this fails while the group has members, unless you set `remove_members`.
+        """
+        entries = []
+        for topic, to in offsets.items():
+            pairs = to.items() if isinstance(to, Mapping) else [(None, to)]
+            entries += [given(topic=topic, partition=partition, offset=offset) for partition, offset in pairs]
+        body = {"offsets": entries, "removeMembers": remove_members}
+        return group_view(self.call("PUT", route("groups", group, "offsets"), body))
+
+    @with_aio
+    def delete_group(self, group: str) -> None:
+        """Deletes a group with its offsets. This fails while the group has members."""
+        self.call("DELETE", route("groups", group))
 
     @with_aio
     def move_coordinator(self, group: str, *, to: int) -> None:
@@ -187,9 +272,13 @@ class Cluster(Lifetime):
         self.call("POST", "producers/fence", {"transactionalId": transactional_id})
 
     @with_aio
-    def advance(self, by: Duration) -> Advanced:
-        """Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected."""
-        return view(Advanced, self.call("POST", "clock/advance", {"by": span(by)}))
+    def advance(self, by: Duration, *, expire_producers: bool = False) -> Advanced:
+        """Ages existing records, offsets and transactions. Heartbeats and timestamps are unaffected.
+
+        With `expire_producers`, a running producer whose transactional id expires gets Kafka's fatal error.
+        """
+        body = given(by=span(by), producers="expire" if expire_producers else None)
+        return view(Advanced, self.call("POST", "clock/advance", body))
 
     @with_aio
     def hold_sessions(self, held: bool = True) -> None:

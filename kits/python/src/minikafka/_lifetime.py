@@ -38,6 +38,7 @@ class Lifetime:
     def __init__(self, **options: Unpack[Options]) -> None:
         self._options = options
         self._attach_to: str | None = None
+        self._closed = False
         self._program: Program | None = None
         self._connected: Http | None = None
         self._rules: list[Rule] = []
@@ -45,7 +46,10 @@ class Lifetime:
 
     @classmethod
     def attach(cls, url: str) -> Self:
-        """Uses a running cluster without resetting it. Closing the handle only deletes the rules it added."""
+        """Uses a running cluster without resetting it. Closing the handle only deletes the rules it added.
+
+        The handle connects in `start` or a `with` block, or else when it is first used.
+        """
         cluster = cls()
         cluster._attach_to = url
         return cluster
@@ -73,6 +77,7 @@ class Lifetime:
     def close(self, *, check: bool = True) -> None:
         """Stops the cluster. If `check` is true, raises `ExpectationError` for a rule that never fired."""
         with self._changing, ExitStack() as afterwards:
+            self._closed = True
             # The child of a fork may steer its parent's cluster, but not end it.
             if self._connected and self._owner == os.getpid():
                 afterwards.callback(self._end)
@@ -86,9 +91,24 @@ class Lifetime:
 
     @property
     def _http(self) -> Http:
-        if not self._connected:
-            raise Error("The cluster is not running. Use it in a `with` block, or call start().")
-        return self._connected
+        self._attach_if_needed()
+        if self._connected:
+            return self._connected
+        if self._attach_to is not None:
+            raise Error(f"This handle for the cluster at {self._attach_to} is closed. Attach again, or call start().")
+        raise Error("The cluster is not running. Use it in a `with` block, or call start().")
+
+    def _attach_if_needed(self) -> None:
+        if self._attach_to is not None and not self._connected and not self._closed:
+            self.start()
+
+    # Hidden from type checkers, which would otherwise accept any attribute name.
+    if not TYPE_CHECKING:
+
+        def __getattr__(self, name: str) -> object:
+            if name in ("bootstrap", "url", "client", "admin"):
+                self._attach_if_needed()
+            return object.__getattribute__(self, name)
 
     def _check(self, with_report: bool = False) -> None:
         if self._program:
@@ -139,7 +159,7 @@ class Lifetime:
         await asyncio.shield(asyncio.to_thread(self.__exit__, kind, error, traceback))
 
     def __repr__(self) -> str:
-        return f"<Cluster {self.bootstrap if self._connected else 'that does not run'}>"
+        return f"<Cluster {self.bootstrap if self._connected else 'that is not connected'}>"
 
 
 def _address(url: str) -> str:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from ._aio import with_aio
 from ._http import Http, given
 from ._types import Duration, LinkState, span
+from ._views import NodeInfo, view
 
 __tracebackhide__ = True
 
@@ -18,6 +19,11 @@ class Node:
 
     id: int
     _http: Http = field(repr=False)
+
+    @with_aio
+    def info(self) -> NodeInfo:
+        """Returns the node's current state and address."""
+        return view(NodeInfo, self._http.call("GET", f"nodes/{self.id}"))
 
     @with_aio
     def kill(self) -> None:

@@ -7,10 +7,11 @@ from typing import Any
 
 from ._aio import with_aio
 from ._http import Http, given, route
-from ._types import Match, RuleOptions
+from ._types import Match, RequestFilter, RuleOptions
 from ._views import camel
 
 __tracebackhide__ = True
+_SELECTORS = {*RequestFilter.__annotations__, "transaction", "requests"}
 
 
 class Rule:
@@ -19,7 +20,7 @@ class Rule:
     def __init__(self, http: Http, api: str | None, then: dict[str, object], options: RuleOptions) -> None:
         rest: dict[str, Any] = dict(options)
         self.optional: bool = rest.pop("optional", False)
-        when = given(api=api, **{name: rest.pop(name, None) for name in Match.__annotations__})
+        when = given(api=api, **{camel(name): rest.pop(name, None) for name in [*Match.__annotations__, "key"]})
         body = {camel(name): value for name, value in rest.items()} | {"when": when, "then": then}
         self._http = http
         self._view: dict[str, Any] = http.call("POST", "rules", body)
@@ -55,4 +56,7 @@ def refresh(http: Http, rules: list[Rule]) -> None:
 def with_ids(fields: Any) -> dict[str, Any]:
     """A subject or a filter as the API takes it."""
     forms: dict[str, Any] = {"rule": lambda rule: getattr(rule, "id", rule), "requests": with_ids, "isr": list}
-    return {name: forms[name](value) if name in forms else value for name, value in given(**fields).items()}
+    # An expected value of None is sent, so that the cluster rejects it instead of checking nothing.
+    nulls = {name: None for name, value in fields.items() if value is None and name not in _SELECTORS}
+    values = {camel(name): forms[name](value) if name in forms else value for name, value in given(**fields).items()}
+    return values | nulls

@@ -17,6 +17,7 @@ Duration = Union[timedelta, float, str]
 
 Configs = Mapping[str, Union[str, int, float, bool]]
 LinkState = Literal["up", "drop", "refuse"]
+Offset = Union[int, Literal["earliest", "latest"]]
 
 
 class Options(TypedDict, total=False):
@@ -40,15 +41,17 @@ class Match(TypedDict, total=False):
     group: str
     client: str
     node: int
+    transactional_id: str
 
 
 class RuleOptions(Match, total=False):
     """Options for a rule.
 
     The rule skips the first `after` matching requests, then fires up to `times` times. It fails the test if it
-    never fires, unless it is `optional`.
+    never fires, unless it is `optional`. `key` selects the Produce requests that contain a record with this key.
     """
 
+    key: str
     after: int
     times: int
     at: Literal["arrival", "answer"]
@@ -88,6 +91,7 @@ class Subject(TypedDict, total=False):
     isr: Sequence[int]
     state: str
     members: int | Bounds
+    reading: bool
     lag: int | Bounds
     committed: int | Bounds
     count: int | Bounds

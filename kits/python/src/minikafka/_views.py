@@ -77,7 +77,10 @@ class Topic:
 
 @dataclass(frozen=True)
 class Request:
-    """An entry in the request log. `topics` maps each topic to its partitions."""
+    """An entry in the request log. `topics` maps each topic to its partitions.
+
+    `offsets` and `partition_errors` are by topic and partition, and `topic_errors` has each topic's first error.
+    """
 
     seq: int
     time: int
@@ -91,6 +94,80 @@ class Request:
     error: str | None
     rule: str | None
     took_ms: float | None
+    transactional_id: str | None = None
+    offsets: dict[str, dict[int, int]] = field(default_factory=dict)
+    topic_errors: dict[str, str] = field(default_factory=dict)
+    partition_errors: dict[str, dict[int, str]] = field(default_factory=dict)
+
+
+def request_view(entry: dict[str, Any]) -> Request:
+    def by_topic(name: str) -> dict[str, Any]:
+        return {topic["topic"]: topic[name] for topic in entry["topics"] if topic.get(name) is not None}
+
+    def by_partition(name: str) -> dict[str, dict[int, Any]]:
+        return {topic: {int(key): values[key] for key in values} for topic, values in by_topic(name).items()}
+
+    errors = {"topic_errors": by_topic("error"), "partition_errors": by_partition("errors")}
+    return view(Request, entry, topics=by_topic("partitions"), offsets=by_partition("offsets"), **errors)
+
+
+@dataclass(frozen=True)
+class Event:
+    """A cluster event. A group's event has a `kind`: "joined", "left", "rebalance", "offsets" or "deleted"."""
+
+    seq: int
+    time: int
+    text: str
+    group: str | None
+    kind: str | None
+
+
+@dataclass(frozen=True)
+class Member:
+    """A member of a group. `assignment` maps each topic to the member's partitions."""
+
+    member: str
+    client: str
+    instance: str | None
+    host: str
+    assignment: dict[str, list[int]]
+
+
+@dataclass(frozen=True)
+class GroupOffset:
+    """A group's progress in one partition. `lag` is negative if the committed offset is beyond the end."""
+
+    topic: str
+    partition: int
+    committed: int | None
+    end: int | None
+    lag: int | None
+
+
+@dataclass(frozen=True)
+class Group:
+    """A group as it was at the time of the call. `lag` is None if any partition's lag is unknown or negative."""
+
+    group: str
+    kind: str
+    state: str
+    coordinator: int
+    members: list[Member]
+    offsets: list[GroupOffset]
+    lag: int | None
+
+
+def group_view(group: dict[str, Any]) -> Group:
+    members = [view(Member, each) for each in group["members"]]
+    return view(Group, group, members=members, offsets=[view(GroupOffset, each) for each in group["offsets"]])
+
+
+@dataclass(frozen=True)
+class ClusterSettings:
+    """Where the cluster is more lenient than Apache Kafka. See `Cluster.configure`."""
+
+    wait_for_slow_nodes: bool
+    wait_for_auto_created_topics: bool
 
 
 @dataclass(frozen=True)

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use minikafka_kit::{
     self as kit, Amount, Builder, Cluster, ErrorKind, Expectation, Filter, Record, Result, Rule,
 };
-use minikafka_kit::{SecurityProtocol, StoredRecord, Value, json};
+use minikafka_kit::{NewOffset, SecurityProtocol, StoredRecord, Value, json};
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -56,6 +56,8 @@ async fn run(case: Value) {
                     error.kind() == kind && error.to_string().contains(text(&fails["says"])),
                     "{step}: {error}"
                 );
+                let details = error.details().unwrap_or(&Value::Null);
+                assert!(fails.get("context").is_none_or(|part| has(details, part)), "{step} gave {details}");
             }
             (other, _) => panic!("{step} gave {other:?}"),
         }
@@ -113,6 +115,7 @@ fn filter(filter: Filter, (key, value): (&str, &Value)) -> Filter {
     match key {
         "api" => filter.api(text(value)),
         "client" => filter.client(text(value)),
+        "transactionalId" => filter.transactional_id(text(value)),
         "error" => filter.error(text(value)),
         _ => panic!("unknown filter {key}"),
     }
@@ -135,6 +138,16 @@ fn record(given: &Value) -> Record {
     })
 }
 
+fn offset(given: &Value) -> NewOffset {
+    let topic = text(&given["topic"]);
+    let offset = match given["offset"].as_str() {
+        Some("earliest") => NewOffset::earliest(topic),
+        Some("latest") => NewOffset::latest(topic),
+        _ => NewOffset::at(topic, of(&given["offset"])),
+    };
+    if given["partition"].is_null() { offset } else { offset.partition(of(&given["partition"])) }
+}
+
 fn shown(record: &StoredRecord) -> Value {
     let headers = record.headers.iter();
     let headers: Value = headers
@@ -155,10 +168,15 @@ struct Run {
 impl Run {
     async fn step(&mut self, step: &Value) -> Result<Value> {
         let (kafka, topic) = (self.handles.last().unwrap(), step["topic"].as_str().unwrap_or_default());
+        let group = kafka.group(step["group"].as_str().unwrap_or_default());
+        let offsets: Vec<_> = list(&step["offsets"]).map(offset).collect();
         Ok(match text(&step["do"]) {
             "info" => json!(kafka.info().await?),
             "settings" => json!(kafka.settings()),
+            "clusterSettings" => json!(kafka.cluster_settings().await?),
+            "nodeInfo" => json!(kafka.node(of(&step["node"])).info().await?),
             "topic" => json!(make_topic(kafka, step).await?),
+            "compact" => json!(kafka.compact(topic).await?),
             "produce" => json!(kafka.produce(topic, list(&step["records"]).map(record)).await?),
             "produceMany" => {
                 json!(kafka.produce(topic, vec!["x".repeat(of(&step["bytes"])); of(&step["count"])]).await?)
@@ -170,7 +188,24 @@ impl Run {
                 json!({"count": records.len(), "bytes": bytes})
             }
             "leader" => json!(kafka.partition(topic, of(&step["partition"])).info().await?.leader),
+            "partition" => json!(kafka.partition(topic, of(&step["partition"])).info().await?),
+            "group" => json!(group.info().await?),
+            "rebalance" => json!(group.rebalance().await?),
+            "setOffsets" if step["removeMembers"] == true => {
+                json!(group.remove_members_and_set_offsets(&offsets).await?)
+            }
+            "setOffsets" => json!(group.set_offsets(&offsets).await?),
+            "events" if step["group"].is_null() => json!(kafka.events().await?),
+            "events" => json!(kafka.group_events(text(&step["group"])).await?),
             "requests" => json!(kafka.requests(arguments(step).fold(kit::requests(), filter)).await?),
+            "saveSnapshot" => {
+                let file = tempfile::NamedTempFile::new().unwrap();
+                kafka.save_snapshot(text(&step["name"]), &file).await?;
+                json!(String::from_utf8_lossy(&std::fs::read(&file).unwrap()[257..262]))
+            }
+            "advance" if step["expireProducers"] == true => {
+                json!(kafka.advance_and_expire_producers(ms(&step["ms"])).await?)
+            }
             "advance" => json!(kafka.advance(ms(&step["ms"])).await?),
             "call" => kafka.call(text(&step["method"]), text(&step["path"]), step["body"].clone()).await?,
             "hits" => json!(self.last.as_ref().unwrap().hits().await?),
@@ -184,11 +219,23 @@ impl Run {
     async fn act(&mut self, step: &Value) -> Result<()> {
         let kafka = self.handles.last().unwrap();
         match text(&step["do"]) {
-            "fail" | "close" | "loseResponse" | "delay" | "throttle" | "hold" => {
+            "fail" | "close" | "loseResponse" | "delay" | "throttle" | "hold" | "removeMember" => {
                 self.last = Some(add_rule(kafka, step).await?);
             }
             "release" => self.last.as_ref().unwrap().release().await?,
             "send" => self.sent = send(kafka, step).await,
+            "request" => assert_ne!(receive(send(kafka, step).await).await, "closed", "{}", step["note"]),
+            "configure" => {
+                for (key, value) in arguments(step) {
+                    match key {
+                        "waitForSlowNodes" => kafka.set_wait_for_slow_nodes(of(value)).await?,
+                        "waitForAutoCreatedTopics" => {
+                            kafka.set_wait_for_auto_created_topics(of(value)).await?
+                        }
+                        _ => panic!("unknown setting {key}"),
+                    }
+                }
+            }
             "attach" => self.handles.push(Cluster::attach(&kafka.url()).await?),
             "detach" => drop(self.handles.pop()),
             "expect" => {
@@ -208,6 +255,7 @@ impl Run {
             "report" => {
                 let report = kafka.report().await;
                 assert!(list(&step["has"]).all(|part| report.contains(text(part))), "{report}");
+                assert!(!list(&step["lacks"]).any(|part| report.contains(text(part))), "{report}");
             }
             _ => steer(kafka, step).await?,
         }
@@ -216,6 +264,8 @@ impl Run {
 
     fn expectation(&self, that: &Value) -> Expectation {
         let subject = fields(that).find_map(|(key, value)| match key {
+            "group" => Some(kit::group(text(value))),
+            "transaction" => Some(kit::transaction(text(value))),
             "topic" => Some(kit::topic(text(value))),
             "node" => Some(kit::node(of(value))),
             "rule" => Some(kit::rule(self.last.as_ref().unwrap())),
@@ -223,7 +273,8 @@ impl Run {
             _ => None,
         });
         fields(that).fold(subject.unwrap(), |subject, (key, value)| match key {
-            "topic" | "node" | "rule" | "requests" | "count" => subject,
+            "group" | "transaction" | "node" | "rule" | "requests" | "count" => subject,
+            "topic" => subject.topic(text(value)),
             "partition" => subject.partition(of(value)),
             "leader" => subject.leader(of(value)),
             "isr" => subject.isr(&of::<Vec<i32>>(value)),
@@ -231,6 +282,10 @@ impl Run {
             "records" => subject.records(amount(value)),
             "start" => subject.start(amount(value)),
             "end" => subject.end(amount(value)),
+            "reading" => subject.reading(of(value)),
+            "members" => subject.members(amount(value)),
+            "lag" => subject.lag(amount(value)),
+            "committed" => subject.committed(amount(value)),
             "hits" => subject.hits(amount(value)),
             _ => panic!("unknown condition {key}"),
         })
@@ -253,6 +308,8 @@ async fn add_rule(kafka: &Cluster, step: &Value) -> Result<Rule> {
         "api" | "error" | "ms" => when,
         "client" => when.client(text(value)),
         "group" => when.group(text(value)),
+        "transactionalId" => when.transactional_id(text(value)),
+        "key" => when.key(text(value)),
         "node" => when.node(of(value)),
         "after" => when.after(of(value)),
         "times" => when.times(of(value)),
@@ -265,6 +322,7 @@ async fn add_rule(kafka: &Cluster, step: &Value) -> Result<Rule> {
         "loseResponse" => when.lose_response().await,
         "delay" => when.delay(ms(&step["ms"])).await,
         "throttle" => when.throttle(ms(&step["ms"])).await,
+        "removeMember" => when.remove_member().await,
         _ => when.hold().await,
     }
 }
@@ -274,6 +332,7 @@ async fn steer(kafka: &Cluster, step: &Value) -> Result<()> {
     let partition = || kafka.partition(text(&step["topic"]), of(&step["partition"]));
     match text(&step["do"]) {
         "deleteTopic" => kafka.delete_topic(text(&step["name"])).await,
+        "electUncleanLeader" => partition().elect_unclean_leader(of(&step["node"])).await,
         "moveLeader" => partition().move_leader(of(&step["to"])).await,
         "shrinkIsr" => partition().shrink_isr(&of::<Vec<i32>>(&step["to"])).await,
         "restoreIsr" => partition().restore_isr().await,
@@ -292,6 +351,7 @@ async fn steer(kafka: &Cluster, step: &Value) -> Result<()> {
         "disk" if step.get("full").is_some() => node().disk_full(of(&step["full"])).await,
         "disk" => node().disk_latency(ms(&step["latencyMs"])).await,
         "moveCoordinator" => kafka.group(text(&step["group"])).move_coordinator(of(&step["to"])).await,
+        "deleteGroup" => kafka.group(text(&step["group"])).delete().await,
         "expire" => kafka.group(text(&step["group"])).expire().await,
         "fence" => kafka.fence(text(&step["transactionalId"])).await,
         "holdSessions" => kafka.hold_sessions(of(&step["held"])).await,
@@ -305,11 +365,12 @@ async fn steer(kafka: &Cluster, step: &Value) -> Result<()> {
     }
 }
 
-/// Sends ApiVersions 0 as client `ping`.
+/// Sends the step's `frame`, or else ApiVersions 0 as client `ping`.
 async fn send(kafka: &Cluster, step: &Value) -> Option<TcpStream> {
     let address = kafka.bootstrap().split(',').nth(of::<usize>(&step["node"]) - 1).unwrap();
     let mut stream = TcpStream::connect(address).await.ok()?;
-    stream.write_all(b"\0\0\0\x0e\0\x12\0\0\0\0\0\x01\0\x04ping").await.ok()?;
+    let frame = step["frame"].as_str().map(|frame| STANDARD.decode(frame).unwrap());
+    stream.write_all(frame.as_deref().unwrap_or(b"\0\0\0\x0e\0\x12\0\0\0\0\0\x01\0\x04ping")).await.ok()?;
     Some(stream)
 }
 

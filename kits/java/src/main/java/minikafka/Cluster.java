@@ -4,7 +4,6 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -73,6 +72,12 @@ public final class Cluster implements AutoCloseable {
   /** Returns the partition's current leader. */
   public Node leader(String topic, int partition) { return topic(topic).partition(partition).leader(); }
 
+  public ClusterSettings clusterSettings() { return new ClusterSettings(get("settings")); }
+  /** Sets whether an unresponsive broker is treated as slow (the default), or as dead as in Apache Kafka. */
+  public void setWaitForSlowNodes(boolean wait) { call("PUT", "settings", Map.of("waitForSlowNodes", wait)); }
+  /** Sets whether the first Metadata response for an auto-created topic has leaders (the default), or an error as in Apache Kafka. */
+  public void setWaitForAutoCreatedTopics(boolean wait) { call("PUT", "settings", Map.of("waitForAutoCreatedTopics", wait)); }
+
   /** Produces one record without a key for each value. */
   public List<KafkaRecord> produce(String topic, String... values) {
     return produce(topic, Arrays.stream(values).map(KafkaRecord::of).collect(Collectors.toList()));
@@ -95,11 +100,21 @@ public final class Cluster implements AutoCloseable {
   public List<Request> requests(RequestFilter filter) { return get("requests" + filter.query()).get("requests").items(Request::new); }
   /** Returns recent cluster events, such as leader changes, oldest first. */
   public List<String> events() { return get("events").get("events").items(event -> event.get("text").text()); }
+  /** Like {@link #events()}, but with each event's time, group and kind. */
+  public List<ClusterEvent> eventLog() { return get("events").get("events").items(ClusterEvent::new); }
+  /** Returns a group's recent events, such as joins, leaves and rebalances, oldest first. */
+  public List<ClusterEvent> eventLog(String group) { return get("events?group=" + Http.encode(group)).get("events").items(ClusterEvent::new); }
 
   /** Fences a transactional producer, and aborts its open transaction. */
   public void fence(String transactionalId) { call("POST", "producers/fence", Map.of("transactionalId", transactionalId)); }
   /** Ages existing records, offsets and transactions. Returns counts such as "segmentsDeleted" and "offsetsExpired". */
   public Map<String, Long> advance(Duration by) { return call("POST", "clock/advance", Map.of("by", by)).fields(Json::asLong); }
+
+  /** Like {@link #advance}, but a running producer whose transactional id expires gets Kafka's fatal error. */
+  public Map<String, Long> advanceAndExpireProducers(Duration by) {
+    return call("POST", "clock/advance", Map.of("by", by, "producers", "expire")).fields(Json::asLong);
+  }
+
   /** Suspends or resumes the timeouts of group members, for example while you are at a breakpoint. */
   public void holdSessions(boolean held) { call("PUT", "clock", Map.of("sessions", held ? "held" : "running")); }
   public void zookeeperDown() { call("PUT", "zookeeper", Map.of("state", "down")); }
@@ -136,13 +151,12 @@ public final class Cluster implements AutoCloseable {
     try {
       ledger.refresh();
       section(lines, "Rules", ledger.rules());
-      section(lines, "Events", get("events").get("events").items(
-          event -> Instant.ofEpochMilli(event.get("time").asLong()) + " " + event.get("text").text()));
+      section(lines, "Events", eventLog());
       section(lines, "Requests", requests(RequestFilter.all()));
     } catch (MiniKafkaException e) {
       lines.add(e.getMessage());
     }
-    if (process != null) section(lines, "Log", process.log());
+    if (process != null) section(lines, "Log", sinceReset(process.log()));
     return String.join("\n", lines);
   }
 
@@ -170,6 +184,13 @@ public final class Cluster implements AutoCloseable {
     isClosed = true;
     if (process == null) ledger.clear();
     else process.stop();
+  }
+
+  /** The lines before the last reset belong to earlier tests. */
+  private static List<String> sinceReset(List<String> log) {
+    int first = Math.max(0, log.size() - 1);
+    while (first > 0 && !log.get(first).contains("INFO The cluster was reset to ")) first--;
+    return log.subList(first, log.size());
   }
 
   private static void section(List<String> lines, String title, List<?> items) {

@@ -1,7 +1,9 @@
 package minikafka;
 
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Collectors;
 
 /** A consumer group. Use {@link Subject#group} to assert on its state, members and lag. */
 public final class Group {
@@ -13,6 +15,16 @@ public final class Group {
     path = "groups/" + Http.encode(id);
   }
 
+  /** Returns the group's current state, members and offsets. */
+  public GroupInfo info() { return new GroupInfo(view()); }
+  /** Starts a rebalance without removing any member. */
+  public GroupInfo rebalance() { return new GroupInfo(cluster.call("POST", path + "/rebalance", null)); }
+  /** Sets committed offsets. As in Kafka, this fails while the group has members. */
+  public GroupInfo setOffsets(NewOffset... offsets) { return putOffsets(offsets, false); }
+  /** Removes all members and sets committed offsets. Running consumers rejoin and continue from there. */
+  public GroupInfo removeMembersAndSetOffsets(NewOffset... offsets) { return putOffsets(offsets, true); }
+  /** Deletes the group with its offsets. This fails while it has members. */
+  public void delete() { cluster.call("DELETE", path, null); }
   /** Expires the sessions of all members, which forces a rebalance. Returns their member ids. */
   public List<String> expire() { return expire(Map.of()); }
   /** Expires the sessions of the members with this member id, client id or instance id. Returns their member ids. */
@@ -22,4 +34,9 @@ public final class Group {
 
   Json view() { return cluster.get(path); }
   private List<String> expire(Map<String, String> body) { return cluster.call("POST", path + "/expire", body).get("expired").items(Json::text); }
+
+  private GroupInfo putOffsets(NewOffset[] offsets, boolean removeMembers) {
+    Object entries = Arrays.stream(offsets).map(NewOffset::fields).collect(Collectors.toList());
+    return new GroupInfo(cluster.call("PUT", path + "/offsets", Map.of("offsets", entries, "removeMembers", removeMembers)));
+  }
 }

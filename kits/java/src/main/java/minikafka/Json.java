@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.OptionalInt;
+import java.util.OptionalLong;
 import java.util.function.Function;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -48,6 +49,7 @@ public final class Json {
   @Override public String toString() { return write(value); }
 
   OptionalInt optionalInt() { return value == null ? OptionalInt.empty() : OptionalInt.of(asInt()); }
+  OptionalLong optionalLong() { return value == null ? OptionalLong.empty() : OptionalLong.of(asLong()); }
 
   /** A copy with one field changed. Null removes it. */
   static Map<String, Object> with(Map<String, Object> fields, String field, Object value) {

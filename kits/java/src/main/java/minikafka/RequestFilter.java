@@ -17,6 +17,7 @@ public final class RequestFilter {
   public RequestFilter group(String group) { return with("group", group); }
   public RequestFilter client(String client) { return with("client", client); }
   public RequestFilter node(int node) { return with("node", node); }
+  public RequestFilter transactionalId(String id) { return with("transactionalId", id); }
   public RequestFilter error(String error) { return with("error", error); }
   public RequestFilter rule(Rule rule) { return with("rule", rule.id()); }
   /** Matches requests whose {@link Request#seq()} is at least this value. */

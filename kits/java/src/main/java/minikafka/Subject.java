@@ -15,8 +15,8 @@ public final class Subject {
    */
   public static Subject topic(String name) { return new Subject(Map.of("topic", name)); }
   /**
-   * Starts a condition on a group's {@code state}, {@code members}, {@code lag} or {@code committed}. Restrict it with {@code onTopic} and
-   * {@code partition}.
+   * Starts a condition on a group's {@code state}, {@code members}, {@code reading}, {@code lag} or {@code committed}. Restrict it with
+   * {@code onTopic} and {@code partition}.
    */
   public static Subject group(String id) { return new Subject(Map.of("group", id)); }
   /** Starts a condition on a node's {@code state}. */
@@ -50,6 +50,8 @@ public final class Subject {
   public Subject end(Range offset) { return with("end", offset.limits); }
   public Subject members(long count) { return with("members", count); }
   public Subject members(Range count) { return with("members", count.limits); }
+  /** Expects that the group's members are fetching their partitions, so that they will receive the next record; or that they are not. */
+  public Subject reading(boolean reading) { return with("reading", reading); }
   public Subject lag(long records) { return with("lag", records); }
   public Subject lag(Range records) { return with("lag", records.limits); }
   public Subject committed(long offset) { return with("committed", offset); }

@@ -33,6 +33,8 @@ public final class Topic {
   }
 
   public void delete() { cluster.call("DELETE", path(), null); }
+  /** Rolls the active segments of a compacted topic, compacts it, and returns the number of removed records. */
+  public long compact() { return cluster.call("POST", path() + "/compact", null).get("recordsRemoved").asLong(); }
   /** The topic's configuration overrides, excluding defaults. */
   public Map<String, String> configs() { return cluster.get(path()).get("configs").fields(Json::text); }
   /** The topic's current partitions. */

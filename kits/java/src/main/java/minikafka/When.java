@@ -26,6 +26,9 @@ public final class When {
   /** Matches this client id. As with other names, a trailing {@code *} matches a prefix. */
   public When client(String client) { return set(when, "client", client); }
   public When node(int node) { return set(when, "node", node); }
+  public When transactionalId(String id) { return set(when, "transactionalId", id); }
+  /** Matches Produce requests that contain a record with this key. */
+  public When key(String key) { return set(when, "key", key); }
   /** The number of matching requests to let through before the rule starts firing. */
   public When after(int count) { return set(rule, "after", count); }
   /** Matches inter-broker requests instead of client requests. */
@@ -48,6 +51,8 @@ public final class When {
   public Then throttle(Duration time) { return new Then("throttle", time); }
   /** Blocks matching requests until {@link Rule#release()}. */
   public Then hold() { return new Then("hold", true); }
+  /** Removes the member that sends a matching request, such as OffsetCommit, from its group. */
+  public Then removeMember() { return new Then("removeMember", true); }
   /** Closes the connection instead of processing the request. */
   public Then close() { return new Then("close", true); }
   /** Loses the response: processes the request, then closes the connection without responding. */

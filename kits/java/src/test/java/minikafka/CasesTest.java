@@ -7,9 +7,12 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.Set;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
@@ -31,12 +34,28 @@ class CasesTest {
     Cluster kafka = builder.start();
     try {
       Steps steps = new Steps(kafka);
-      for (Json step : test.get("steps").items()) check(steps, step);
+      for (Json step : test.get("steps").items()) {
+        Set<String> unread = new HashSet<>(step.fields(Json::value).keySet());
+        check(steps, tracked(step, unread));
+        assertEquals(Set.of(), unread, () -> "unknown fields in " + step);
+      }
       if (test.get("endFails").isNull()) kafka.close();
       else Support.assertHas(test.get("endFails").text(), assertThrows(AssertionError.class, kafka::close).getMessage());
     } finally {
       kafka.end();
     }
+  }
+
+  /** A copy of the step that removes each field from {@code unread} when it is read. */
+  private static Json tracked(Json step, Set<String> unread) {
+    return new Json(new HashMap<String, Object>(step.fields(Json::value)) {
+      private static final long serialVersionUID = 1;
+
+      @Override public Object get(Object field) {
+        unread.remove(field);
+        return super.get(field);
+      }
+    });
   }
 
   private static ClusterBuilder builder(Json options) {
@@ -63,6 +82,7 @@ class CasesTest {
       MiniKafkaException error = assertThrows(MiniKafkaException.class, () -> steps.run(step));
       assertEquals(fails.get("status").asInt(), error.status());
       Support.assertHas(fails.get("says").text(), error.getMessage());
+      if (!fails.get("context").isNull()) assertTrue(isPart(fails.get("context"), error.context()), () -> step + " gave " + error.context());
     } else {
       Json result = Json.parse(Json.write(steps.run(step)));
       if (!step.get("gives").isNull()) assertTrue(isPart(step.get("gives"), result), () -> step + " gave " + result);

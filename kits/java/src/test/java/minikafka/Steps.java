@@ -1,11 +1,17 @@
 package minikafka;
 
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotEquals;
+
 import java.io.DataInputStream;
 import java.io.IOException;
 import java.net.InetSocketAddress;
 import java.net.Socket;
 import java.net.SocketTimeoutException;
 import java.net.URI;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Base64;
 import java.util.Collections;
@@ -13,11 +19,13 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.OptionalLong;
 import java.util.function.Function;
 import java.util.stream.Collectors;
 
 /** The kit's public calls for the steps of the table. */
 final class Steps {
+  private static final byte[] PING = {0, 0, 0, 14, 0, 18, 0, 0, 0, 0, 0, 1, 0, 4, 'p', 'i', 'n', 'g'};
   private final Cluster started;
   private Cluster kafka;
   private Rule last;
@@ -34,11 +42,21 @@ final class Steps {
           "nodes", map(kafka.nodes(), one -> Map.of("id", one.id(), "state", one.state(), "rack", one.rack().orElse(""))));
       case "settings": return object("securityProtocol", kafka.client().securityProtocol().name(),
           "saslMechanism", kafka.client().saslMechanism(), "username", kafka.client().username());
-      case "ping": return receive(send(node));
-      case "send": sent = send(node); break;
+      case "clusterSettings":
+        ClusterSettings settings = kafka.clusterSettings();
+        return Map.of("waitForSlowNodes", settings.waitForSlowNodes(), "waitForAutoCreatedTopics", settings.waitForAutoCreatedTopics());
+      case "configure":
+        if (!step.get("waitForSlowNodes").isNull()) kafka.setWaitForSlowNodes(step.get("waitForSlowNodes").isTrue());
+        if (!step.get("waitForAutoCreatedTopics").isNull()) kafka.setWaitForAutoCreatedTopics(step.get("waitForAutoCreatedTopics").isTrue());
+        break;
+      case "nodeInfo": return Map.of("id", node.id(), "state", node.state());
+      case "request": assertNotEquals("closed", receive(send(node, Base64.getDecoder().decode(step.get("frame").text()))), step.get("note").text()); break;
+      case "ping": return receive(send(node, PING));
+      case "send": sent = send(node, PING); break;
       case "receive": return receive(sent);
       case "topic": return topic(step);
       case "deleteTopic": kafka.topic(name).delete(); break;
+      case "compact": return kafka.topic(topic).compact();
       case "produce": return map(kafka.produce(topic, step.get("records").items(Steps::record)), Steps::show);
       case "produceMany":
         kafka.produce(topic, Collections.nCopies(step.get("count").asInt(), KafkaRecord.of(new byte[step.get("bytes").asInt()])));
@@ -53,6 +71,7 @@ final class Steps {
       case "delay": rule(step, when -> when.delay(millis(step.get("ms")))); break;
       case "throttle": rule(step, when -> when.throttle(millis(step.get("ms")))); break;
       case "hold": rule(step, When::hold); break;
+      case "removeMember": rule(step, When::removeMember); break;
       case "hits": return last.hits();
       case "release": last.release(); break;
       case "expect":
@@ -61,10 +80,14 @@ final class Steps {
         if (step.get("withinMs").isNull()) expectation.now();
         else expectation.within(millis(step.get("withinMs")));
         break;
-      case "requests": return map(kafka.requests(filter(step)), one -> Map.of("node", one.node(), "client", one.client(), "state", one.state()));
+      case "requests": return map(kafka.requests(filter(step)), Steps::show);
+      case "events": return map(step.get("group").isNull() ? kafka.eventLog() : kafka.eventLog(step.get("group").text()),
+          event -> object("text", event.text(), "group", event.group().orElse(null), "kind", event.kind().orElse(null)));
       case "call": return kafka.call(step.get("method").text(), step.get("path").text(), step.get("body").value());
       case "leader": return kafka.leader(topic, partition.id()).id();
       case "moveLeader": partition.moveLeader(step.get("to").asInt()); break;
+      case "electUncleanLeader": partition.electUncleanLeader(node.id()); break;
+      case "partition": return object("leader", partition.leader().id(), "isr", partition.isr(), "start", orNull(partition.start()), "end", orNull(partition.end()));
       case "shrinkIsr": partition.shrinkIsr(ids(step.get("to"))); break;
       case "restoreIsr": partition.restoreIsr(); break;
       case "kill": node.kill(); break;
@@ -83,12 +106,22 @@ final class Steps {
         if (!step.get("latencyMs").isNull()) node.diskLatency(millis(step.get("latencyMs")));
         if (!step.get("full").isNull()) node.diskFull(step.get("full").isTrue());
         break;
+      case "group": return show(kafka.group(step.get("group").text()).info());
+      case "rebalance": return show(kafka.group(step.get("group").text()).rebalance());
+      case "setOffsets":
+        Group group = kafka.group(step.get("group").text());
+        NewOffset[] offsets = step.get("offsets").items(Steps::offset).toArray(NewOffset[]::new);
+        return show(step.get("removeMembers").isTrue() ? group.removeMembersAndSetOffsets(offsets) : group.setOffsets(offsets));
+      case "deleteGroup": kafka.group(step.get("group").text()).delete(); break;
       case "moveCoordinator": kafka.group(step.get("group").text()).moveCoordinator(step.get("to").asInt()); break;
       case "expire": return kafka.group(step.get("group").text()).expire();
       case "fence": kafka.fence(step.get("transactionalId").text()); break;
-      case "advance": return kafka.advance(millis(step.get("ms")));
+      case "advance":
+        Duration by = millis(step.get("ms"));
+        return step.get("expireProducers").isTrue() ? kafka.advanceAndExpireProducers(by) : kafka.advance(by);
       case "holdSessions": kafka.holdSessions(step.get("held").isTrue()); break;
       case "snapshot": kafka.snapshot(name); break;
+      case "saveSnapshot": return saveSnapshot(name);
       case "reset":
         if (step.get("to").isNull()) kafka.reset();
         else kafka.reset(step.get("to").text());
@@ -98,7 +131,11 @@ final class Steps {
       case "zookeeperExpire": node.expireZookeeperSession(); break;
       case "attach": kafka = Cluster.attach(started.url()); break;
       case "detach": kafka.close(); kafka = started; break;
-      case "report": step.get("has").items().forEach(part -> Support.assertHas(part.text(), kafka.report())); break;
+      case "report":
+        String report = kafka.report();
+        step.get("has").items().forEach(part -> Support.assertHas(part.text(), report));
+        step.get("lacks").items().forEach(part -> assertFalse(report.contains(part.text()), report));
+        break;
       default: throw new IllegalArgumentException("unknown step " + step);
     }
     return null;
@@ -113,11 +150,23 @@ final class Steps {
     return Map.of("configs", topic.configs(), "partitions", map(topic.partitions(), one -> Map.of("partition", one.id())));
   }
 
+  private String saveSnapshot(String name) throws IOException {
+    Path file = Files.createTempFile("snapshot", ".tar");
+    try {
+      kafka.saveSnapshot(name, file);
+      return new String(Files.readAllBytes(file), 257, 5, StandardCharsets.US_ASCII);
+    } finally {
+      Files.delete(file);
+    }
+  }
+
   private void rule(Json step, Function<When, When.Then> action) {
     When when = kafka.when(step.get("api").text());
     if (!step.get("client").isNull()) when.client(step.get("client").text());
     if (!step.get("topic").isNull()) when.topic(step.get("topic").text());
     if (!step.get("group").isNull()) when.group(step.get("group").text());
+    if (!step.get("transactionalId").isNull()) when.transactionalId(step.get("transactionalId").text());
+    if (!step.get("key").isNull()) when.key(step.get("key").text());
     step.get("node").optionalInt().ifPresent(when::node);
     step.get("after").optionalInt().ifPresent(when::after);
     if (step.get("optional").isTrue()) when.optional();
@@ -129,7 +178,9 @@ final class Steps {
     for (var field : that.fields(value -> value).entrySet()) {
       Json value = field.getValue();
       switch (field.getKey()) {
-        case "topic": subject = Subject.topic(value.text()); break;
+        case "topic": subject = subject == null ? Subject.topic(value.text()) : subject.onTopic(value.text()); break;
+        case "group": subject = Subject.group(value.text()); break;
+        case "transaction": subject = Subject.transaction(value.text()); break;
         case "node": subject = Subject.node(value.asInt()); break;
         case "rule": subject = Subject.rule(last); break;
         case "requests": subject = Subject.requests(filter(value)); break;
@@ -139,6 +190,10 @@ final class Steps {
         case "isr": subject = subject.isr(ids(value)); break;
         case "start": subject = subject.start(value.asLong()); break;
         case "end": subject = subject.end(value.asLong()); break;
+        case "members": subject = subject.members(value.asLong()); break;
+        case "reading": subject = subject.reading(value.isTrue()); break;
+        case "lag": subject = subject.lag(value.asLong()); break;
+        case "committed": subject = subject.committed(value.asLong()); break;
         case "hits": subject = subject.hits(value.asLong()); break;
         case "count": subject = subject.count(value.asLong()); break;
         case "records":
@@ -155,6 +210,7 @@ final class Steps {
     RequestFilter filter = RequestFilter.all();
     if (!fields.get("api").isNull()) filter = filter.api(fields.get("api").text());
     if (!fields.get("client").isNull()) filter = filter.client(fields.get("client").text());
+    if (!fields.get("transactionalId").isNull()) filter = filter.transactionalId(fields.get("transactionalId").text());
     return fields.get("error").isNull() ? filter : filter.error(fields.get("error").text());
   }
 
@@ -171,14 +227,35 @@ final class Steps {
         "headers", map(record.headers(), header -> object("key", header.key(), "value", header.valueText())));
   }
 
+  private static Object show(Request request) {
+    return object("node", request.node(), "client", request.client(), "api", request.api(), "state", request.state(),
+        "error", request.error().orElse(null), "rule", request.rule().orElse(null), "transactionalId", request.transactionalId().orElse(null),
+        "topics", map(request.topics(), topic -> object("topic", topic, "partitions", request.partitions(topic), "offsets", request.offsets(topic),
+            "error", request.topicError(topic).orElse(null), "errors", request.partitionErrors(topic))));
+  }
+
+  private static Object show(GroupInfo group) {
+    return object("kind", group.kind(), "state", group.state(), "coordinator", group.coordinator(), "lag", orNull(group.lag()),
+        "members", map(group.members(), one -> object("member", one.id(), "client", one.client(), "host", one.host(), "assignment", one.assignment())),
+        "offsets", map(group.offsets(), one -> object("topic", one.topic(), "partition", one.partition(),
+            "committed", orNull(one.committed()), "end", orNull(one.end()), "lag", orNull(one.lag()))));
+  }
+
+  private static NewOffset offset(Json fields) {
+    String topic = fields.get("topic").text();
+    Object to = fields.get("offset").value();
+    NewOffset offset = to.equals("earliest") ? NewOffset.earliest(topic) : to.equals("latest") ? NewOffset.latest(topic) : NewOffset.at(topic, (Long) to);
+    return fields.get("partition").isNull() ? offset : offset.partition(fields.get("partition").asInt());
+  }
+
   /** Returns null if the node takes no request. */
-  private Socket send(Node node) throws IOException {
+  private Socket send(Node node, byte[] frame) throws IOException {
     URI address = URI.create("//" + kafka.bootstrap().split(",")[node.id() - 1]);
     Socket socket = new Socket();
     try {
       socket.connect(new InetSocketAddress(address.getHost(), address.getPort()));
       socket.setSoTimeout(60_000);
-      socket.getOutputStream().write(new byte[] {0, 0, 0, 14, 0, 18, 0, 0, 0, 0, 0, 1, 0, 4, 'p', 'i', 'n', 'g'});
+      socket.getOutputStream().write(frame);
       return socket;
     } catch (IOException e) {
       socket.close();
@@ -205,6 +282,7 @@ final class Steps {
   }
 
   private static <T> List<Object> map(List<T> items, Function<T, Object> show) { return items.stream().map(show).collect(Collectors.toList()); }
+  private static Long orNull(OptionalLong number) { return number.isPresent() ? number.getAsLong() : null; }
   private static Duration millis(Json count) { return Duration.ofMillis(count.asLong()); }
   private static Integer[] ids(Json list) { return list.items(Json::asInt).toArray(Integer[]::new); }
   private static Node.Link link(Json state) { return Node.Link.valueOf(state.text().toUpperCase(Locale.ROOT)); }
