@@ -18,7 +18,7 @@ use utoipa::ToSchema;
 pub use self::expectation::{Amount, Expectation};
 use self::expectation::{Found, Subject};
 use super::Cluster;
-use super::groups::{GroupOffset, lag_in, total};
+use super::groups::{GroupOffset, Reading, lag_in, total};
 use super::records::walk::count_committed;
 use super::route::{NoParameters, Route};
 use super::topics::asking::{Changes, aside, check_partition, topic_in};
@@ -95,7 +95,18 @@ impl Cluster {
         }
     }
 
+    /// Conditions are checked one after another, so the first may have become false before the last became true. If two passes
+    /// succeed, all were true between them, unless a value has changed and changed back.
     async fn look(&self, subjects: &[Subject<'_>], expect: &Expect) -> Look {
+        let first = self.look_once(subjects, expect).await;
+        if first.failed.is_empty() && subjects.len() > 1 {
+            self.look_once(subjects, expect).await
+        } else {
+            first
+        }
+    }
+
+    async fn look_once(&self, subjects: &[Subject<'_>], expect: &Expect) -> Look {
         let mut look = Look::default();
         for (at, (subject, wanted)) in subjects.iter().zip(&expect.that).enumerate() {
             let (values, misses) = match self.look_at(*subject, wanted).await {
@@ -217,7 +228,12 @@ impl Cluster {
         }
         let committed = total(group.offsets.iter().filter_map(|offset| offset.committed).map(Some));
         let not_reading = match wanted.reading {
-            Some(_) => self.why_not_reading(id, wanted.topic.as_deref(), wanted.partition).await?,
+            Some(_) => match self.reading(id, wanted.topic.as_deref(), wanted.partition).await? {
+                Reading::Yes => None,
+                Reading::No(why) | Reading::Assigning(why) => Some(why),
+                Reading::NoTopics => Some("the group subscribes to no existing topic".to_owned()),
+                Reading::Unknown(why) => return Err(Problem::conflict(why)),
+            },
             None => None,
         };
         Ok(Found {

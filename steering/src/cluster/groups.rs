@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 pub use self::offsets::{LogPosition, NewOffset, NewOffsets, TargetOffset};
+pub(super) use self::reading::Reading;
 use super::Cluster;
 use super::records::walk::has_records_from;
 use super::route::{NoParameters, Route};
@@ -203,7 +204,8 @@ impl Cluster {
         let assigned = seen.members.iter().flat_map(|member| &member.assignment).map(|(topic, _)| topic);
         let mut read: BTreeSet<&String> = seen.subscribed.iter().chain(assigned).collect();
         let with_offsets: BTreeSet<&String> = seen.committed.keys().map(|(topic, _)| topic).collect();
-        if seen.members.is_empty() && !seen.is_simple {
+        // A member with a regular expression has no topics until the coordinator has resolved it.
+        if (seen.members.is_empty() || read.is_empty()) && !seen.is_simple {
             read.extend(&with_offsets);
         }
         let topics: Vec<_> =

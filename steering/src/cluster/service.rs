@@ -63,6 +63,7 @@ impl Service for SteeredService {
             if let Some(held) = snapshots.hold(frame).or_else(|| self.cluster.hold_for_coordinators(frame)) {
                 return held;
             }
+            snapshots.positions.truncate(connection.ends.0, frame);
             if snapshots.is_from_former_member(connection.ends.0, frame) {
                 return self.broker.refuse(
                     &mut connection.broker,

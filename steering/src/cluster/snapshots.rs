@@ -14,6 +14,7 @@ mod heard;
 mod layout;
 mod members;
 mod pause;
+mod positions;
 mod reset;
 mod saved_log;
 mod snapshot;
@@ -103,6 +104,7 @@ pub(super) struct Snapshots {
     pause: pause::Pause,
     pub(super) heard: heard::Heard,
     members: members::Members,
+    pub(super) positions: positions::Positions,
 }
 
 pub(super) fn routes() -> Vec<Route> {

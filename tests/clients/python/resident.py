@@ -1,12 +1,13 @@
 """An application that outlives its tests (confluent-kafka). Usage: resident.py BOOTSTRAP [KEY=VALUE for the consumer]...
 
 It produces each line of its input to "orders", and prints "sent LINE". It consumes that topic in a group, and prints "got LINE"
-after the commit.
+after the commit. ASSIGN_SECONDS in the environment makes its rebalance callback slow.
 """
 
 import os
 import sys
 import threading
+import time
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
@@ -29,7 +30,7 @@ def produce():
 threading.Thread(target=produce).start()
 settings = {"bootstrap.servers": sys.argv[1], "group.id": "billing", "auto.offset.reset": "earliest", "enable.auto.commit": False}
 consumer = Consumer(settings | dict(word.split("=", 1) for word in sys.argv[2:]))
-consumer.subscribe(["orders"])
+consumer.subscribe(["orders"], on_assign=lambda *_: time.sleep(float(os.environ.get("ASSIGN_SECONDS", "0"))))
 while True:
     record = consumer.poll(1)
     if record is None:

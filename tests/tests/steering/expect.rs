@@ -8,7 +8,9 @@ use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, batch, name};
 use protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use protocol::messages::metadata_request::MetadataRequestTopic;
-use protocol::messages::{ApiVersionsRequest, GroupId, JoinGroupRequest, MetadataRequest};
+use protocol::messages::{
+    ApiVersionsRequest, ConsumerGroupHeartbeatRequest, GroupId, JoinGroupRequest, MetadataRequest,
+};
 use serde_json::{Value, json};
 
 use crate::groups::coordinator;
@@ -70,7 +72,6 @@ fn a_failure_says_what_was_found() {
             case(json!({"topic": "order", "records": 0}), 409, "nearest: orders"),
             case(json!({"group": "billing", "lag": 0}), 409, "not a known group"),
             case(json!({"topic": "orders"}), 400, "no expected value"),
-            case(json!({"topic": "orders", "records": 0, "leader": null}), 400, "-1 for no leader"),
             case(json!({"topic": "orders", "reading": true}), 400, "that[0].reading"),
             case(json!({"records": 0}), 400, "needs a subject"),
             case(json!({"topic": "orders", "lag": 0}), 400, "that[0].lag"),
@@ -300,4 +301,46 @@ async fn deleted_and_compacted_records_do_not_count() {
     wait_for(&kafka, json!([{"topic": "prices", "records": 3, "end": 6}]));
     assert_eq!(column(&kafka.get("topics/prices/records")["records"], "offset"), [3, 4, 5]);
     assert_refused(&kafka, &[("POST", "topics/prices/records", json!([{}]), 400, "INVALID_RECORD")]);
+}
+
+#[test]
+fn conditions_that_hold_one_after_another_do_not_pass() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    let mut wire = Wire::connect(kafka.address(1)).unwrap();
+    for end in (1..20).step_by(2) {
+        // The conditions in the middle leave time for the second write.
+        let mut that = vec![json!({"topic": "orders", "records": {"atLeast": 0}}); 100];
+        (that[0], that[99]) =
+            (json!({"topic": "orders", "end": end}), json!({"topic": "orders", "end": end + 1}));
+        let (address, body) = (kafka.address(1), json!({"that": that, "within": "20ms"}));
+        wire.produce("orders", 0, batch(&["a"])).unwrap();
+        thread::scope(|scope| {
+            let wait =
+                scope.spawn(|| minikafka_tests::steered::call(address, "POST", "expect", &body).unwrap());
+            kafka.post("expect", json!({"that": that[..50]}));
+            wire.produce("orders", 0, batch(&["b"])).unwrap();
+            assert_eq!(wait.join().unwrap().0, 409);
+        });
+    }
+}
+
+#[test]
+fn a_member_without_topics_hides_no_lag() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    kafka.post("topics/orders/records", json!([{"partition": 0}, {"partition": 1}]));
+    kafka.put(
+        "groups/billing/offsets",
+        json!({"offsets": [{"topic": "orders", "partition": 0, "offset": 1}]}),
+    );
+    // Every regular expression matches nothing until it is resolved.
+    let join = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(GroupId("billing".into()))
+        .with_member_id("one".into())
+        .with_rebalance_timeout_ms(30_000)
+        .with_subscribed_topic_regex(Some("nothing".into()))
+        .with_topic_partitions(Some(Vec::new()));
+    assert_eq!(coordinator(&kafka).call(1, &join).unwrap().error_code, 0);
+    kafka.post("expect", json!({"that": [{"group": "billing", "members": 1, "lag": 1}]}));
 }

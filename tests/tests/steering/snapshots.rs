@@ -29,6 +29,7 @@ minikafka_tests::steered_in_both_modes!(
     the_data_goes_back_and_what_clients_remember_rises,
     a_reset_without_a_name_empties_the_cluster,
     a_member_is_unknown_after_a_reset_and_its_commit_does_not_land,
+    a_consumer_without_a_member_id_cannot_commit_removed_records,
     a_transactional_producer_goes_on,
     a_cluster_starts_from_an_archive,
 );
@@ -152,6 +153,22 @@ fn a_reset_without_a_name_empties_the_cluster(mode: &[&str]) {
     assert_ne!(created.take(10_000).find(|(error, _)| *error == ErrorCode::NONE).unwrap().1, id);
 }
 
+#[test]
+fn an_abandoned_write_to_a_frozen_node_does_not_outlive_a_reset() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    kafka.post("snapshots", json!({"name": "empty"}));
+    for _ in 0..20 {
+        let mut producer = wire(&kafka, 1);
+        producer.all_topics().unwrap();
+        kafka.put("nodes/1", json!({"state": "frozen"}));
+        producer.send(9, &produce_request("orders", 0, batch(&["late"]))).unwrap();
+        drop(producer);
+        kafka.post("reset", json!({"to": "empty"}));
+        kafka.post("expect", json!({"that": [{"topic": "orders", "end": 0}], "stays": "10ms"}));
+    }
+}
+
 fn billing() -> GroupId {
     GroupId(StrBytes::from_static_str("billing"))
 }
@@ -189,6 +206,28 @@ fn commit(wire: &mut Wire, (member, generation): &(StrBytes, i32), offset: i64) 
             OffsetCommitRequestTopic::default().with_name(name("orders")).with_partitions(partitions),
         ]);
     ErrorCode(wire.call(8, &request).unwrap().topics[0].partitions[0].error_code)
+}
+
+fn a_consumer_without_a_member_id_cannot_commit_removed_records(mode: &[&str]) {
+    let kafka = Steered::start(mode);
+    let mut wire = crate::groups::coordinator(&kafka);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    kafka.post("topics/orders/records", json!([{}, {}]));
+    kafka.post("snapshots", json!({"name": "warm"}));
+    let old = partitions(&mut wire, "orders")[0].1;
+    kafka.post("reset", json!({"to": "warm"}));
+    kafka.post("topics/orders/records", json!([{}, {}, {}]));
+    let new = partitions(&mut wire, "orders")[0].1;
+    for (epoch, offset, expected) in [(old, 5, 2), (old, 1, 1), (new, 5, 5), (-1, 4, 4)] {
+        let partition = OffsetCommitRequestPartition::default()
+            .with_committed_offset(offset)
+            .with_committed_leader_epoch(epoch);
+        let topic =
+            OffsetCommitRequestTopic::default().with_name(name("orders")).with_partitions(vec![partition]);
+        wire.call(8, &OffsetCommitRequest::default().with_group_id(billing()).with_topics(vec![topic]))
+            .unwrap();
+        assert_eq!(committed(&mut wire), expected, "offset {offset} in epoch {epoch}");
+    }
 }
 
 fn committed(wire: &mut Wire) -> i64 {

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use broker::journal::{Entry, Query};
 use broker::reads::SeenGroup;
-use broker::refusals::Subject;
 use broker::selector::Selector;
 use protocol::versions::ApiKey;
 
@@ -19,17 +18,33 @@ use crate::problem::Problem;
 /// A number for each topic, partition and client id.
 type Readers = BTreeMap<(String, i32, String), usize>;
 
+/// Whether a group is reading.
+pub(in crate::cluster) enum Reading {
+    Yes,
+    /// With the reason.
+    No(String),
+    /// Not yet: the coordinator hands out partitions with the next heartbeats. With the reason.
+    Assigning(String),
+    /// The group is stable, but subscribes to no existing topic.
+    NoTopics,
+    /// The request log is incomplete. With an explanation.
+    Unknown(String),
+}
+
 impl Cluster {
-    /// Why a group is not reading all its topics, or the given topic or partition. `None` if it is.
-    pub(in crate::cluster) async fn why_not_reading(
+    /// Whether a group is reading all its topics, or the given topic or partition.
+    pub(in crate::cluster) async fn reading(
         &self,
         id: &str,
         topic: Option<&str>,
         partition: Option<i32>,
-    ) -> Result<Option<String>, Problem> {
+    ) -> Result<Reading, Problem> {
         let (coordinator, mut seen) = self.seen_group(id).await?;
+        // A classic group's own assignor may leave partitions out for good, and a streams group may lack its topics.
+        let will_assign = seen.kind != "classic" && seen.state != "NotReady";
+        let unassigned = if will_assign { Reading::Assigning } else { Reading::No };
         if seen.state != "Stable" {
-            return Ok(Some(format!("the group is {}", seen.state)));
+            return Ok(unassigned(format!("the group is {}", seen.state)));
         }
         let owners: BTreeMap<_, _> =
             assigned(&seen).map(|(topic, index, client)| ((topic, index), client)).collect();
@@ -43,16 +58,16 @@ impl Cluster {
         for (name, topic) in names.into_iter().filter_map(|name| Some((name, image.topics.by_name(name)?))) {
             for &index in topic.partitions.keys().filter(|index| partition.is_none_or(|one| one == **index)) {
                 let Some(client) = owners.get(&(name.to_owned(), index)) else {
-                    return Ok(Some(format!("{name}-{index} is not assigned to any member")));
+                    return Ok(unassigned(format!("{name}-{index} is not assigned to any member")));
                 };
                 needed.insert((name.to_owned(), index, client.clone()), 1);
             }
         }
         if needed.is_empty() {
-            return Ok(Some("the group subscribes to no existing topic".to_owned()));
+            return Ok(Reading::NoTopics);
         }
         if seen.kind != "share" {
-            return self.why_not_fetched(id, needed, seen.assigned_at).await;
+            return self.fetched_since(id, needed, seen.assigned_at).await;
         }
         // The broker keeps the positions of a share group.
         let described = self.share_offsets(coordinator, id, &mut seen).await;
@@ -61,15 +76,12 @@ impl Cluster {
             .into_keys()
             .map(|(topic, index, _)| (topic, index))
             .find(|key| !seen.committed.contains_key(key));
-        Ok(unset.map(|(topic, index)| format!("{topic}-{index} has no start offset yet")))
+        Ok(unset.map_or(Reading::Yes, |(topic, index)| {
+            Reading::No(format!("{topic}-{index} has no start offset yet"))
+        }))
     }
 
-    async fn why_not_fetched(
-        &self,
-        id: &str,
-        mut needed: Readers,
-        since: u64,
-    ) -> Result<Option<String>, Problem> {
+    async fn fetched_since(&self, id: &str, mut needed: Readers, since: u64) -> Result<Reading, Problem> {
         for other in self.group_ids().await.into_iter().filter(|other| other != id) {
             let seen = self.seen_group(&other).await.ok().filter(|(_, seen)| seen.kind != "share");
             for reader in seen.iter().flat_map(|(_, seen)| assigned(seen)) {
@@ -82,7 +94,7 @@ impl Cluster {
             let (fetches, _) = journal.find(&query);
             let found = connections(&fetches);
             let missing = needed.iter().find(|(reader, count)| found.get(*reader) < Some(count));
-            let Some(((topic, index, client), count)) = missing else { return Ok(None) };
+            let Some(((topic, index, client), count)) = missing else { return Reading::Yes };
             let why = match count {
                 1 => format!("client {client} has not fetched {topic}-{index} since it was assigned"),
                 _ => format!(
@@ -92,11 +104,11 @@ impl Cluster {
             let is_cut = fetches.iter().any(|fetch| fetch.is_cut() && fetch.client() == client);
             if is_cut || journal.count(&query).1.is_some() {
                 let doubt = "reading is unknown, because the request log has dropped or truncated entries";
-                return Err(Problem::conflict(format!("{doubt}; in the others, {why}")));
+                return Reading::Unknown(format!("{doubt}; in the others, {why}"));
             }
-            Ok(Some(why))
+            Reading::No(why)
         })
-        .await?
+        .await
     }
 }
 
@@ -108,23 +120,27 @@ fn assigned(group: &SeenGroup) -> impl Iterator<Item = (String, i32, String)> {
     })
 }
 
-/// Counts the open connections that have fetched each partition without an error. A consumer has a connection to each
-/// node, and leaders move, so the counts of different nodes are not added up.
+/// Counts the open connections whose latest fetch of each partition has succeeded. After an error, such as that for a deleted
+/// topic, a consumer may have to look up its position again.
+///
+/// A consumer has a connection to each node, and leaders move, so the counts of different nodes are not added up.
 fn connections(fetches: &[Entry]) -> Readers {
-    let has_succeeded =
-        |fetch: &Entry| fetch.ending.map_or(fetch.is_parked(), |ending| !ending.error.is_error());
+    let is_served = |fetch: &Entry| fetch.ending.is_some() || fetch.is_parked();
     let mut by_node = BTreeMap::<_, BTreeSet<_>>::new();
-    for fetch in fetches.iter().filter(|fetch| fetch.connection.strong_count() > 0 && has_succeeded(fetch)) {
-        fetch.subjects(&mut |subject| {
-            if let Subject::Partition(topic, index) = subject {
-                let key = (topic.to_owned(), index, fetch.client(), fetch.node);
-                by_node.entry(key).or_default().insert(fetch.connection.as_ptr());
+    for fetch in fetches.iter().filter(|fetch| fetch.connection.strong_count() > 0 && is_served(fetch)) {
+        for part in fetch.parts() {
+            let Some((topic, index)) = part.scope.topic.zip(part.scope.partition) else { continue };
+            let connections = by_node.entry((topic, index, fetch.client(), fetch.node)).or_default();
+            if part.error.is_error() {
+                connections.remove(&fetch.connection.as_ptr());
+            } else {
+                connections.insert(fetch.connection.as_ptr());
             }
-        });
+        }
     }
     let mut readers = Readers::new();
     for ((topic, index, client, _), connections) in by_node {
-        let most = readers.entry((topic, index, client.to_owned())).or_default();
+        let most = readers.entry((topic.to_owned(), index, client.to_owned())).or_default();
         *most = connections.len().max(*most);
     }
     readers

@@ -16,8 +16,9 @@ use futures_util::future::join_all;
 use net::{Backlog, Recalled};
 use protocol::versions::ApiKey;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+use super::positions::Restored;
 use super::snapshot::{BYTES_MAX, Snapshot};
 use crate::cluster::node_state::NodeState;
 use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_roles, wait_for_threads};
@@ -30,6 +31,8 @@ const RECALL_TIMEOUT: Duration = Duration::from_millis(500);
 const RESIGN_AFTER: Duration = Duration::from_millis(200);
 /// How long the requests in flight may take to finish. A fault can keep them from ever finishing.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a node that was frozen runs before the pause begins.
+const CATCH_UP_TIME: Duration = Duration::from_millis(20);
 /// The requests that wait for other clients, and so need not finish by themselves.
 const WAITING_APIS: [i16; 4] = [ApiKey::FETCH, ApiKey::SHARE_FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP];
 /// How long the brokers may take to know of each other, and to take their roles.
@@ -104,9 +107,10 @@ impl Cluster {
         };
         // The next test sees neither the events of this one nor the restart of the nodes.
         self.mute_events(true);
-        self.slots.iter().for_each(|slot| thaw(slot));
-        // The requests that rules have held go first. The pause would keep them for the new nodes.
-        let is_stuck = !self.delete_rules().rules.is_empty() && !self.drain_requests().await;
+        // The requests that frozen nodes and rules have held go first. The pause would keep them for the new nodes.
+        let had_rules = !self.delete_rules().rules.is_empty();
+        let was_frozen = self.thaw_nodes().await;
+        let is_stuck = (had_rules || was_frozen) && !self.drain_requests().await;
         let (paused, began) = (self.snapshots.pause.begin(), Instant::now());
         if !is_stuck {
             self.drain_requests().await;
@@ -120,6 +124,8 @@ impl Cluster {
             .members
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
         self.reset_journal();
+        let leader_epoch = self.snapshots.heard.reset_epochs().leader_epoch;
+        self.snapshots.positions.reset(Restored { snapshot, leader_epoch, peers });
         self.page.clear_events();
         self.mute_events(false);
         if replaced.is_ok() {
@@ -134,6 +140,18 @@ impl Cluster {
         let groups = self.wait_for_members().await;
         self.wait_for_fetches(&groups).await;
         Ok(self.view())
+    }
+
+    /// Lets the frozen nodes read the requests that have arrived meanwhile, and notice the connections that clients have closed.
+    /// Returns whether any was frozen.
+    async fn thaw_nodes(&self) -> bool {
+        let frozen = self.slots.iter().filter(|slot| slot.state() == NodeState::Frozen);
+        let caught_up = frozen.map(|slot| {
+            thaw(slot);
+            // This is a timer of the node's own runtime, which polls its sockets before it fires a timer.
+            self.ask_node(slot.id(), KNOWN_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
+        });
+        !join_all(caught_up).await.is_empty()
     }
 
     /// Waits for the responses to the requests in flight, which their clients would otherwise retry after the reset. Returns

@@ -15,9 +15,15 @@ struct Consumer(Child);
 
 impl Consumer {
     fn start(kafka: &Steered, group: &str, protocol: &str) -> Self {
+        Self::with_slow_callback(kafka, group, protocol, "0")
+    }
+
+    fn with_slow_callback(kafka: &Steered, group: &str, protocol: &str, seconds: &str) -> Self {
         let mut python = dying_with_the_test(setup::fetched("python/bin/python"));
         python.arg(setup::client("python/resident.py")).args([kafka.bootstrap(), "auto.offset.reset=latest"]);
         python.args([format!("group.id={group}"), format!("group.protocol={protocol}")]);
+        python.env("ASSIGN_SECONDS", seconds);
+        python.args((protocol == "classic").then_some("heartbeat.interval.ms=50"));
         Self(python.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
     }
 }
@@ -75,4 +81,41 @@ fn a_classic_group_misses_no_record() {
 #[test]
 fn a_consumer_group_misses_no_record() {
     misses_no_record("consumer");
+}
+
+#[test]
+fn a_reset_waits_for_each_group_of_a_client_id() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    kafka.post("snapshots", json!({"name": "empty"}));
+    let _fast = Consumer::start(&kafka, "fast", "classic");
+    let _slow = Consumer::with_slow_callback(&kafka, "slow", "classic", "0.3");
+    wait_for(&kafka, json!([{"group": "fast", "reading": true}, {"group": "slow", "reading": true}]));
+    kafka.post("reset", json!({"to": "empty"}));
+    kafka.post("topics/orders/records", json!([{"value": "7"}]));
+    wait_for(&kafka, json!([{"group": "fast", "committed": 1}, {"group": "slow", "committed": 1}]));
+}
+
+#[test]
+fn a_group_that_has_lost_its_position_is_not_reading() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    let _consumer = Consumer::start(&kafka, "billing", "classic");
+    wait_for(&kafka, json!([{"group": "billing", "reading": true}]));
+    kafka.post("rules", json!({"when": {"api": "ListOffsets"}, "then": {"hold": true}}));
+    kafka.post("rules", json!({"when": {"api": "Fetch", "topic": "orders"}, "then": {"error": "OFFSET_OUT_OF_RANGE"}, "times": 1}));
+    wait_for(&kafka, json!([{"rule": "r1", "hits": 1}, {"group": "billing", "reading": false}]));
+    kafka.delete("rules/r1");
+    wait_for(&kafka, json!([{"group": "billing", "reading": true}]));
+}
+
+#[test]
+fn a_reset_waits_for_a_member_that_must_find_its_coordinator() {
+    let kafka = Steered::start(&[]);
+    kafka.put("topics/orders", json!({"partitions": 2}));
+    kafka.post("snapshots", json!({"name": "empty"}));
+    let _member = Consumer::start(&kafka, "billing", "consumer");
+    wait_for(&kafka, json!([{"group": "billing", "reading": true}]));
+    kafka.post("reset", json!({"to": "empty"}));
+    kafka.post("expect", json!({"that": [{"group": "billing", "reading": true}]}));
 }

@@ -17,7 +17,10 @@ fn pass(kafka: &Steered, consumer: &mut Program, records: &[(i32, i64)]) {
     let mut received = Vec::new();
     while received.len() < records.len() {
         if let Event::Record { partition, offset, .. } = consumer.event(2 * WAIT_TIMEOUT).unwrap() {
-            received.push((partition, offset));
+            // A consumer without truncation detection may reread the snapshot's records before its heartbeat fails.
+            if records.iter().any(|new| new.0 == partition && new.1 <= offset) {
+                received.push((partition, offset));
+            }
         }
     }
     received.sort_unstable();
