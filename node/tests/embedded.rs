@@ -8,7 +8,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use minikafka::steering::{NewRecord, NodeState, TopicWish};
+use minikafka::steering::{NewRecord, NodeState, PartitionWish, RequestFilter, RequestView, TopicWish};
 use minikafka::{Builder, Cluster};
 use serde_json::{from_value, json};
 
@@ -27,6 +27,10 @@ async fn with_faults(builder: Builder) -> Cluster {
     cluster.set_topic("orders", &TopicWish::default()).await.unwrap();
     let written = cluster.produce("orders", &[NewRecord::default()]).await.unwrap();
     assert_eq!(written.records[0].offset, 0);
+    cluster.set_partition("orders", 0, PartitionWish { leader: None, isr: Some(None) }).await.unwrap();
+    let filter = RequestFilter { client: Some("nobody".to_owned()), ..RequestFilter::default() };
+    let logged: Vec<RequestView> = cluster.requests(&filter).unwrap().requests;
+    assert!(logged.is_empty());
     cluster.add_rule(from_value(json!({"then": {"hold": true}, "between": true})).unwrap()).await.unwrap();
     cluster.set_link(3, from_value(json!({"nodes": "drop"})).unwrap()).await.unwrap();
     cluster.set_state(2, NodeState::Frozen).await.unwrap();

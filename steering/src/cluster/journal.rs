@@ -5,7 +5,7 @@
 
 mod when;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::journal::{Ending, Entry, Gap, Journal, Query};
@@ -105,13 +105,23 @@ fn rule_number(id: &str) -> Option<u64> {
 }
 
 /// The matching entries of the request log.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct Requests {
+    /// The requests, in order of arrival.
+    pub requests: Vec<RequestView>,
+    /// Pass this value as `since` to get only newer entries.
+    pub next: u64,
+}
+
+/// The matching entries of the request log.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Requests)]
+struct LazyRequests {
     /// The requests, in order of arrival.
     #[schema(value_type = Vec<RequestView>)]
     requests: Found,
     /// Pass this value as `since` to get only newer entries.
-    pub next: u64,
+    next: u64,
 }
 
 /// Entries that are formatted one at a time, because their views take several times as much memory.
@@ -177,7 +187,7 @@ pub struct RequestedTopic {
     /// The topic name, even if the request used the topic id.
     pub topic: String,
     /// The partition numbers. Empty if the request applies to the whole topic.
-    pub partitions: BTreeSet<i32>,
+    pub partitions: Vec<i32>,
     /// By partition, the offset that was produced at, fetched from, committed, deleted up to, or looked up.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(value_type = BTreeMap<String, i64>)]
@@ -210,17 +220,24 @@ pub(super) fn routes() -> Vec<Route> {
     vec![Route::new(
         (Method::GET, "/v1/requests"),
         "Query the request log, which keeps the latest 10,000 requests",
-        |cluster, filter: RequestFilter| async move { cluster.requests(&filter) },
+        |cluster, filter: RequestFilter| async move { cluster.lazy_requests(&filter) },
     )]
 }
 
 impl Cluster {
     /// Returns the matching entries of the request log, oldest first.
     pub fn requests(&self, filter: &RequestFilter) -> Result<Requests, Problem> {
+        let LazyRequests { requests: Found { journal, query, entries }, next } =
+            self.lazy_requests(filter)?;
+        let requests = entries.iter().map(|entry| RequestView::new(&journal, entry, &query)).collect();
+        Ok(Requests { requests, next })
+    }
+
+    fn lazy_requests(&self, filter: &RequestFilter) -> Result<LazyRequests, Problem> {
         self.check_filter(filter)?;
         let query = filter.query()?;
         let (entries, next) = self.journal.find(&query);
-        Ok(Requests { requests: Found { journal: self.journal.clone(), query, entries }, next })
+        Ok(LazyRequests { requests: Found { journal: self.journal.clone(), query, entries }, next })
     }
 
     /// The last `limit` requests that match `filter`, and as many others that match the most of `conditions`.
@@ -336,7 +353,10 @@ impl RequestView {
                 .or_insert_with(|| RequestedTopic { topic: name.to_owned(), ..RequestedTopic::default() });
             let error = error.is_error().then(|| error.name());
             topic.error = topic.error.or(error);
-            if let Some(index) = scope.partition.filter(|index| topic.partitions.insert(*index)) {
+            if let Some(index) = scope.partition
+                && let Err(at) = topic.partitions.binary_search(&index)
+            {
+                topic.partitions.insert(at, index);
                 topic.offsets.extend(offset.map(|offset| (index, offset)));
                 topic.errors.extend(error.map(|error| (index, error)));
             }

@@ -48,10 +48,23 @@ impl Turns {
     }
 }
 
+/// The argument of [`Cluster::set_partition`]. Callers build it with a struct literal, so it must not gain fields.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PartitionWish {
+    /// See [`PartitionChange::leader`].
+    pub leader: Option<i32>,
+    /// See [`PartitionChange::isr`].
+    #[serde(default, deserialize_with = "given")]
+    pub isr: Option<Option<Vec<i32>>>,
+}
+
 /// The desired leader and ISR of a partition. Omitted fields are left unchanged.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub struct PartitionWish {
+#[schema(as = PartitionWish)]
+#[non_exhaustive]
+pub struct PartitionChange {
     /// The new leader's node id. It must be in the ISR, unless `unclean` is set.
     pub leader: Option<i32>,
     /// Elects `leader` from outside the ISR, regardless of `unclean.leader.election.enable`. The records that it lacks are lost.
@@ -124,8 +137,8 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}/partitions/{partition}"),
             "Move the leader, elect an unclean leader, or shrink the ISR",
-            |cluster, path: PartitionPath, wish: PartitionWish| async move {
-                cluster.set_partition(&path.topic, path.partition, wish).await
+            |cluster, path: PartitionPath, wish: PartitionChange| async move {
+                cluster.change_partition(&path.topic, path.partition, wish).await
             },
         ),
         Route::with_body(
@@ -146,6 +159,17 @@ impl Cluster {
         topic: &str,
         partition: i32,
         wish: PartitionWish,
+    ) -> Result<PartitionRoles, Problem> {
+        let PartitionWish { leader, isr } = wish;
+        self.change_partition(topic, partition, PartitionChange { leader, unclean: false, isr }).await
+    }
+
+    /// Like [`Self::set_partition`], but can also elect an unclean leader.
+    pub async fn change_partition(
+        &self,
+        topic: &str,
+        partition: i32,
+        wish: PartitionChange,
     ) -> Result<PartitionRoles, Problem> {
         let (key, _) = self.find_partition(topic, partition).await?;
         let _turn = self.partition_turns.take(key).await;
@@ -260,12 +284,7 @@ impl Cluster {
             )
         })?;
         let (_, before) = self.find_partition(topic, partition).await?;
-        self.set_partition(
-            topic,
-            partition,
-            PartitionWish { leader: Some(node), ..PartitionWish::default() },
-        )
-        .await?;
+        self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
         let loaded = until(|| {
             let group = group.to_owned();
             let beside = on_node(slot, |broker| async move { broker.groups_beside(&group) });
@@ -325,7 +344,7 @@ impl Cluster {
         &self,
         key: Key,
         state: &PartitionRegistration,
-        wish: &PartitionWish,
+        wish: &PartitionChange,
     ) -> Result<(), Problem> {
         let isr = wish.isr.as_ref().and_then(Option::as_deref);
         if isr.is_some_and(<[i32]>::is_empty) {
