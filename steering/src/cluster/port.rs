@@ -107,6 +107,8 @@ struct Held {
     hurry: Notify,
     /// The places of Kafka connections that wait for the node.
     waiting: Semaphore,
+    /// Silent connections queue for the node one at a time, so that a client with a request overtakes them.
+    silent: Mutex<()>,
 }
 
 enum Socket {
@@ -173,7 +175,8 @@ impl Way {
     async fn accept(mut self, socket: TcpListener) {
         let most = self.door.as_ref().map_or(INTERNAL_STAGE_MAX, |door| door.site.per_port);
         let (mut tasks, unsorted) = (JoinSet::new(), Arc::new(Semaphore::new(most)));
-        let held = Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(most) });
+        let held =
+            Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(most), silent: Mutex::default() });
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
             let looks_first = self.door.as_ref().is_some_and(|door| {
@@ -233,10 +236,14 @@ impl Way {
             self.node.gate(links::Way::Clients).pass(&stream).await?;
         }
         let was_starting = *self.state.borrow() == NodeState::Starting;
+        let reserved = async {
+            let _queued = if peeked.is_err() { Some(held.silent.lock().await) } else { None };
+            self.backlog.reserve().await
+        };
         let turn = tokio::select! {
             biased;
             _ = self.state.wait_for(|state| state.is_down() || kept.is_some() && *state != NodeState::Running) => return Ok(()),
-            turn = self.backlog.reserve() => turn,
+            turn = reserved => turn,
         };
         // In a reset, a node is down too briefly for every waiting connection to notice. What the old nodes or a departed
         // client have sent must not reach the new node.
