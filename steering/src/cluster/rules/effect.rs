@@ -99,12 +99,7 @@ impl Requester {
         let all = self.cluster.rules.all();
         let live = all.iter().filter(|rule| rule.rule.between == self.is_node && !rule.is_used_up());
         let rules: Vec<_> = live.filter(|rule| rule.selector.matches(asked)).collect();
-        let find = || Matches::new(&rules, &Arrival { broker: &self.broker, header: &header, frame, asked });
-        let matches = if rules.iter().any(|rule| rule.key.is_some()) {
-            self.broker.decompressing(find)?
-        } else {
-            find()
-        };
+        let matches = Matches::new(&rules, &Arrival { broker: &self.broker, header: &header, frame, asked })?;
         if matches.rules().next().is_none() {
             return Ok(None);
         }

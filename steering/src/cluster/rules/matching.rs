@@ -1,7 +1,7 @@
 //! Decides which rule fires for a request.
 //!
 //! A rule at `arrival` counts a request at once. A rule at `answer` is only a candidate until the response is known, and counts
-//! the request if all the parts that it selects have succeeded. A candidate that expects to fire reserves the request, which
+//! the request unless the rule needs a success and the request failed. A candidate that expects to fire reserves the request, which
 //! keeps later rules at `arrival` from taking it.
 
 use std::collections::{HashMap, HashSet};
@@ -11,12 +11,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use broker::BrokerService;
 use broker::refusals::{Observer, Subject};
 use broker::selector::Asked;
+use net::RequestOutcome;
 use parking_lot::Mutex;
 use protocol::request::HeaderView;
 use protocol::response_parts::Part;
 use protocol::versions::ApiKey;
 
 use super::rule::{ActiveRule, At, Effect};
+
+/// The APIs that write records, or commit offsets or transactions.
+const WRITES: [i16; 4] = [ApiKey::PRODUCE, ApiKey::OFFSET_COMMIT, ApiKey::TXN_OFFSET_COMMIT, ApiKey::END_TXN];
 
 /// A request that has just arrived.
 pub(super) struct Arrival<'a> {
@@ -40,27 +44,45 @@ pub(super) struct Match {
     pub(super) member: Option<(String, String)>,
     /// The partitions that get a record with the rule's key, if it has one.
     with_key: Option<HashMap<String, HashSet<i32>>>,
+    /// Whether the rule skips a failed request at its answer.
+    needs_success: bool,
     has_failed: AtomicBool,
+    /// Whether a selected partition has returned an offset. This outweighs the failure of another one.
+    has_succeeded: AtomicBool,
     claim: Mutex<Option<Claim>>,
 }
 
 impl Match {
-    /// Checks the conditions that the rule's selector does not cover.
+    /// `None` if the rule removes the sender, and the request names none.
     fn new(rule: &Arc<ActiveRule>, request: &Arrival<'_>) -> Option<Self> {
-        let with_key = rule.key.as_ref().map(|key| {
-            let is_selected = |topic: &str, index| rule.selector.has_partition(topic, index);
-            request.broker.partitions_with_key(request.header, request.frame, &is_selected, &|found| {
-                key.matches_bytes(found)
-            })
-        });
-        if with_key.as_ref().is_some_and(HashMap::is_empty) {
-            return None;
-        }
         let member = match rule.effect {
             Effect::RemoveMember => Some(sender(rule, request.asked)?),
             _ => None,
         };
-        Some(Self { rule: rule.clone(), member, with_key, has_failed: false.into(), claim: None.into() })
+        let needs_success = match rule.effect {
+            Effect::Error(_) | Effect::Close | Effect::RemoveMember => true,
+            // Tests take a held response as proof that the write has happened.
+            Effect::Wait(None) => WRITES.contains(&request.asked.api),
+            Effect::Wait(Some(_)) | Effect::Throttle(_) => false,
+        };
+        Some(Self {
+            rule: rule.clone(),
+            member,
+            with_key: rule.key.as_ref().map(|_| HashMap::new()),
+            needs_success,
+            has_failed: false.into(),
+            has_succeeded: false.into(),
+            claim: None.into(),
+        })
+    }
+
+    fn note_key(&mut self, topic: &str, index: i32, key: &[u8]) {
+        if self.rule.key.as_ref().is_some_and(|wanted| wanted.matches_bytes(key))
+            && self.rule.selector.has_partition(topic, index)
+            && !self.has_partition(topic, index)
+        {
+            self.with_key.get_or_insert_default().entry(topic.to_owned()).or_default().insert(index);
+        }
     }
 
     /// Whether the rule selects some partitions rather than the whole request.
@@ -140,10 +162,17 @@ pub(super) struct Matches {
 }
 
 impl Matches {
-    /// `rules` are those whose selector matches the request.
-    pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Self {
+    /// `rules` are those whose selector matches the request. After an error, it must wait and be matched again.
+    pub(super) fn new(rules: &[&Arc<ActiveRule>], request: &Arrival<'_>) -> Result<Self, RequestOutcome> {
+        let mut all: Vec<_> = rules.iter().filter_map(|rule| Match::new(rule, request)).collect();
+        if all.iter().any(|found| found.with_key.is_some()) {
+            request.broker.produced_keys(request.header, request.frame, &mut |topic, index, key| {
+                all.iter_mut().for_each(|found| found.note_key(topic, index, key));
+            })?;
+            all.retain(|found| found.with_key.as_ref().is_none_or(|topics| !topics.is_empty()));
+        }
         let mut matches = Self::default();
-        for found in rules.iter().filter_map(|rule| Match::new(rule, request)) {
+        for found in all {
             if !found.acts_at_arrival(request.asked.api) {
                 if matches.reserved_by.is_none() && found.try_claim(Claim::Reserved) {
                     matches.reserved_by = Some(found.rule.number);
@@ -157,7 +186,7 @@ impl Matches {
                 break;
             }
         }
-        matches
+        Ok(matches)
     }
 
     pub(super) fn rules(&self) -> impl Iterator<Item = &ActiveRule> {
@@ -169,7 +198,7 @@ impl Matches {
         let mut taken = None;
         for found in &self.candidates {
             let counts = taken.is_none()
-                && !found.has_failed.load(Ordering::Relaxed)
+                && (found.has_succeeded.load(Ordering::Relaxed) || !found.has_failed.load(Ordering::Relaxed))
                 && !found.rule.deleted.is_cancelled();
             if counts && !found.rule.lets_pass() && self.at_arrival.is_none() && found.try_claim(Claim::Taken)
             {
@@ -184,13 +213,14 @@ impl Matches {
 
 impl Observer for Matches {
     fn observe(&self, Part { scope, error, .. }: &Part<'_>) {
-        for found in self.candidates.iter().filter(|_| error.is_error()) {
+        for found in self.candidates.iter().filter(|found| found.needs_success) {
             let is_selected = found.rule.selector.overlaps(scope)
                 && scope
                     .topic
                     .zip(scope.partition)
                     .is_none_or(|(topic, index)| found.has_partition(topic, index));
-            found.has_failed.fetch_or(is_selected, Ordering::Relaxed);
+            let outcome = if error.is_error() { &found.has_failed } else { &found.has_succeeded };
+            outcome.fetch_or(is_selected, Ordering::Relaxed);
         }
     }
 }

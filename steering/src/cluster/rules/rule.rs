@@ -65,14 +65,14 @@ pub struct Then {
     pub remove_member: bool,
 }
 
-/// When to inject a fault: before the request is processed (`arrival`), or just before a successful response (`answer`).
+/// When to inject a fault: before the request is processed (`arrival`), or just before the response (`answer`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum At {
     /// Before the request is processed.
     #[default]
     Arrival,
-    /// After the request has succeeded and is replicated, but before the response is sent.
+    /// After the request is processed and replicated, but before the response is sent.
     Answer,
 }
 
@@ -96,7 +96,7 @@ pub struct RuleView {
     pub between: bool,
     /// Processes a delayed or held request even if its client has disconnected.
     pub serve_abandoned: bool,
-    /// The number of times the rule has fired. With `"at":"answer"`, a request is counted once it has succeeded.
+    /// The number of times the rule has fired. With `"at":"answer"`, a request is counted once it has been processed.
     pub hits: u64,
 }
 

@@ -87,8 +87,8 @@ impl Table<'_> {
         })
     }
 
-    /// Adds a rule that must hit every API once, and lets `check` judge each response and its time. A rule at `answer` must
-    /// spare exactly the requests that fail.
+    /// Adds a rule that must hit every API once, and lets `check` judge each response and its time. A rule at `answer` may
+    /// spare only requests that fail.
     fn check(&self, then: Value, at: &str, check: impl Fn(Option<&str>, Duration) -> bool) {
         let path = format!("requests?since={}", self.kafka.get("requests")["next"]);
         let rule = add(self.kafka, json!({"when": {"client": "table"}, "then": then, "at": at}));
@@ -107,13 +107,18 @@ impl Table<'_> {
                 deleted = Some(self.kafka.delete("rules"));
             }
         });
+        let is_slow = then["delay"].is_string() || then["throttle"].is_string();
         let hit = requests(self.kafka, &format!("rule={rule}"));
         for (name, response, took) in &responses {
             let is_right = match hit.iter().find(|entry| entry["api"] == *name) {
                 Some(entry) => {
-                    check(response.as_deref(), *took) && (at == "arrival" || entry["error"] == then["error"])
+                    check(response.as_deref(), *took)
+                        && (at == "arrival"
+                            || is_slow
+                            || then["hold"] == true
+                            || entry["error"] == then["error"])
                 }
-                None => at == "answer" && response.as_deref().is_some_and(has_error),
+                None => at == "answer" && !is_slow && response.as_deref().is_some_and(has_error),
             };
             assert!(is_right, "{then} at {at}: {name} after {took:?}: {response:?}");
         }

@@ -38,21 +38,15 @@ fn fetch(partition: i32, offset: i64) -> FetchRequest {
 }
 
 #[test]
-fn only_a_success_counts_for_a_rule_at_the_answer() {
+fn only_a_write_uses_up_a_lost_response() {
     let kafka = with_orders(&[], 2);
-    for then in [
-        json!({"close": true}),
-        json!({"error": "REQUEST_TIMED_OUT"}),
-        json!({"delay": "1ms"}),
-        json!({"throttle": "1ms"}),
-    ] {
+    for then in [json!({"close": true}), json!({"error": "REQUEST_TIMED_OUT"})] {
         let when = json!({"api": "Produce", "topic": "orders"});
         let rule = add(&kafka, json!({"when": when, "then": then, "at": "answer", "after": 1, "times": 1}));
         let (mut leader, mut follower) = (wire(&kafka, 1), wire(&kafka, 2));
         assert_eq!(produce(&mut follower, "orders").0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
         assert_eq!(produce(&mut leader, "orders").0, ErrorCode::NONE);
         assert_eq!(produce(&mut follower, "orders").0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
-        leader.call(9, &produce_to(&[("orders", 0), ("orders", 7)])).unwrap();
         assert_eq!(hits(&kafka, &rule), 0, "{then}");
         // The failure of another topic does not matter.
         let response = leader.call(9, &produce_to(&[("unknown", 0), ("orders", 0)]));
@@ -60,6 +54,36 @@ fn only_a_success_counts_for_a_rule_at_the_answer() {
         let hit = requests(&kafka, &format!("rule={rule}&topic=orders"));
         assert_eq!((hit.len(), &hit[0]["error"]), (1, &then["error"]));
         assert_eq!(hit[0]["topics"][0]["offsets"]["0"], committed(&kafka, "orders") - 1);
+    }
+}
+
+#[test]
+fn a_partial_write_loses_its_response_and_a_refusal_is_still_slowed_down() {
+    let kafka = with_orders(&[], 1);
+    for (then, partitions, wanted) in [
+        (json!({"close": true}), [0, 7], 1),
+        (json!({"delay": "1ms"}), [7, 8], 1),
+        (json!({"throttle": "1ms"}), [7, 8], 1),
+        (json!({"hold": true}), [7, 8], 0),
+    ] {
+        add(&kafka, json!({"when": {"api": "Produce"}, "then": then, "at": "answer"}));
+        let response = wire(&kafka, 1).call(9, &produce_to(&partitions.map(|index| ("orders", index))));
+        assert_eq!(response.is_err(), then["close"] == true, "{then}");
+        assert_eq!(kafka.delete("rules")["rules"][0]["hits"], wanted, "{then}");
+    }
+}
+
+#[test]
+fn a_key_is_found_however_much_must_be_decompressed() {
+    let kafka = with_orders(&[], 1);
+    for (key, error) in [("other", "CORRUPT_MESSAGE"), ("last", "REQUEST_TIMED_OUT")] {
+        add(&kafka, json!({"when": {"key": key}, "then": {"error": error}}));
+    }
+    for size in [10, 200_000, 3_000_000] {
+        let (mut batch, value) = (BatchBuilder::new(0).codec(Codec::Zstd, None), vec![0; size]);
+        batch.push_pair(1, None, Some(&value)).push_pair(1, Some(b"last"), None);
+        let request = produce_request("orders", 0, batch.build().freeze());
+        assert_eq!(errors(&mut wire(&kafka, 1), &request), [ErrorCode::REQUEST_TIMED_OUT], "{size}");
     }
 }
 
