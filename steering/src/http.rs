@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use self::memory::{Lease, Memory};
 use self::places::{Place, Places};
 use self::transfer::{Socket, read_body};
-use crate::cluster::route::{JSON, NoParameters, Route, check_no_body, parse_query};
+use crate::cluster::route::{JSON, Route, check_no_body};
 use crate::cluster::{Cluster, Steer, routes};
 use crate::problem::{Problem, unknown};
 
@@ -150,7 +150,7 @@ async fn dispatch(
 ) -> Result<Response<Bytes>, Problem> {
     guard::settle_host(head)?;
     let path = head.uri.path();
-    if head.method.is_safe() {
+    if matches!(head.method, Method::GET | Method::HEAD) {
         check_no_body(&read_body(&connection.place, body, EMPTY_BODY_BYTES).await?.0)?;
     }
     if path != "/v1" && !path.starts_with("/v1/") {
@@ -186,7 +186,6 @@ async fn steer(
     let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
     let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
     if (&method, path) == (&Method::GET, OPENAPI) {
-        parse_query::<NoParameters>(query)?;
         return Ok((JSON, openapi::file(&ROUTES).into()));
     }
     let (route, in_path) = find(&method, path)?;

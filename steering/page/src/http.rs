@@ -63,9 +63,6 @@ pub async fn answer(request: &Parts, page: &Page, reached: SocketAddr, with_even
     }
     let query = request.uri.query().unwrap_or_default();
     match request.uri.path() {
-        CLUSTER if !query.is_empty() => {
-            response(StatusCode::BAD_REQUEST, TEXT, "/cluster.json takes no parameters\n")
-        }
         CLUSTER => {
             let _turn = page.turns.acquire().await;
             let events = if with_events { page.timeline.lock().events() } else { Vec::new() };
@@ -119,8 +116,7 @@ struct Asked {
 impl Asked {
     fn parse(query: &str) -> Option<Self> {
         let (mut topic, mut from) = (None, None);
-        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            let (key, value) = pair.split_once('=')?;
+        for (key, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
             match key {
                 // The names of topics have no characters that are encoded.
                 "topic" if topic.is_none() => topic = Some(value.to_owned()),
@@ -187,9 +183,7 @@ mod tests {
         let from = Some(BTreeMap::from([(0, 12), (3, 0)]));
         assert_eq!(Asked::parse("topic=t&from=0:12,3:0"), Some(Asked { topic: "t".to_owned(), from }));
         assert_eq!(Asked::parse("topic=t"), Some(Asked { topic: "t".to_owned(), from: None }));
-        for wrong in
-            ["", "from=0:1", "topic=t&from=0", "topic=t&from=", "topic=t&x=1", "topic=t&x", "topic=t&topic=u"]
-        {
+        for wrong in ["", "from=0:1", "topic=t&from=0", "topic=t&from=", "topic=t&x=1", "topic=t&topic=u"] {
             assert_eq!(Asked::parse(wrong), None, "{wrong}");
         }
     }

@@ -90,11 +90,6 @@ impl Route {
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
         let call: Call = Box::new(move |cluster, query, body| {
-            // Serde would take the items of an array for the fields of a struct.
-            if body.trim_ascii_start().starts_with(b"[") && matches!(B::schema(), RefOr::T(Schema::Object(_)))
-            {
-                return Err(Problem::new(400, "the body must be a JSON object"));
-            }
             Ok(handle(cluster, parse_query(query)?, parse_body(body)?).map(json).boxed())
         });
         let answer = (JSON, Some(describe::<A> as Describe));
@@ -144,15 +139,18 @@ pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem
     serde_path_to_error::deserialize(pairs).map_err(|error| refusal(error.path(), &error.inner().to_string()))
 }
 
-/// Checks the body of a route that takes none. Some clients always send one, so `{}` and `null` are allowed.
+/// Checks the body of a route that takes none. Some clients always send one, so an empty value is allowed.
 pub(crate) fn check_no_body(body: &[u8]) -> Result<(), Problem> {
+    if matches!(body.trim_ascii(), b"" | b"\"\"") {
+        return Ok(());
+    }
     let parsed = parse_json::<Option<NoParameters>>(body);
     parsed.map(drop).map_err(|_| Problem::new(400, "this request does not take a body"))
 }
 
 fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
     let parsed = parse_json(body)?;
-    parse_json(body).map(|UniqueKeys| parsed)
+    parse_json(body).map(|_: UniqueKeys| parsed)
 }
 
 /// No body means the same as `{}`.

@@ -22,7 +22,8 @@ fn text<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Option<&'a str> {
 
 /// Validates the Host header, and replaces it if the request target has its own host (RFC 9112, section 3.2).
 pub(super) fn settle_host(head: &mut Parts) -> Result<(), Problem> {
-    let is_host = |host: &[u8]| host.is_empty() || !host.contains(&b'@') && Authority::try_from(host).is_ok();
+    // Some clients omit the brackets of an IPv6 address.
+    let is_host = |host: &[u8]| host.iter().all(|byte| byte.is_ascii_graphic() && !b"@/".contains(byte));
     let target = head.uri.authority().map(Authority::as_str);
     let mut hosts = head.headers.get_all(HOST).iter();
     let is_valid = match (hosts.next(), hosts.next()) {

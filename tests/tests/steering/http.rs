@@ -147,6 +147,7 @@ fn hosts_methods_and_half_closed_connections_follow_the_rfcs() {
     let kafka = Steered::start(&[]);
     for (head, wanted) in [
         ("GET /cluster.json HTTP/1.1\r\nHost: Kafka.LOCALHOST", " 200 OK"),
+        ("GET /v1/rules HTTP/1.1\r\nHost: ::1:9092", " 200 OK"),
         ("GET /v1/rules HTTP/1.0", " 200 OK"),
         ("GET /v1/rules HTTP/1.1", " 400 Bad"),
         ("GET / HTTP/1.1\r\nHost: a\r\nHost: b", " 400 Bad"),
@@ -176,16 +177,33 @@ fn no_part_of_a_request_is_ignored() {
     }
     for (method, path, body) in [
         ("PUT", "/v1/topics/t", r#"{"configs":{"retention.ms":"1","retention.ms":"2"}}"#),
-        ("PUT", "/v1/nodes/1", r#"["running"]"#),
         ("GET", "/v1/topics/t?topic=t", ""),
         ("GET", "/v1/requests?client=%ff", ""),
-        ("GET", "/v1/openapi.json?x", ""),
         ("GET", "/v1/topics/t/records?after=0.0", ""),
-        ("GET", "/v1/topics/t/records?offset=-1", ""),
     ] {
         assert_eq!(status_of(method, path, body), "400", "{path} {body}");
     }
-    assert_eq!(["", "{}", "null"].map(|body| status_of("DELETE", "/v1/rules", body)), ["200"; 3]);
+    assert_eq!(status_of("TRACE", "/v1/rules", r#"{"x":1}"#), "405");
+}
+
+#[test]
+fn unusual_requests_with_a_clear_meaning_are_served() {
+    let kafka = Steered::start(&[]);
+    let status_of = |method: &str, path: &str, body| status(&mut send(&kafka, &request(method, path, body)));
+    for (method, path, body) in [
+        ("PUT", "/v1/topics/t", r#"{"configs":{"retention.ms":"-1","retention.ms":"-1"}}"#),
+        ("PUT", "/v1/nodes/1", r#"["running"]"#),
+        ("POST", "/v1/expect", r#"{"that":[{"topic":"t","records":0,"leader":null,"lag":null}]}"#),
+        ("GET", "/v1/topics/t/records?offset=-7", ""),
+        ("GET", "/v1/openapi.json?v=1", ""),
+        ("GET", "/cluster.json?_=123", ""),
+        ("GET", "/records.json?topic=t&123", ""),
+    ] {
+        assert_eq!(status_of(method, path, body), "200", "{path} {body}");
+    }
+    for body in ["", "\n", "{}", "null", "\"\""] {
+        assert_eq!(status_of("DELETE", "/v1/rules", body), "200", "{body}");
+    }
 }
 
 #[test]

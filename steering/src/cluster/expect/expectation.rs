@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use utoipa::ToSchema;
 
@@ -65,69 +64,39 @@ pub struct Expectation {
     /// `leader` and `isr` must match in each.
     pub partition: Option<i32>,
     /// The number of records, excluding transaction markers and aborted or open transactions.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub records: Option<Amount>,
     /// The log start offset.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub start: Option<Amount>,
     /// The high watermark.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub end: Option<Amount>,
     /// The leader's node id, or -1 for no leader.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub leader: Option<i32>,
     /// The in-sync replicas, in any order.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub isr: Option<BTreeSet<i32>>,
     /// The group whose `state`, `members`, `lag`, `committed` or `reading` to check.
     pub group: Option<String>,
     /// The number of members.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub members: Option<Amount>,
     /// The consumer lag. For a partition without a committed offset, it is measured from the log start offset.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub lag: Option<Amount>,
     /// The committed offset. A partition without one counts as 0.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub committed: Option<Amount>,
     /// Whether the group is stable and has fetched each partition since it was assigned, so that it gets the next record.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub reading: Option<bool>,
     /// The node whose `state` to check.
     pub node: Option<i32>,
     /// The transactional id whose `state` to check.
     pub transaction: Option<String>,
     /// The state of the group, node or transaction, such as `Stable`, `killed` or `CompleteAbort`.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub state: Option<String>,
     /// Selects the request log entries whose `count` to check.
     pub requests: Option<RequestFilter>,
     /// The number of matching requests.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub count: Option<Amount>,
     /// The id of the rule whose `hits` to check.
     pub rule: Option<String>,
     /// The number of times the rule has fired.
-    #[serde(default, deserialize_with = "not_null")]
-    #[schema(nullable = false)]
     pub hits: Option<Amount>,
-}
-
-/// Other routes show a missing leader or offset as null. As an expected value, it would silently check nothing.
-fn not_null<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
-    let why = "an expected value must not be null; use -1 for no leader, and 0 for no committed offset";
-    Option::deserialize(deserializer)?.map(Some).ok_or_else(|| D::Error::custom(why))
 }
 
 #[derive(Clone, Copy)]

@@ -279,12 +279,6 @@ impl RecordQuery {
         if self.search.as_ref().is_some_and(|text| text.len() > SEARCH_BYTES) {
             return Err(Problem::invalid("search", format!("search must not exceed {SEARCH_BYTES} bytes")));
         }
-        if self.offset.is_some_and(i64::is_negative) {
-            return Err(Problem::invalid(
-                "offset",
-                "offset cannot be negative; omit it to get the newest records",
-            ));
-        }
         let bounded = |field, given: Option<usize>, [usual, most]: [usize; 2]| match given.unwrap_or(usual) {
             value if (1..=most).contains(&value) => Ok(value),
             _ => Err(Problem::invalid(field, format!("{field} must be between 1 and {most}"))),
@@ -306,7 +300,7 @@ impl RecordQuery {
         };
         let offsets = text.split('.').map(|part| (!part.is_empty()).then(|| part.parse()).transpose());
         match offsets.collect::<Result<Vec<Option<i64>>, _>>() {
-            Ok(mut cursor) if cursor.len() <= partitions && cursor.iter().flatten().all(|at| *at >= 0) => {
+            Ok(mut cursor) if cursor.len() <= partitions => {
                 cursor.resize(partitions, None);
                 Ok(cursor)
             }
