@@ -29,11 +29,22 @@ RUN command -v bash-static && command -v busybox \
  || (apt-get update && apt-get install -y --no-install-recommends bash-static busybox-static)
 COPY docker/rootfs /image
 COPY --from=program /minikafka /image/usr/bin/minikafka
+COPY LICENSE /image/usr/share/doc/minikafka/
+COPY notices /image/usr/share/doc/minikafka/notices
 COPY docker/assemble.sh /
 RUN /assemble.sh /image && mkdir -p /bare/tmp /bare/var/lib/kafka/data && chmod 1777 /bare/tmp && chown -R 1000:0 /bare/var
 
+# The source code of bash, busybox and their glibc, to publish with the images: --target sources --output DIRECTORY
+FROM files AS download
+COPY docker/sources.sh /
+RUN /sources.sh /sources bash-static busybox-static
+
+FROM scratch AS sources
+COPY --from=download /sources /
+
 FROM scratch AS bare
 COPY --from=files /bare /
+COPY --from=files /image/usr/share/doc/minikafka /usr/share/doc/minikafka
 COPY --from=program /minikafka /minikafka
 USER 1000:0
 VOLUME /var/lib/kafka/data

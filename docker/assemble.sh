@@ -8,6 +8,11 @@ mkdir -p "$root/usr/bin" "$root/usr/sbin" "$root/etc" "$root/home/appuser" "$roo
 ln -s usr/bin "$root/bin"
 cp /bin/bash-static "$root/bin/bash"
 cp /bin/busybox "$root/bin/busybox"
+for package in bash-static busybox-static; do
+  install -D -m 644 "/usr/share/doc/$package/copyright" "$root/usr/share/doc/$package/copyright"
+  dpkg-query -W -f '${Package} ${Version}, built using ${Built-Using}\n' "$package" > "$root/usr/share/doc/$package/version"
+done
+cp -R /usr/share/common-licenses "$root/usr/share"
 # A program for tests may be linked to the libraries of this Debian. That of a release is static, and needs none.
 ldd "$root/usr/bin/minikafka" 2>/dev/null | grep -o '/[^ ]*' | while read -r library; do
   mkdir -p "$root$(dirname "$library")"

@@ -59,19 +59,6 @@ run_tests() {
 
 digest() { if command -v "sha$1sum" >/dev/null; then "sha$1sum"; else shasum -a "$1"; fi | cut -d' ' -f1; }
 
-# Maven chooses the program by these profiles, one for each platform that has been packaged.
-profiles() {
-  local file platform name arch
-  for file in "$1"/*.jar; do
-    platform=$(basename "${file##*-"$version"-}" .jar)
-    case $platform in linux-*) name=linux ;; *) name='mac os x' ;; esac
-    case $platform in *-arm64) arch=aarch64 ;; linux-*) arch=amd64 ;; *) arch=x86_64 ;; esac
-    echo "    <profile><id>$platform</id><activation><os><name>$name</name><arch>$arch</arch></os></activation>
-      <dependencies><dependency><groupId>minikafka</groupId><artifactId>minikafka-program</artifactId><version>$version</version>
-        <classifier>$platform</classifier><scope>runtime</scope></dependency></dependencies></profile>"
-  done
-}
-
 package() {
   local platform=$2-$3 stage=$work/stage file
   local main=$1/maven/minikafka/minikafka/$version program=$1/maven/minikafka/minikafka-program/$version
@@ -83,13 +70,13 @@ package() {
   cp "$4" "$stage/program/minikafka-program/$platform"
   digest 256 <"$4" >"$stage/program/minikafka-program/$platform.sha256"
   cp -R "$stage/common/." "$stage/program"
+  cp -R "$repo/notices" "$stage/program/META-INF/"
   cp -R "$kit/src/main/resources/." "$stage/common"
   echo 'Automatic-Module-Name: minikafka' >"$stage/manifest"
   jar -cfm "$main/minikafka-$version.jar" "$stage/manifest" -C "$work/main" . -C "$stage/common" .
   jar -cf "$main/minikafka-$version-sources.jar" -C "$kit/src/main/java" . -C "$stage/common" .
   jar -cf "$program/minikafka-program-$version-$platform.jar" -C "$stage/program" .
-  profiles "$program" >"$stage/profiles"
-  sed "/<profiles>/r $stage/profiles" "$kit/poms/minikafka.xml" >"$main/minikafka-$version.pom"
+  cp "$kit/poms/minikafka.xml" "$main/minikafka-$version.pom"
   cp "$kit/poms/minikafka-program.xml" "$program/minikafka-program-$version.pom"
   for file in "$main"/*.{jar,pom} "$program"/*.{jar,pom}; do digest 1 <"$file" >"$file.sha1"; done
   rm -rf "$stage"

@@ -51,7 +51,7 @@ package() {
   mkdir program
   install -m 755 "$program" program/minikafka
   cp "$repo/LICENSE" kit/
-  cp "$repo/LICENSE" program/
+  cp -R "$repo/LICENSE" "$repo/notices" program/
   # The kit does not name this package as a dependency, not even an optional one: npm would look for the name in the registry.
   cat >program/package.json <<EOF
 {

@@ -45,11 +45,18 @@ pub(crate) fn command(shell: &Shell, task: &str, names: &[&str]) -> Result<(), F
     chosen.into_iter().try_for_each(|(kit, _)| run(shell, kit, &node, tasks))
 }
 
-/// Writes the packages of all kits, with this program for this platform.
-pub(crate) fn package(shell: &Shell, program: &str, system: &str, processor: &str) -> Result<(), Failed> {
-    setup::programs(shell, &KITS.iter().filter_map(|(_, need)| *need).collect::<Vec<_>>())?;
-    let package = ["package", &shell.program("packages"), system, processor, program];
-    KITS.iter().try_for_each(|(kit, _)| run(shell, kit, "", &[&["setup"], &package]))
+/// Writes the packages of these kits to `out`, with a program for this system and `processor`.
+pub(crate) fn package(
+    shell: &Shell,
+    names: &[&str],
+    out: &str,
+    processor: &str,
+    program: &str,
+) -> Result<(), Failed> {
+    let needs = KITS.iter().filter(|(kit, _)| names.contains(kit)).filter_map(|(_, need)| *need);
+    setup::programs(shell, &needs.collect::<Vec<_>>())?;
+    let package = ["package", out, std::env::consts::OS, processor, program];
+    names.iter().try_for_each(|kit| run(shell, kit, "", &[&["setup"], &package]))
 }
 
 /// Runs tasks of one kit. `node` is the program for its tests, or empty.

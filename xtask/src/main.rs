@@ -14,6 +14,7 @@ mod kits;
 mod linters;
 #[allow(dead_code, unreachable_pub, reason = "the tests use the rest")]
 mod needs;
+mod notices;
 mod package;
 mod setup;
 mod shell;
@@ -35,6 +36,9 @@ cargo xtask test [NAME...]            the same, and all that can be set up here:
 cargo xtask test --all                also the tests beside nodes of Apache Kafka, the portable node, and the types for Windows
 cargo xtask package [--profile P] [amd64] [arm64]
                                       write the static program and the test kits to target/packages; default: dist, both
+cargo xtask package --program FILE    the same with an existing binary for this machine
+cargo xtask package --check           check that the license notices match Cargo.lock, and that the packages include them
+cargo xtask notices                   regenerate the license notices after a change of dependencies (needs cargo-deny)
 cargo xtask kits test|verify|measure [KIT...]
                                       test the kits; install their packages into new projects; time 200 tests
 cargo xtask docker-test [--quick]     build the container image and test it, with compose files and test libraries
@@ -74,6 +78,9 @@ fn main() -> ExitCode {
         ["test"] => test::run(&shell, test::Scope::Test, &[]),
         ["test", "--all"] => test::run(&shell, test::Scope::All, &[]),
         ["test", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::All, filters),
+        ["notices"] => notices::generate(&shell),
+        ["package", "--check"] => package::check(&shell),
+        ["package", "--program", program] => package::existing(&shell, program),
         ["package", "--profile", profile, processors @ ..] => package::run(&shell, profile, processors),
         ["package", processors @ ..] if are_names(processors) => package::run(&shell, "dist", processors),
         ["kits", task, names @ ..] => kits::command(&shell, task, names),

@@ -1,10 +1,14 @@
-//! `cargo xtask package`: the program as an archive, and the test kits.
+//! `cargo xtask package`: the program as an archive, and the test kits. Every package with the program has its license notices.
 
+use std::env::consts::{ARCH, OS};
 use std::fs;
 use std::path::Path;
 
-use crate::kits;
-use crate::shell::{Failed, Shell, has};
+use crate::shell::{Failed, Shell, has, is_ci};
+use crate::tidy::files;
+use crate::{kits, notices};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// Each shell, and the file of its completions.
 const COMPLETIONS: [(&str, &str); 3] =
@@ -22,38 +26,122 @@ pub(crate) fn run(shell: &Shell, profile: &str, processors: &[&str]) -> Result<(
     if let Some(name) = processors.iter().find(|name| possible.iter().all(|(known, _)| known != *name)) {
         return Err(Failed(format!("this machine cannot build for {name}")));
     }
+    notices::check(shell)?;
     // macOS has no static programs: its system calls are in a library.
-    let build = |name| if is_linux { compile(shell, name, profile) } else { shell.build_node(profile) };
+    let build =
+        |name| if is_linux { compile(shell, name, profile) } else { compile_for_macos(shell, profile) };
     // It writes the completions for all.
     let own = build(OWN)?;
     for (name, rust_name) in possible {
         if processors.is_empty() || processors.contains(&name) {
             let program = if name == OWN { own.clone() } else { build(name)? };
-            archive(shell, &program, rust_name, &own)?;
-            kits::package(shell, &program, std::env::consts::OS, name)?;
+            all_packages(shell, &program, (name, rust_name), &own)?;
+            if is_linux {
+                match glibc_source(shell, name, rust_name) {
+                    Err(Failed(why)) if !is_ci() => {
+                        eprintln!(
+                            "warning: add the source of glibc before you distribute these packages: {why}"
+                        );
+                    }
+                    result => result?,
+                }
+            }
         }
     }
     Ok(())
 }
 
-/// An archive with the program, its licence and its completions, and the checksum of the archive.
-fn archive(shell: &Shell, program: &str, processor: &str, runnable: &str) -> Result<(), Failed> {
-    let name = format!("minikafka-{}-{processor}-{}", env!("CARGO_PKG_VERSION"), std::env::consts::OS);
-    let packages = shell.target().join("packages");
+/// Writes all packages with an existing program. The origin of its glibc is unknown, so that source is not included.
+pub(crate) fn existing(shell: &Shell, program: &str) -> Result<(), Failed> {
+    let path =
+        fs::canonicalize(program).map_err(|e| Failed(format!("{program}: {e}")))?.display().to_string();
+    notices::check(shell)?;
+    all_packages(shell, &path, (OWN, ARCH), &path)
+}
+
+/// Checks the notices and the packages. A small system program stands in for minikafka, which takes long to compress.
+pub(crate) fn check(shell: &Shell) -> Result<(), Failed> {
+    notices::check(shell)?;
+    let out = shell.program("tmp/packages");
+    shell.run("rm", &["-rf", &out])?;
+    binary_packages(shell, &out, "/usr/bin/env", (OWN, ARCH), &[])?;
+    let pom = format!("{out}/maven/minikafka/minikafka/{VERSION}/minikafka-{VERSION}.pom");
+    let text = fs::read_to_string(&pom).map_err(|e| Failed(format!("{pom}: {e}")))?;
+    for platform in ["linux-amd64", "linux-arm64", "macos-amd64", "macos-arm64"] {
+        if !text.contains(&format!("<classifier>{platform}</classifier>")) {
+            return Err(Failed(format!("{pom} selects no binary for {platform}")));
+        }
+    }
+    Ok(())
+}
+
+fn all_packages(shell: &Shell, program: &str, processor: (&str, &str), runnable: &str) -> Result<(), Failed> {
+    let out = shell.program("packages");
+    let scripts = COMPLETIONS.iter().map(|(kind, file)| Ok((*file, completions(shell, runnable, kind)?)));
+    binary_packages(shell, &out, program, processor, &scripts.collect::<Result<Vec<_>, _>>()?)?;
+    kits::package(shell, &["go", "rust"], &out, processor.0, program)
+}
+
+/// Writes the packages that contain the program, and checks that each has the notices.
+fn binary_packages(
+    shell: &Shell,
+    out: &str,
+    program: &str,
+    (name, rust_name): (&str, &str),
+    completions: &[(&str, String)],
+) -> Result<(), Failed> {
+    archive(shell, Path::new(out), program, rust_name, completions)?;
+    kits::package(shell, &["python", "java", "node"], out, name, program)?;
+    let wheel_name = if (OS, name) == ("macos", "arm64") { name } else { rust_name };
+    let written = files(Path::new(out));
+    for (suffix, lister) in [
+        (format!("{rust_name}-{OS}.tar.gz"), "tar"),
+        (format!("{}-{VERSION}.tgz", name.replace("amd64", "x64")), "tar"),
+        (format!("{wheel_name}.whl"), "jar"),
+        (format!("{OS}-{name}.jar"), "jar"),
+    ] {
+        let file = written.iter().find(|file| file.contains(VERSION) && file.ends_with(&suffix));
+        let file = file.ok_or_else(|| Failed(format!("{out} has no package *{suffix}")))?;
+        let listing = shell.read(lister, &["-tf", &format!("{out}/{file}")])?;
+        notices::check_listing(file, &listing, &notices::required(shell))?;
+    }
+    Ok(())
+}
+
+/// Downloads the source of the glibc that `compile` links. The LGPL requires distributing it with a static binary.
+fn glibc_source(shell: &Shell, name: &str, rust_name: &str) -> Result<(), Failed> {
+    let library = shell.read(&format!("{rust_name}-linux-gnu-gcc"), &["-print-file-name=libc.a"])?;
+    let library = fs::canonicalize(library.trim()).map_err(|e| Failed(format!("libc.a: {e}")))?;
+    let owner = shell.read("dpkg-query", &["--search", &library.display().to_string()])?;
+    let package = owner.split(": ").next().unwrap_or_default();
+    shell.run(
+        "bash",
+        &["docker/sources.sh", &shell.program(&format!("packages/sources/binary-{name}")), package],
+    )
+}
+
+/// An archive with the program, its licenses and its completions, and the checksum of the archive.
+fn archive(
+    shell: &Shell,
+    packages: &Path,
+    program: &str,
+    processor: &str,
+    completions: &[(&str, String)],
+) -> Result<(), Failed> {
+    let name = format!("minikafka-{VERSION}-{processor}-{OS}");
     let folder = packages.join(&name);
     let failed = |e: std::io::Error| Failed(format!("{}: {e}", folder.display()));
     fs::create_dir_all(folder.join("completions")).map_err(failed)?;
     fs::copy(program, folder.join("minikafka")).map_err(failed)?;
-    fs::copy(shell.root().join("LICENSE"), folder.join("LICENSE")).map_err(failed)?;
-    for (kind, file) in COMPLETIONS {
-        fs::write(folder.join("completions").join(file), completions(shell, runnable, kind)?)
-            .map_err(failed)?;
+    shell.run("cp", &["-R", "LICENSE", "notices", &folder.display().to_string()])?;
+    for (file, script) in completions {
+        fs::write(folder.join("completions").join(file), script).map_err(failed)?;
     }
     let archive = format!("{name}.tar.gz");
-    shell.run_in(&packages, &[], "tar", &["-czf", &archive, &name])?;
+    shell.run_in(packages, &[], "tar", &["-czf", &archive, &name])?;
     fs::remove_dir_all(&folder).map_err(failed)?;
     let sum = if has("sha256sum") { "sha256sum" } else { "shasum -a 256" };
-    shell.run_in(&packages, &[], "sh", &["-c", &format!("{sum} {archive} > {archive}.sha256")])?;
+    shell.run_in(packages, &[], "sh", &["-c", &format!("{sum} {archive} > {archive}.sha256")])?;
     println!("{}", packages.join(archive).display());
     Ok(())
 }
@@ -67,6 +155,15 @@ fn compile(shell: &Shell, processor: &str, profile: &str) -> Result<String, Fail
     let program = shell.program(&format!("static/{processor}/minikafka"));
     shell.run("sh", &["docker/compile.sh", processor, profile, &program])?;
     Ok(program)
+}
+
+/// By default, the wheel's tag names Rust's oldest macOS, whereas the C code would require the version of the installed SDK.
+fn compile_for_macos(shell: &Shell, profile: &str) -> Result<String, Failed> {
+    let setting = shell.read("rustc", &["--print=deployment-target"])?;
+    let version = setting.trim().rsplit('=').next().unwrap_or_default();
+    let build = ["build", "--profile", profile, "-p", "minikafka-node"];
+    shell.run_with(&[("MACOSX_DEPLOYMENT_TARGET", version)], "cargo", &build)?;
+    Ok(shell.program(&format!("{}/minikafka", if profile == "dev" { "debug" } else { profile })))
 }
 
 /// The script for a shell. The program names itself there by its path, but the user's copy is on the `PATH`.

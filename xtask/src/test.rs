@@ -22,7 +22,7 @@ use self::programs::Test;
 use self::runner::Outcome;
 use crate::needs::Need;
 use crate::shell::{Failed, Shell, is_ci};
-use crate::{codegen, cross, docker, kits, linters, setup, tidy};
+use crate::{codegen, cross, docker, kits, linters, package, setup, tidy};
 
 /// How much runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -79,7 +79,7 @@ pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), F
         let steps = threads.spawn(|| if is_whole { beside_the_tests(shell, scope) } else { Vec::new() });
         let mut kits = None;
         let outcomes = runner::run(shell, &tests, &unmet.keys().copied().collect::<Vec<_>>(), || {
-            let test = || shell.in_background("kits", |shell| kits::test(shell, &unmet));
+            let test = || shell.in_background("kits", |shell| kits_and_packages(shell, &unmet));
             kits = (is_whole && scope != Scope::Check).then(|| threads.spawn(test));
         });
         let kits = kits.map(|kits| ("the test kits", joined(kits)));
@@ -95,6 +95,14 @@ pub(crate) fn run(shell: &Shell, scope: Scope, filters: &[&str]) -> Result<(), F
 
 /// A step that is no test. It has passed (`None`), has failed, or says why this machine cannot run it.
 type Step = (&'static str, Result<Option<String>, Failed>);
+
+/// These share the kits' working directories, so they run one after the other.
+fn kits_and_packages(shell: &Shell, unmet: &BTreeMap<Need, String>) -> Result<Option<String>, Failed> {
+    match kits::test(shell, unmet)? {
+        Some(why) => Ok(Some(format!("{why}; the packages are not checked"))),
+        None => package::check(shell).map(|()| None),
+    }
+}
 
 /// Builds the node and the tests.
 fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> Result<Vec<Test>, Failed> {
@@ -148,8 +156,10 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     let doc_tests = |shell: &Shell| Builder::new(shell).cargo_test(&[], &["-q", "--doc"]);
     let mut steps = vec![("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None))];
     if scope != Scope::Check {
-        steps
-            .push(("shellcheck, eslint, tsc and javac -Xlint", shell.in_background("linters", linters::run)));
+        steps.push((
+            "shellcheck, actionlint, eslint, tsc and javac -Xlint",
+            shell.in_background("linters", linters::run),
+        ));
         let checks: &[_] = if scope == Scope::All { &cross::CHECKS } else { &[cross::MACOS] };
         let types = shell.in_background("cross", |shell| match cross::setup(shell) {
             Ok(()) => cross::run(shell, checks).map(|()| None),

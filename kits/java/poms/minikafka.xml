@@ -14,6 +14,47 @@
       <scope>provided</scope>
     </dependency>
   </dependencies>
+  <!-- These select the binary. Every build lists all platforms, so that the repositories of several builds can be merged. -->
   <profiles>
+    <profile>
+      <id>linux-amd64</id>
+      <activation><os><name>linux</name><arch>amd64</arch></os></activation>
+      <dependencies>
+        <dependency>
+          <groupId>minikafka</groupId><artifactId>minikafka-program</artifactId><version>${project.version}</version>
+          <classifier>linux-amd64</classifier><scope>runtime</scope>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>linux-arm64</id>
+      <activation><os><name>linux</name><arch>aarch64</arch></os></activation>
+      <dependencies>
+        <dependency>
+          <groupId>minikafka</groupId><artifactId>minikafka-program</artifactId><version>${project.version}</version>
+          <classifier>linux-arm64</classifier><scope>runtime</scope>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>macos-amd64</id>
+      <activation><os><name>mac os x</name><arch>x86_64</arch></os></activation>
+      <dependencies>
+        <dependency>
+          <groupId>minikafka</groupId><artifactId>minikafka-program</artifactId><version>${project.version}</version>
+          <classifier>macos-amd64</classifier><scope>runtime</scope>
+        </dependency>
+      </dependencies>
+    </profile>
+    <profile>
+      <id>macos-arm64</id>
+      <activation><os><name>mac os x</name><arch>aarch64</arch></os></activation>
+      <dependencies>
+        <dependency>
+          <groupId>minikafka</groupId><artifactId>minikafka-program</artifactId><version>${project.version}</version>
+          <classifier>macos-arm64</classifier><scope>runtime</scope>
+        </dependency>
+      </dependencies>
+    </profile>
   </profiles>
 </project>

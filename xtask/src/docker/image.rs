@@ -4,8 +4,8 @@ use std::fs;
 
 use super::engine::Docker;
 use super::{Extent, client};
-use crate::setup;
 use crate::shell::{Failed, has};
+use crate::{notices, setup};
 
 /// The name of the image. Test libraries read the tag as a version of Confluent's image: this one stands for Kafka 4.1.
 pub(super) const IMAGE: &str = "minikafka:8.1.0";
@@ -38,11 +38,10 @@ pub(super) fn build(docker: &Docker<'_>, program: &str, extent: Extent) -> Resul
     words.extend(files.iter().map(String::as_str));
     let parts = docker.read(&words)?;
     eprintln!("The image has {size} bytes, with\n{parts}");
-    if extent == Extent::Full {
-        docker.build(&["-f", &copy, "--build-arg", &argument, "--target", "bare", "-t", BARE, "."])?;
-        let size = docker.read(&["image", "inspect", "-f", "{{.Size}}", BARE])?;
-        eprintln!("The image with the program alone has {size} bytes");
-    }
+    check_notices(docker, IMAGE)?;
+    build_tag(docker, "bare")?;
+    let size = docker.read(&["image", "inspect", "-f", "{{.Size}}", BARE])?;
+    eprintln!("The image with the program alone has {size} bytes");
     client::build(docker)?;
     if extent == Extent::Full { zookeeper(docker) } else { Ok(()) }
 }
@@ -52,7 +51,22 @@ pub(super) fn build_tag(docker: &Docker<'_>, family: &str) -> Result<String, Fai
     let copy = docker.shell.setup_dir().join("Dockerfile").display().to_string();
     let (argument, name) = (format!("PROGRAM={PROGRAM}"), format!("minikafka:{family}"));
     docker.build(&["-f", &copy, "--build-arg", &argument, "--target", family, "-t", &name, "."])?;
+    check_notices(docker, &name)?;
     Ok(name)
+}
+
+/// Fails unless the image has the licenses of all its programs.
+fn check_notices(docker: &Docker<'_>, image: &str) -> Result<(), Failed> {
+    let mut required = notices::required(docker.shell);
+    if image != BARE {
+        required.extend(
+            ["bash-static/copyright", "busybox-static/copyright", "GPL-2", "GPL-3"].map(str::to_owned),
+        );
+    }
+    let container = docker.read(&["create", image])?;
+    let listing = docker.shell.read("sh", &["-c", &format!("docker cp {container}:/usr/share - | tar -t")]);
+    docker.read(&["rm", "-v", &container])?;
+    notices::check_listing(image, &listing?, &required)
 }
 
 /// Whether the engine has this image now, or gets it from a registry.
