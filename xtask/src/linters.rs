@@ -1,4 +1,4 @@
-//! Runs the linters of other languages than Rust: shellcheck, eslint, `tsc` and `javac -Xlint`.
+//! Runs the linters of other languages than Rust: shellcheck, actionlint, eslint, `tsc` and `javac -Xlint`.
 
 use std::fs;
 
@@ -35,7 +35,7 @@ const PAGE: &str = "steering/page/web";
 /// Runs all, after the set-up. If this machine cannot run some, returns the reasons.
 pub(crate) fn run(shell: &Shell) -> Result<Option<String>, Failed> {
     let reasons: Vec<String> =
-        [bash(shell)?, javascript(shell)?, java(shell)?].into_iter().flatten().collect();
+        [bash(shell)?, workflows(shell)?, javascript(shell)?, java(shell)?].into_iter().flatten().collect();
     Ok((!reasons.is_empty()).then(|| reasons.join("; ")))
 }
 
@@ -50,6 +50,18 @@ fn bash(shell: &Shell) -> Result<Option<String>, Failed> {
     let mut words = vec!["--shell=bash", "--exclude=SC1090,SC1091"];
     words.extend(scripts.iter().map(String::as_str));
     shell.run("shellcheck", &words).map(|()| None)
+}
+
+fn workflows(shell: &Shell) -> Result<Option<String>, Failed> {
+    let go = match setup::go_program(shell) {
+        Ok(go) => go,
+        Err(Failed(why)) => return Ok(Some(why)),
+    };
+    let directory = shell.root().join(".github/workflows");
+    let names = files(&directory);
+    let mut words = vec!["run", "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"];
+    words.extend(names.iter().map(String::as_str));
+    shell.run_in(&directory, &[], &go, &words).map(|()| None)
 }
 
 fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {

@@ -1,0 +1,34 @@
+# Runs all checks and tests. This workflow passes actionlint, but has not run on GitHub yet.
+name: ci
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+        with: { persist-credentials: false }
+      # The tests need root on Debian 12, loop devices, network namespaces and a Docker engine of their own.
+      # A job container would be given the runner's engine, whose published ports are not on the container's localhost.
+      - name: Run .ci/run on Debian
+        run: |
+          sudo modprobe --all loop xfs
+          docker run --rm --init --privileged --cgroupns host --ulimit nofile=65536 --env CI=true \
+            --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro" rust:1.95-bookworm bash -ec '
+              apt-get update
+              apt-get install -y --no-install-recommends python3-venv
+              rustup component add clippy rustfmt
+              cp -R /checkout /minikafka
+              /minikafka/.ci/run'
