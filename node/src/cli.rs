@@ -167,6 +167,9 @@ pub(crate) struct DevOptions {
     /// Number of brokers; default: the number found in the --data directory, or 1
     #[arg(long, value_name = "N")]
     pub(crate) brokers: Option<u32>,
+    /// Id of the first broker; other brokers use the following ids; default: the id found in --data or --from, or 1
+    #[arg(long, value_name = "ID", allow_negative_numbers = true)]
+    pub(crate) first_broker_id: Option<i32>,
     /// Number of brokers that are also controllers: 1, or 3 to test controller failover
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) controllers: u32,

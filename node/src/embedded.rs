@@ -16,8 +16,8 @@ use crate::commands::dev::{DevCluster, Plan};
 #[error("{0}")]
 pub struct StartError(String);
 
-/// Describes a cluster, as the options of `minikafka dev` do. It takes free ports of 127.0.0.1, and reads no variable `KAFKA_*`
-/// as a key.
+/// Describes a cluster, as the options of `minikafka dev` do. It uses free ports on 127.0.0.1 by default, and ignores
+/// `KAFKA_*` environment variables.
 #[must_use]
 pub struct Builder(Plan);
 
@@ -25,6 +25,24 @@ impl Builder {
     /// The number of brokers.
     pub fn brokers(mut self, brokers: u32) -> Self {
         self.0.brokers = Some(brokers);
+        self
+    }
+
+    /// The id of the first broker, 1 by default. The other brokers use the following ids.
+    pub fn first_broker_id(mut self, id: i32) -> Self {
+        self.0.first_broker_id = Some(id);
+        self
+    }
+
+    /// The hostname or address that the brokers listen on and advertise.
+    pub fn host(mut self, host: &str) -> Self {
+        self.0.host = Some(host.to_owned());
+        self
+    }
+
+    /// A fixed port for the first broker. The other brokers use the following ports.
+    pub fn port(mut self, port: u16) -> Self {
+        self.0.port = port;
         self
     }
 
@@ -99,7 +117,10 @@ impl Builder {
     /// # Errors
     ///
     /// The description is invalid, or a node has failed.
-    pub async fn start(self) -> Result<Cluster, StartError> {
+    pub async fn start(mut self) -> Result<Cluster, StartError> {
+        if !self.0.given.contains_key("listeners") {
+            self.0.host.get_or_insert_with(|| "127.0.0.1".to_owned());
+        }
         let (sender, started) = oneshot::channel();
         let start = move || {
             let cluster = DevCluster::new(self.0).map_err(|error| error.to_string());
@@ -121,12 +142,7 @@ pub struct Cluster(Option<DevCluster>);
 impl Cluster {
     /// Describes a cluster of one broker.
     pub fn builder() -> Builder {
-        Builder(Plan {
-            host: Some("127.0.0.1".to_owned()),
-            metrics: Some("off".to_owned()),
-            is_embedded: true,
-            ..Plan::default()
-        })
+        Builder(Plan { metrics: Some("off".to_owned()), is_embedded: true, ..Plan::default() })
     }
 }
 

@@ -5,7 +5,7 @@
 //! always takes a free port of the loopback interface. The exit code is 0 after a signal to stop.
 //!
 //! With several brokers, the process runs one node for each. Each node has its own runtimes, directory and ports, and
-//! the nodes talk over the network. Node N keeps its data in `DIR/N`, also if it is the only one. The first node is
+//! the nodes talk over the network. The Nth node keeps its data in `DIR/N`, whatever its id is. The first node is
 //! the controller, or the first three are. So the number of brokers can change from start to start. The crate `steering` has
 //! the ports and the threads of the nodes; this module says how each is configured.
 
@@ -40,6 +40,8 @@ use crate::node::{self, NodeError};
 const REPLICAS: u32 = 3;
 /// The most nodes that one process can run well.
 const BROKERS_MAX: u32 = 100;
+/// The default of `reserved.broker.max.id`. In ZooKeeper mode, higher ids are reserved for generated ones.
+const RESERVED_ID_MAX: i32 = 1000;
 /// Keys that need a different value on each of several brokers.
 const OWN: [&str; 6] =
     ["broker.id", "controller.quorum.voters", "listeners", "log.dirs", "metadata.log.dir", "node.id"];
@@ -52,6 +54,7 @@ pub(crate) struct Plan {
     pub(crate) data: Option<PathBuf>,
     pub(crate) from: Option<PathBuf>,
     pub(crate) brokers: Option<u32>,
+    pub(crate) first_broker_id: Option<i32>,
     pub(crate) controllers: u32,
     pub(crate) racks: Vec<String>,
     pub(crate) apis: Option<broker::refusals::Release>,
@@ -76,6 +79,7 @@ impl Default for Plan {
             data,
             from,
             brokers,
+            first_broker_id: None,
             controllers: 1,
             racks,
             apis,
@@ -136,8 +140,18 @@ impl DevCluster {
             return Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         }
         place.check_controllers(&plan, brokers)?;
-        let (metadata, zookeeper) = metadata_of(&plan, &place, brokers)?;
-        let first = Member { id: 1, brokers, host, port: plan.port, racks: plan.racks.clone(), metadata };
+        let stored = from.as_ref().map_or_else(|| place.first_id(), Snapshot::first_broker_id);
+        let first_id = first_id(&plan, stored, brokers).map_err(StartError::Unsupported)?;
+        let (metadata, zookeeper) = metadata_of(&plan, &place, brokers, first_id)?;
+        let first = Member {
+            number: 1,
+            first_id,
+            brokers,
+            host,
+            port: plan.port,
+            racks: plan.racks.clone(),
+            metadata,
+        };
         let (setup, config) = setup(&plan, &place, &first, access)?;
         let thread = |name: &str| {
             Builder::new_multi_thread()
@@ -189,10 +203,10 @@ impl DevCluster {
         }
         let (plan, place) = (self.plan.clone(), self.place.clone());
         let launch = move |slot: &Arc<Slot>| {
-            // Only a single node can have another id than its number.
-            let id = if first.brokers == 1 { 1 } else { slot.id().unsigned_abs() };
-            let port = if plan.port == 0 { 0 } else { plan.port + (id - 1) as u16 };
-            run_node(&plan, &place, &Member { id, port, ..first.clone() }, Some(slot))
+            // A single node may have its id from `node.id`.
+            let index = if first.brokers == 1 { 0 } else { slot.id().abs_diff(first.first_id) };
+            let port = if plan.port == 0 { 0 } else { plan.port + index as u16 };
+            run_node(&plan, &place, &Member { number: index + 1, port, ..first.clone() }, Some(slot))
                 .map_err(|e| e.to_string())
         };
         self.steering.start_from(self.from.clone(), Arc::new(launch)).await
@@ -227,19 +241,37 @@ fn read_snapshot(plan: &mut Plan) -> Result<Option<Snapshot>, StartError> {
     Ok(Some(snapshot))
 }
 
+/// The id of the first broker. `stored` is the one in the snapshot or the data directory.
+fn first_id(plan: &Plan, stored: Option<i32>, brokers: u32) -> Result<i32, String> {
+    let id = plan.first_broker_id.or(stored).unwrap_or(1);
+    let highest = i32::MAX - (brokers - 1).cast_signed();
+    let property = ["node.id", "broker.id"].into_iter().find(|key| plan.given.contains_key(*key));
+    let why = match (property, stored) {
+        (Some(_), _) if plan.first_broker_id.is_none() => return Ok(1),
+        (Some(key), _) => format!("{key} is also set. Remove one of them"),
+        _ if !(0..=highest).contains(&id) => format!("the id must be between 0 and {highest}"),
+        (_, Some(stored)) if stored != id => {
+            format!("the data is from a cluster whose first broker has id {stored}. Remove the option")
+        }
+        _ => return Ok(id),
+    };
+    Err(format!("--first-broker-id {id}: {why}"))
+}
+
 /// Where the metadata is, and the server if it runs in this process.
 fn metadata_of(
     plan: &Plan,
     place: &Place,
     brokers: u32,
+    first_id: i32,
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
     match plan.zookeeper.as_deref() {
         None => {
             if plan.controllers == 1 && !place.is_temporary && !place.is_of_one_node() {
-                old_quorum::migrate(&place.data, &place.nodes())
+                old_quorum::migrate(&place.data, &place.nodes(), first_id)
                     .map_err(|error| StartError::Unsupported(error.to_string()))?;
             }
-            let dirs = (1..=brokers).map(|id| place.of_node(id)).collect::<Vec<_>>();
+            let dirs = (1..=brokers).map(|number| place.of_node(number)).collect::<Vec<_>>();
             let ports = vec![0; plan.controllers as usize];
             Ok((Metadata::Raft { cluster_id: format::cluster_id(&dirs)?, ports }, None))
         }
@@ -272,7 +304,7 @@ fn setup(
             "process.roles: with --brokers, every node must be a broker".to_owned(),
         ));
     }
-    let id_of = |id: u32| if first.brokers == 1 { config.node_id } else { id.cast_signed() };
+    let id_of = |number| if first.brokers == 1 { config.node_id } else { first.id_of(number) };
     let is_plain = config.broker_listeners().all(|listener| listener.protocol == SecurityProtocol::Plaintext);
     let is_throw_away = !place.is_kept(&config) && plan.zookeeper.as_deref().is_none_or(str::is_empty);
     // Several such brokers would never be ready. Data from before may have ACLs for them.
@@ -285,7 +317,7 @@ fn setup(
         return Err(StartError::Unsupported(format!("authorizer.class.name: {}", security::NOBODY)));
     }
     let setup = Setup {
-        nodes: (1..=first.brokers).map(|id| (id_of(id), place.of_node(id))).collect(),
+        nodes: (1..=first.brokers).map(|number| (id_of(number), place.of_node(number))).collect(),
         host: first.host.clone(),
         steer: plan.steer,
         apis: plan.apis,
@@ -339,14 +371,29 @@ struct Place {
 }
 
 impl Place {
-    /// The directory of one node.
-    fn of_node(&self, id: u32) -> PathBuf {
-        if id == 1 && self.is_of_one_node() { self.data.clone() } else { self.data.join(id.to_string()) }
+    /// The directory of the node with this [`Member::number`].
+    fn of_node(&self, number: u32) -> PathBuf {
+        if number == 1 && self.is_of_one_node() {
+            self.data.clone()
+        } else {
+            self.data.join(number.to_string())
+        }
+    }
+
+    /// The `meta.properties` of a node. If the file is damaged, the node reports that when it starts.
+    fn meta_properties(&self, number: u32) -> Option<MetaProperties> {
+        MetaProperties::parse(&std::fs::read(self.of_node(number).join("meta.properties")).ok()?).ok()
+    }
+
+    /// The id that the first node had in earlier runs. If its directory was deleted, the other nodes' ids tell.
+    fn first_id(&self) -> Option<i32> {
+        let implied_by = |index: u32| self.meta_properties(index + 1)?.node_id?.checked_sub_unsigned(index);
+        if self.is_temporary { None } else { (0..BROKERS_MAX).find_map(implied_by) }
     }
 
     /// The directory of the first node, and those of all other nodes that have run here.
     fn nodes(&self) -> Vec<PathBuf> {
-        let others = (2..=BROKERS_MAX).map(|id| self.data.join(id.to_string()));
+        let others = (2..=BROKERS_MAX).map(|number| self.data.join(number.to_string()));
         let others = others.filter(|dir| dir.join("meta.properties").exists());
         std::iter::once(self.of_node(1)).chain(others).collect()
     }
@@ -358,9 +405,7 @@ impl Place {
 
     /// Refuses data from the other mode, or from a cluster with another ZooKeeper. `zookeeper` is the option of the command.
     fn check_mode(&self, zookeeper: Option<&str>) -> Result<(), StartError> {
-        let text = std::fs::read(self.of_node(1).join("meta.properties"));
-        // What is wrong with the file is said later.
-        let Some(known) = text.ok().and_then(|text| MetaProperties::parse(&text).ok()) else { return Ok(()) };
+        let Some(known) = self.meta_properties(1) else { return Ok(()) };
         let remedy = match (known.version, zookeeper) {
             (0, None | Some("")) if !self.of_zookeeper().exists() => {
                 "is from a cluster with an external ZooKeeper. Pass its address with --zookeeper HOST:PORT/PATH"
@@ -407,8 +452,9 @@ impl Place {
 
     /// How many brokers to start: the wanted number, or as many as the directory has.
     fn brokers(&self, wanted: Option<u32>) -> Result<u32, StartError> {
-        let known =
-            (1..=BROKERS_MAX).take_while(|id| self.of_node(*id).join("meta.properties").exists()).count();
+        let known = (1..=BROKERS_MAX)
+            .take_while(|number| self.of_node(*number).join("meta.properties").exists())
+            .count();
         let brokers = wanted.unwrap_or((known as u32).max(1));
         let refuse = |why: String| Err(StartError::Unsupported(format!("--brokers {brokers}: {why}")));
         let data = self.data.display();
@@ -423,8 +469,8 @@ impl Place {
         }
         if brokers < known as u32 {
             // A broker that stopped in order has left every ISR, so the brokers before it have all committed records.
-            for id in brokers + 1..=known as u32 {
-                if was_killed(&self.of_node(id)).map_err(log_dirs::OpenError::from)? {
+            for number in brokers + 1..=known as u32 {
+                if was_killed(&self.of_node(number)).map_err(log_dirs::OpenError::from)? {
                     return refuse(format!(
                         "{data} has the data of {known} brokers that were killed. The newest records may be only \
                          on the brokers that you leave out. Start all of them once, with --brokers {known}"
@@ -449,7 +495,10 @@ fn was_killed(dir: &Path) -> Result<bool, DirError> {
 /// One of the nodes, and the values that differ between them.
 #[derive(Clone)]
 struct Member {
-    id: u32,
+    /// Its position among the nodes, from 1.
+    number: u32,
+    /// The id of the first node.
+    first_id: i32,
     /// Number of brokers in the cluster.
     brokers: u32,
     /// Host of the listener for clients, as `listeners` has it.
@@ -461,12 +510,19 @@ struct Member {
     metadata: Metadata,
 }
 
+impl Member {
+    /// The id of the node at this position, unless a single node has `node.id` set.
+    fn id_of(&self, number: u32) -> i32 {
+        self.first_id + (number - 1).cast_signed()
+    }
+}
+
 /// Runs one node until it is told to stop.
 fn run_node(plan: &Plan, place: &Place, member: &Member, slot: Option<&Arc<Slot>>) -> Result<(), StartError> {
-    let data = place.of_node(member.id).display().to_string();
+    let data = place.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.given.clone());
     // Only the first node uses a fixed address for metrics.
-    let metrics = plan.metrics.as_deref().filter(|metrics| member.id == 1 || *metrics == "off");
+    let metrics = plan.metrics.as_deref().filter(|metrics| member.number == 1 || *metrics == "off");
     let own = start::prepare(&mut properties, metrics)?;
     let mut config = configure(properties)?;
     keep_whole(&mut config, &data);
@@ -487,7 +543,8 @@ fn conflict(brokers: u32, port: u16, given: &BTreeMap<String, String>) -> Option
     }
     if let Some(key) = OWN.iter().find(|key| given.contains_key(**key)) {
         return Some(format!(
-            "{key} is set for all brokers, but each needs a different value. Remove it, and use --port and --data"
+            "{key} is set for all brokers, but each needs a different value. Remove it, and use --first-broker-id, \
+             --port and --data"
         ));
     }
     let advertised = given.get("advertised.listeners")?;
@@ -516,7 +573,7 @@ fn properties_of(member: &Member, data: &str, given: BTreeMap<String, String>) -
     let mut properties = defaults(member, data, &given);
     properties.extend(given);
     if let Metadata::Raft { ports, .. } = &member.metadata
-        && let Some(port) = ports.get(member.id as usize - 1)
+        && let Some(port) = ports.get(member.number as usize - 1)
     {
         let controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
         if let Some(listeners) = properties.get_mut("listeners") {
@@ -540,7 +597,7 @@ fn add_controller(listeners: &mut String, controllers: &str, port: u16) {
 /// Defaults for a node that starts and reacts fast. Some of them depend on what the user has given.
 fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let own = str::to_owned;
-    let Member { id, brokers, host, port, racks, metadata } = member;
+    let Member { number, brokers, host, port, racks, metadata, .. } = member;
     let listeners = format!("PLAINTEXT://{host}:{port}");
     let replicas = (*brokers).min(REPLICAS).to_string();
     let mut properties = vec![
@@ -558,22 +615,28 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
         ("group.streams.initial.rebalance.delay.ms", own("0")),
         ("metrics.listener", own("http://127.0.0.1:0")),
     ];
-    // Only a single node can have another id than its number.
-    let node_id = given.get("node.id").or_else(|| given.get("broker.id"));
-    let node_id = node_id.map_or(id.to_string(), |id| id.trim().to_owned());
+    // Only a single node can have these properties.
+    let given_id = given.get("node.id").or_else(|| given.get("broker.id"));
+    let id_of = |number| given_id.map_or_else(|| member.id_of(number).to_string(), |id| own(id.trim()));
     match metadata {
         Metadata::Raft { ports, .. } => properties.extend([
-            ("process.roles", own(if *id as usize <= ports.len() { "broker,controller" } else { "broker" })),
+            (
+                "process.roles",
+                own(if *number as usize <= ports.len() { "broker,controller" } else { "broker" }),
+            ),
             ("controller.listener.names", own("CONTROLLER")),
-            ("controller.quorum.voters", voters(ports, (*brokers == 1).then_some(&node_id))),
+            ("controller.quorum.voters", voters(ports, id_of)),
             ("listener.security.protocol.map", own("PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")),
-            ("node.id", node_id),
+            ("node.id", id_of(*number)),
         ]),
         Metadata::ZooKeeper { connect, .. } => {
-            properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", node_id)])
+            properties.extend([("zookeeper.connect", connect.clone()), ("broker.id", id_of(*number))]);
+            if member.id_of(*brokers) > RESERVED_ID_MAX {
+                properties.push(("broker.id.generation.enable", own("false")));
+            }
         }
     }
-    if let Some(rack) = racks.iter().cycle().nth(*id as usize - 1) {
+    if let Some(rack) = racks.iter().cycle().nth(*number as usize - 1) {
         properties
             .extend([("broker.rack", rack.clone()), ("replica.selector.class", own(RACK_AWARE_SELECTOR))]);
     }
@@ -606,13 +669,13 @@ pub(crate) fn defaults_of(brokers: u32, has_zookeeper: bool) -> BTreeMap<String,
     } else {
         Metadata::Raft { cluster_id: String::new(), ports: vec![0] }
     };
-    let member = Member { id: 1, brokers, host: String::new(), port: 0, racks: Vec::new(), metadata };
+    let member =
+        Member { number: 1, first_id: 1, brokers, host: String::new(), port: 0, racks: Vec::new(), metadata };
     defaults(&member, "", &BTreeMap::new())
 }
 
-/// The controllers are the first nodes. `only` is the id of a node that is alone.
-fn voters(ports: &[u16], only: Option<&String>) -> String {
-    let id = |number: u32| only.cloned().unwrap_or_else(|| number.to_string());
+/// The controllers are the first nodes.
+fn voters(ports: &[u16], id: impl Fn(u32) -> String) -> String {
     (1..)
         .zip(ports)
         .map(|(number, port)| format!("{}@127.0.0.1:{port}", id(number)))
@@ -631,7 +694,8 @@ mod tests {
     #[test]
     fn clients_are_told_where_the_node_listens() {
         let member = Member {
-            id: 1,
+            number: 1,
+            first_id: 1,
             brokers: 1,
             host: String::new(),
             port: 9092,
@@ -650,7 +714,8 @@ mod tests {
     #[test]
     fn a_node_with_its_own_id_or_listeners_keeps_its_controller() {
         let member = Member {
-            id: 1,
+            number: 1,
+            first_id: 1,
             brokers: 1,
             host: String::new(),
             port: 9092,
@@ -670,6 +735,22 @@ mod tests {
         assert_eq!(listeners("listeners", own), format!("{own},CONTROLLER://127.0.0.1:0"));
         let own = "PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2";
         assert_eq!(listeners("listeners", own), own);
+    }
+
+    #[test]
+    fn the_first_id_must_fit_the_data_and_the_properties() {
+        let plan = |first_broker_id| Plan { first_broker_id, ..Plan::default() };
+        assert_eq!(first_id(&plan(None), None, 3), Ok(1));
+        assert_eq!(first_id(&plan(None), Some(0), 3), Ok(0));
+        assert_eq!(first_id(&plan(Some(0)), Some(0), 3), Ok(0));
+        assert!(first_id(&plan(Some(0)), Some(1), 3).unwrap_err().contains("has id 1"));
+        assert_eq!(first_id(&plan(Some(i32::MAX - 2)), None, 3), Ok(i32::MAX - 2));
+        for id in [-1, i32::MAX - 1] {
+            assert!(first_id(&plan(Some(id)), None, 3).unwrap_err().contains("between 0 and"));
+        }
+        let with_property = |id| Plan { given: [("broker.id".into(), "5".into())].into(), ..plan(id) };
+        assert!(first_id(&with_property(None), Some(5), 1).is_ok());
+        assert!(first_id(&with_property(Some(0)), None, 1).unwrap_err().contains("broker.id is also set"));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 // A test of both modes is a plain function, in which clippy does not see a test.
 #![allow(clippy::unwrap_used)]
 
+mod broker_ids;
 mod chaos;
 mod clock;
 mod disks;

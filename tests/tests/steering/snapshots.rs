@@ -317,7 +317,7 @@ fn a_transactional_producer_goes_on(mode: &[&str]) {
     kafka.post("expect", json!({"that": [{"topic": "orders", "end": 2}]}));
 }
 
-fn download(kafka: &Steered, path: &str) -> Vec<u8> {
+pub(crate) fn download(kafka: &Steered, path: &str) -> Vec<u8> {
     let (mut stream, mut answer) = (TcpStream::connect(kafka.address(1)).unwrap(), Vec::new());
     write!(stream, "GET /v1/{path} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
     stream.read_to_end(&mut answer).unwrap();
@@ -327,7 +327,7 @@ fn download(kafka: &Steered, path: &str) -> Vec<u8> {
 }
 
 /// What `dev` says when it refuses these options.
-fn refusal(words: &[&str]) -> String {
+pub(crate) fn refusal(words: &[&str]) -> String {
     let output = dying_with_the_test(setup::minikafka()).args(["dev", "--port", "0"]).args(words).output();
     let output = output.unwrap();
     assert!(!output.status.success());

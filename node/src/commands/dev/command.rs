@@ -74,6 +74,7 @@ fn plan(options: &DevOptions) -> Result<Plan, StartError> {
         data: options.data.clone(),
         from: options.from.clone(),
         brokers: options.brokers,
+        first_broker_id: options.first_broker_id,
         controllers: options.controllers,
         racks: options.racks.clone(),
         apis: options.apis,

@@ -52,12 +52,12 @@ pub(super) enum MigrationError {
     Conflict { first: PathBuf, other: PathBuf },
 }
 
-/// Migrates `data` if it needs that. `nodes` are the directories of its nodes, beginning with the first.
+/// Migrates `data` if it needs that. `nodes` are the directories of its nodes, beginning with node `first_id`.
 ///
 /// # Errors
 ///
 /// See [`MigrationError`]. No records are lost.
-pub(super) fn migrate(data: &Path, nodes: &[PathBuf]) -> Result<(), MigrationError> {
+pub(super) fn migrate(data: &Path, nodes: &[PathBuf], first_id: i32) -> Result<(), MigrationError> {
     let (staged, ready) = (data.join("metadata.tmp"), data.join("metadata.new"));
     let is_decided = || ready.join(CLUSTER_METADATA_DIR).exists();
     if !is_decided() && !nodes.iter().take(VOTERS).any(|node| had_several_voters(node)) {
@@ -67,7 +67,7 @@ pub(super) fn migrate(data: &Path, nodes: &[PathBuf]) -> Result<(), MigrationErr
     if !is_decided() {
         remove_dir(&staged)?;
         remove_dir(&ready)?;
-        if !stage(&dirs, &staged)? {
+        if !stage(&dirs, first_id, &staged)? {
             return Ok(());
         }
         rename(&staged, &ready)?;
@@ -111,12 +111,12 @@ pub(super) fn had_several_voters(node: &Path) -> bool {
 }
 
 /// Writes the log that the first node must have into `staged`. Returns false if all logs can stay as they are.
-fn stage(dirs: &[LogDir], staged: &Path) -> Result<bool, MigrationError> {
+fn stage(dirs: &[LogDir], first_id: i32, staged: &Path) -> Result<bool, MigrationError> {
     let (mut logs, mut histories) = (Vec::new(), Vec::new());
     for dir in dirs {
         let folder = dir.path().join(CLUSTER_METADATA_DIR);
         let log = StoredLog::list(&folder).map_err(StorageError::of("list", &folder))?;
-        histories.push(history(&log).map_err(StorageError::of("read", &folder))?);
+        histories.push(history(&log, first_id).map_err(StorageError::of("read", &folder))?);
         logs.push(log);
     }
     if choice::is_settled(&histories) {
@@ -139,15 +139,15 @@ fn stage(dirs: &[LogDir], staged: &Path) -> Result<bool, MigrationError> {
         from.display()
     );
     let leader_epoch = histories.iter().map(History::epoch).max().unwrap_or(0);
-    let state = QuorumState { leader_epoch, current_voters: Some(vec![1]), ..QuorumState::default() };
+    let state = QuorumState { leader_epoch, current_voters: Some(vec![first_id]), ..QuorumState::default() };
     logs[node].copy(end, &state, staged).map_err(StorageError::of("copy", from))?;
     Ok(true)
 }
 
-fn history(log: &StoredLog) -> io::Result<History> {
+fn history(log: &StoredLog, first_id: i32) -> io::Result<History> {
     let mut entries = Vec::new();
     log.each(0, |batch| {
-        entries.push(Entry::of(batch));
+        entries.push(Entry::of(batch, first_id));
         ControlFlow::Continue(())
     })?;
     Ok(History::new(entries, log.snapshot_before(i64::MAX), log.quorum_state()?))

@@ -106,6 +106,11 @@ impl Snapshot {
         self.manifest.nodes.len()
     }
 
+    /// The id of its first broker.
+    pub fn first_broker_id(&self) -> Option<i32> {
+        self.manifest.nodes.first().copied()
+    }
+
     /// Whether its metadata is that of ZooKeeper mode.
     pub fn has_zookeeper(&self) -> bool {
         self.znodes.is_some()

@@ -32,7 +32,7 @@ pub(super) struct Entry {
 }
 
 impl Entry {
-    pub(super) fn of(batch: &Batch<'_>) -> Self {
+    pub(super) fn of(batch: &Batch<'_>, first_id: i32) -> Self {
         let mut entry = Entry {
             base_offset: batch.base_offset(),
             next_offset: batch.next_offset(),
@@ -44,7 +44,7 @@ impl Entry {
         for record in records_of(batch) {
             match record {
                 Record::BrokerRegistrationChange(change) => {
-                    entry.has_follower |= change.broker_id != 1 && change.fenced < 0;
+                    entry.has_follower |= change.broker_id != first_id && change.fenced < 0;
                 }
                 Record::RegisterBroker(_)
                 | Record::RegisterController(_)
