@@ -81,6 +81,66 @@ def test_a_shared_cluster_goes_back_to_what_the_wider_fixtures_made(pytester):
     result.stdout.fnmatch_lines(["This test uses kafka_session*", "*_ test_first _*", "*never fired*"])
 
 
+SHARED = """
+import pytest
+@pytest.fixture(scope="session")
+def kafka_session_options(): return {"brokers": 1}
+@pytest.fixture(scope="session")
+def app(kafka_session):
+    kafka_session.topic("t")
+    return kafka_session
+@pytest.fixture
+def customer(app):
+    app.produce("t", "created"); yield; app.produce("t", "deleted")
+"""
+
+
+def test_isolation_does_not_depend_on_the_order_of_fixtures(pytester):
+    pytester.makeconftest(SHARED)
+    pytester.makepyfile("""
+        import pytest
+        @pytest.fixture
+        def broken(customer): raise KeyError
+        def test_before(customer, kafka): kafka.expect(topic="t", records=1)
+        def test_after(kafka, customer): kafka.expect(topic="t", records=1)
+        def test_setup_ends_before_kafka(broken, kafka): pass
+        def test_dynamic(app, request): request.getfixturevalue("kafka").produce("t", "7")
+        class TestAutouse:
+            @pytest.fixture(autouse=True)
+            def always(self, customer): pass
+            def test_it(self, kafka): kafka.expect(topic="t", records=1)
+        class TestExtended:
+            @pytest.fixture
+            def kafka(self, customer, kafka): return kafka
+            def test_it(self, kafka): kafka.expect(topic="t", records=1)
+        def test_nothing_is_left(app): app.expect(topic="t", records=0)
+    """)
+    pytester.runpytest().assert_outcomes(passed=6, errors=1)
+
+
+def test_a_suite_with_its_own_kafka_fixture_is_not_reset(pytester):
+    pytester.makeconftest(SHARED)
+    pytester.makepyfile("""
+        import pytest
+        @pytest.fixture
+        def kafka(app): return app
+        def test_first(customer, kafka): pass
+        def test_second(kafka): kafka.expect(topic="t", records=2)
+    """)
+    pytester.runpytest().assert_outcomes(passed=2)
+
+
+def test_a_failed_snapshot_is_an_error_of_that_test_only(pytester):
+    pytester.makeconftest(SHARED)
+    pytester.makepyfile("""
+        def test_kill(app): app.node(1).kill()
+        def test_without_snapshot(monkeypatch, app, kafka): pass
+        def test_start(app): app.node(1).start()
+        def test_with_snapshot(monkeypatch, app, kafka): pass
+    """)
+    pytester.runpytest().assert_outcomes(passed=3, errors=1)
+
+
 def test_a_test_of_only_the_shared_cluster_answers_for_its_own_rules(pytester):
     pytester.makepyfile("""
         import pytest

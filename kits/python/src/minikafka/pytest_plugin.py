@@ -13,6 +13,7 @@ from . import Cluster, Error, Options
 
 __tracebackhide__ = True
 _CLUSTER = pytest.StashKey[Cluster]()
+_SNAPSHOT_ERROR: pytest.StashKey[Error | None] = pytest.StashKey()
 _SNAPSHOT = "pytest-before-test"
 
 
@@ -44,7 +45,7 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
     """A separate cluster for this test, with three brokers by default.
 
     If the test also uses `kafka_session`, directly or through another fixture, this is that shared cluster, and
-    the test's changes are undone afterwards.
+    the changes of the test and its function-scoped fixtures are undone afterwards.
     """
     options = kafka_options.copy()
     for marker in reversed(list(request.node.iter_markers("kafka"))):
@@ -56,16 +57,53 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
             if options:
                 pytest.fail("This test uses kafka_session, so set options in kafka_session_options.", pytrace=False)
             cluster: Cluster = request.getfixturevalue("kafka_session")
-            cluster.snapshot(_SNAPSHOT)
-            afterwards.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
-            afterwards.callback(cluster._rules.clear)
-            afterwards.callback(cluster.reset, _SNAPSHOT)
+            if error := _isolate(request.node, cluster):
+                raise error
         else:
             cluster = _start(options)
             afterwards.callback(cluster.close, check=False)
         request.node.stash[_CLUSTER] = cluster
         yield cluster
         del request.node.stash[_CLUSTER]
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_fixture_setup(request: pytest.FixtureRequest) -> None:
+    """Takes the snapshot before the first function-scoped fixture, wherever `kafka` comes in the order."""
+    if request.scope == "function":
+        cluster = (getattr(request.node, "funcargs", None) or {}).get("kafka_session")
+        if isinstance(cluster, Cluster) and _uses_kafka_fixture(request.node):
+            _isolate(request.node, cluster)
+
+
+def _uses_kafka_fixture(item: pytest.Function) -> bool:
+    """A suite may have its own fixture named `kafka`, which only counts if it builds on ours."""
+    for definition in reversed(item._fixtureinfo.name2fixturedefs.get("kafka", ())):
+        if "kafka" not in definition.argnames:
+            return bool(definition.func.__module__ == __name__)
+    return False
+
+
+def _isolate(item: pytest.Item, cluster: Cluster) -> Error | None:
+    """Takes one snapshot per test, and resets to it when all fixtures set up from now on have been torn down.
+
+    A failure is returned for `kafka` to raise, because pytest does not expect one from a hook.
+    """
+    if _SNAPSHOT_ERROR not in item.stash:
+        afterwards = ExitStack()
+        item.addfinalizer(afterwards.close)
+        item.stash[_SNAPSHOT_ERROR] = None
+        # Plugins that rerun a test reuse its item.
+        afterwards.callback(item.stash.__delitem__, _SNAPSHOT_ERROR)
+        try:
+            cluster.snapshot(_SNAPSHOT)
+        except Error as error:
+            item.stash[_SNAPSHOT_ERROR] = error
+        else:
+            afterwards.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
+            afterwards.callback(cluster._rules.clear)
+            afterwards.callback(cluster.reset, _SNAPSHOT)
+    return item.stash[_SNAPSHOT_ERROR]
 
 
 def _start(options: Options) -> Cluster:
