@@ -22,18 +22,21 @@ type object = map[string]any
 type tableCase struct {
 	Name, StartFails, EndFails string
 	Options                    struct {
-		Brokers, Controllers int
-		Racks                []string
-		Properties           map[string]string
-		SecurityProtocol     string
-		ZooKeeper            bool
+		Brokers, Controllers, Port int
+		FirstBrokerID              *int
+		Host, APIs, Snapshot       string
+		Racks                      []string
+		Properties                 map[string]string
+		SecurityProtocol           string
+		ZooKeeper, SingleNode      bool
 	}
 	Steps []step
 }
 
 type step struct {
 	Do, Name, Topic, API, Client, Group, Error, Method, Path, TransactionalID string
-	Node, Partition, Partitions, Replicas, After, Times, Count, Bytes         int
+	Node                                                                      *int
+	Partition, Partitions, Replicas, After, Times, Count, Bytes               int
 	Ms, WithinMs, StaysMs, LatencyMs                                          time.Duration
 	Key, Note                                                                 string
 	Frame                                                                     []byte
@@ -105,6 +108,14 @@ func (c tableCase) options() (options []minikafka.Option) {
 	for key, value := range o.Properties {
 		add(true, minikafka.Property(key, value))
 	}
+	add(o.Host != "", minikafka.Host(o.Host))
+	add(o.Port != 0, minikafka.Port(o.Port))
+	add(o.APIs != "", minikafka.APIs(o.APIs))
+	add(o.Snapshot != "", minikafka.FromSnapshot(o.Snapshot))
+	add(o.SingleNode, minikafka.SingleNode())
+	if o.FirstBrokerID != nil {
+		add(true, minikafka.FirstBrokerID(*o.FirstBrokerID))
+	}
 	return options
 }
 
@@ -142,11 +153,23 @@ func (r *runner) check(s step) {
 }
 
 func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
-	when := minikafka.When{API: s.API, Topic: s.Topic, Client: s.Client, Group: s.Group, Node: s.Node, After: s.After, Times: s.Times, Optional: s.Optional}
-	matcher := k.Matching(minikafka.Match{TransactionalID: s.TransactionalID, Key: s.Key})
+	when := minikafka.When{API: s.API, Topic: s.Topic, Client: s.Client, Group: s.Group, After: s.After, Times: s.Times, Optional: s.Optional}
+	match := minikafka.Match{TransactionalID: s.TransactionalID, Key: s.Key}
+	if s.Node != nil && *s.Node != 0 {
+		when.Node = *s.Node
+	} else {
+		match.Node = s.Node
+	}
+	matcher := k.Matching(match)
 	switch s.Do {
 	case "info":
 		return k.Info()
+	case "hosts":
+		var hosts []string
+		for _, address := range k.Bootstrap {
+			hosts = append(hosts, strings.Split(address, ":")[0])
+		}
+		return hosts
 	case "settings":
 		return k.Client
 	case "clusterSettings":
@@ -159,15 +182,15 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 			k.SetWaitForAutoCreatedTopics(*s.WaitForAutoCreatedTopics)
 		}
 	case "nodeInfo":
-		return k.Node(s.Node)
+		return k.Node(*s.Node)
 	case "request":
-		if receive(r.t, sendFrame(k.Bootstrap[s.Node-1], s.Frame)) == "closed" {
+		if receive(r.t, sendFrame(k.Bootstrap[*s.Node-1], s.Frame)) == "closed" {
 			r.t.Fatalf("no response to %s", s.Note)
 		}
 	case "ping":
-		return receive(r.t, send(k.Bootstrap[s.Node-1], "ping"))
+		return receive(r.t, send(k.Bootstrap[*s.Node-1], "ping"))
 	case "send":
-		r.pending = send(k.Bootstrap[s.Node-1], "ping")
+		r.pending = send(k.Bootstrap[*s.Node-1], "ping")
 	case "receive":
 		return receive(r.t, r.pending)
 	case "topic":
@@ -217,7 +240,7 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 		}
 		k.Expect(all...)
 	case "requests":
-		filter := minikafka.Filter{API: s.API, Client: s.Client, Error: s.Error}
+		filter := minikafka.Filter{API: s.API, Client: s.Client, Node: when.Node, Error: s.Error}
 		details := matcher.RequestDetails(filter)
 		if plain := matcher.Requests(filter); len(plain) != len(details) {
 			r.t.Fatalf("Requests gave %v, and RequestDetails %v", plain, details)
@@ -235,7 +258,7 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 	case "moveLeader":
 		k.MoveLeader(s.Topic, s.Partition, parse[int](s.To))
 	case "electUncleanLeader":
-		k.ElectUncleanLeader(s.Topic, s.Partition, s.Node)
+		k.ElectUncleanLeader(s.Topic, s.Partition, *s.Node)
 	case "partition":
 		return k.Partition(s.Topic, s.Partition)
 	case "shrinkIsr":
@@ -243,25 +266,25 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 	case "restoreIsr":
 		k.RestoreISR(s.Topic, s.Partition)
 	case "kill":
-		k.Kill(s.Node)
+		k.Kill(*s.Node)
 	case "stop":
-		k.Stop(s.Node)
+		k.Stop(*s.Node)
 	case "start":
-		k.Start(s.Node)
+		k.Start(*s.Node)
 	case "freeze":
-		k.Freeze(s.Node)
+		k.Freeze(*s.Node)
 	case "cutOff":
-		k.CutOff(s.Node)
+		k.CutOff(*s.Node)
 	case "reconnect":
-		k.Reconnect(s.Node)
+		k.Reconnect(*s.Node)
 	case "link":
-		k.SetLink(s.Node, minikafka.Link{Clients: s.Clients, To: parse[map[int]minikafka.LinkState](s.To)})
+		k.SetLink(*s.Node, minikafka.Link{Clients: s.Clients, To: parse[map[int]minikafka.LinkState](s.To)})
 	case "disk":
 		disk := minikafka.Disk{Full: s.Full}
 		if s.LatencyMs != 0 {
 			disk.Latency = minikafka.Ptr(s.LatencyMs * time.Millisecond)
 		}
-		k.SetDisk(s.Node, disk)
+		k.SetDisk(*s.Node, disk)
 	case "group":
 		return k.Group(s.Group)
 	case "rebalance":
@@ -305,7 +328,7 @@ func (r *runner) do(k *minikafka.Cluster, s step) (result any) {
 	case "zookeeperUp":
 		k.ZooKeeperUp()
 	case "zookeeperExpire":
-		k.ZooKeeperExpire(s.Node)
+		k.ZooKeeperExpire(*s.Node)
 	case "attach":
 		var err error
 		r.current, err = minikafka.Dial(k.URL)
@@ -333,6 +356,9 @@ func (r *runner) expectation(that map[string]json.RawMessage) (e minikafka.Expec
 		return minikafka.Fired(r.rule, parse[int](that["hits"]))
 	case that["requests"] != nil:
 		e = minikafka.Requests(parse[minikafka.Filter](that["requests"]), parse[int](that["count"]))
+		if node := parse[minikafka.Match](that["requests"]).Node; node != nil {
+			e = e.OnNode(*node)
+		}
 		if id := parse[minikafka.Match](that["requests"]).TransactionalID; id != "" {
 			return e.TransactionalID(id)
 		}
@@ -480,7 +506,7 @@ func receive(t *testing.T, conn net.Conn) any {
 	if conn == nil {
 		return "closed"
 	}
-	defer conn.Close()
+	t.Cleanup(func() { conn.Close() })
 	wantError(t, conn.SetDeadline(time.Now().Add(time.Minute)), "")
 	var head [10]byte
 	if _, err := io.ReadFull(conn, head[:]); os.IsTimeout(err) {

@@ -75,6 +75,11 @@ func (e Expectation) TransactionalID(id string) Expectation {
 	return e.with("requests", Match{TransactionalID: id}.and(e.subject["requests"]))
 }
 
+// OnNode restricts a [Requests] condition to one node. Unlike Filter.Node, it can select broker 0.
+func (e Expectation) OnNode(id int) Expectation {
+	return e.with("requests", Match{Node: &id}.and(e.subject["requests"]))
+}
+
 // Partition restricts the condition to one partition.
 func (e Expectation) Partition(index int) Expectation { return e.with("partition", index) }
 

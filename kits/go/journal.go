@@ -17,7 +17,7 @@ type Filter struct {
 	Partition *int   `json:"partition,omitempty"`
 	Group     string `json:"group,omitempty"`
 	Client    string `json:"client,omitempty"`
-	Node      int    `json:"node,omitempty"`
+	Node      int    `json:"node,omitempty"` // 0 means any node; see [Match] for broker 0
 	Error     string `json:"error,omitempty"`
 	Rule      string `json:"rule,omitempty"`  // a [Rule.ID]
 	Since     int    `json:"since,omitempty"` // the lowest Request.Seq to include

@@ -10,7 +10,8 @@ import (
 // A Match has conditions that apply in addition to those of a [When] or a [Filter]. See [Cluster.Matching].
 type Match struct {
 	TransactionalID string `json:"transactionalId,omitempty"`
-	Key             string `json:"key,omitempty"` // the key of a record in a Produce request; only for rules
+	Key             string `json:"key,omitempty"`  // the key of a record in a Produce request; only for rules
+	Node            *int   `json:"node,omitempty"` // unlike When.Node and Filter.Node, this can select broker 0
 	_               struct{}
 }
 
@@ -29,7 +30,7 @@ type Matcher interface {
 	addRule(when When, then object) *Rule // unexported, so that the interface can grow
 }
 
-// Matching narrows rules and request log queries to a transactional id or a record key.
+// Matching narrows rules and request log queries to a transactional id, a record key or a node.
 //
 //	kafka.Matching(minikafka.Match{Key: "7"}).LoseResponse(minikafka.When{API: "Produce", Times: 1})
 func (c *Cluster) Matching(match Match) Matcher {

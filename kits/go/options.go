@@ -15,6 +15,18 @@ type Option struct{ flag, value string }
 // Brokers sets the number of brokers. The default is 3, or the snapshot's broker count.
 func Brokers(n int) Option { return Option{"--brokers", strconv.Itoa(n)} }
 
+// SingleNode uses the defaults of Testcontainers: one broker on localhost, and one partition of __consumer_offsets.
+// Other options take precedence, even earlier ones.
+func SingleNode() Option { return Option{flag: "single node"} }
+
+// FirstBrokerID sets the id of the first broker, 1 by default. The other brokers use the following ids.
+//
+// In a [When] or a [Filter], Node: 0 means any node. To select broker 0, use [Match] or [Expectation.OnNode].
+func FirstBrokerID(id int) Option { return Option{"--first-broker-id", strconv.Itoa(id)} }
+
+// Port sets a fixed port for the first broker. The other brokers use the following ports. The default is free ports.
+func Port(port int) Option { return Option{"--port", strconv.Itoa(port)} }
+
 // Controllers sets how many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node.
 func Controllers(n int) Option { return Option{"--controllers", strconv.Itoa(n)} }
 
@@ -40,19 +52,31 @@ func APIs(release string) Option { return Option{"--apis", release} }
 // FromSnapshot loads the data, broker count and metadata mode from a file written by [Cluster.SaveSnapshot].
 func FromSnapshot(file string) Option { return Option{"--from", file} }
 
-func arguments(options []Option) []string {
-	args := strings.Fields("dev --port 0 --ready-json --until-stdin-closes --steer loopback --metrics off")
-	if !slices.ContainsFunc(options, func(o Option) bool { return o.flag == "--brokers" || o.flag == "--from" }) {
-		args = append(args, "--brokers=3")
+// defaults returns the options that apply unless these override them.
+func defaults(options []Option) []Option {
+	all, brokers, host := []Option{Port(0)}, 3, "127.0.0.1"
+	if slices.Contains(options, SingleNode()) {
+		all, brokers, host = append(all, Property("offsets.topic.num.partitions", "1")), 1, "localhost"
 	}
-	options = append([]Option{Host("127.0.0.1")}, options...)
+	if !slices.ContainsFunc(options, func(o Option) bool { return o.flag == "--from" }) {
+		all = append(all, Brokers(brokers))
+	}
+	if !slices.ContainsFunc(options, func(o Option) bool { return o.flag == "--override" && strings.HasPrefix(o.value, "listeners=") }) {
+		all = append(all, Host(host))
+	}
+	return all
+}
+
+func arguments(options []Option) []string {
+	args := strings.Fields("dev --ready-json --until-stdin-closes --steer loopback --metrics off")
+	options = append(defaults(options), options...)
 	for i, o := range options {
 		if o.flag != "--override" && slices.ContainsFunc(options[i+1:], func(later Option) bool { return later.flag == o.flag }) {
 			continue
 		}
 		if o == ZooKeeper() {
 			args = append(args, o.flag)
-		} else {
+		} else if o != SingleNode() {
 			args = append(args, o.flag+"="+o.value)
 		}
 	}

@@ -16,7 +16,7 @@ type When struct {
 	Partition *int   `json:"partition,omitempty"`
 	Group     string `json:"group,omitempty"`
 	Client    string `json:"client,omitempty"`
-	Node      int    `json:"node,omitempty"`
+	Node      int    `json:"node,omitempty"` // 0 means any node; see [Match] for broker 0
 
 	After          int  `json:"-"` // number of matching requests to let through first
 	Times          int  `json:"-"` // maximum number of hits; 0 means unlimited

@@ -11,6 +11,8 @@ import type { Options, Settings } from './types'
 const VERSION = '0.1.0'
 const PACKAGE = `minikafka-${process.platform}-${process.arch}`
 const ADVICE = `Install the file ${PACKAGE}-${VERSION}.tgz, or set MINIKAFKA_BIN to minikafka ${VERSION}.`
+const THREE_NODES = { brokers: 3, host: '127.0.0.1', properties: {} }
+const SINGLE_NODE = { brokers: 1, host: 'localhost', properties: { 'offsets.topic.num.partitions': 1 } }
 
 /** What the ready line and `GET /v1/cluster` have in common. */
 export interface Ready { version?: string; bootstrap: string; client: Settings; admin: Settings }
@@ -29,13 +31,19 @@ function find(): string {
 }
 
 function flags(options: Options): string[] {
-  const { brokers, controllers, racks, zookeeper, properties = {}, securityProtocol, apis, from, ...rest } = options
+  const { brokers, singleNode, host, port, firstBrokerId, controllers, racks, zookeeper, properties = {}, securityProtocol, apis, from, ...rest } = options
   if (Object.keys(rest).length > 0) throw new TypeError(`minikafka has no option ${Object.keys(rest).join(', ')}`)
-  const values = { brokers: brokers ?? (from ? undefined : 3), controllers, racks: racks?.join(','), 'security-protocol': securityProtocol, apis, from }
+  const defaults = singleNode ? SINGLE_NODE : THREE_NODES
+  const values = {
+    brokers: brokers ?? (from ? undefined : defaults.brokers),
+    host: host ?? ('listeners' in properties ? undefined : defaults.host),
+    port: port ?? 0,
+    'first-broker-id': firstBrokerId, controllers, racks: racks?.join(','), 'security-protocol': securityProtocol, apis, from,
+  }
   return [
-    ...'dev --host 127.0.0.1 --port 0 --ready-json --until-stdin-closes --steer loopback --metrics off'.split(' '),
+    ...'dev --ready-json --until-stdin-closes --steer loopback --metrics off'.split(' '),
     ...Object.entries(values).filter(([, value]) => value !== undefined).map(([flag, value]) => `--${flag}=${value}`),
-    ...Object.entries(properties).map(([key, value]) => `--override=${key}=${value}`),
+    ...Object.entries({ ...defaults.properties, ...properties }).map(([key, value]) => `--override=${key}=${value}`),
     ...(zookeeper ? ['--zookeeper'] : []),
   ]
 }

@@ -13,6 +13,14 @@ export type LinkState = 'up' | 'drop' | 'refuse'
 export interface Options {
   /** The number of brokers. Defaults to three, or to the snapshot's broker count. */
   brokers?: number
+  /** Uses the defaults of Testcontainers: one broker on `localhost`, and one partition of `__consumer_offsets`. Other options take precedence. */
+  singleNode?: boolean
+  /** The hostname or address that the brokers listen on and advertise. Defaults to 127.0.0.1. */
+  host?: string
+  /** A fixed port for the first broker. The other brokers use the following ports. Defaults to free ports. */
+  port?: number
+  /** The id of the first broker, 1 by default. The other brokers use the following ids. */
+  firstBrokerId?: number
   /** How many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node. */
   controllers?: number
   /** The racks to assign to the brokers, round-robin. */

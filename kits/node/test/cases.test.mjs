@@ -17,7 +17,7 @@ function ping(kafka, node, frame = Buffer.from('0000000e' + '0012' + '0000' + '0
       const head = socket.read(10)
       if (head?.length !== 10) return
       resolve(head.readInt16BE(8))
-      socket.destroy()
+      socket.unref()
     })
   })
 }
@@ -47,6 +47,7 @@ function steps(own) {
   const add = async (added) => void (rule = await added)
   const table = {
     info: (k) => k.info(),
+    hosts: (k) => k.bootstrap.split(',').map((address) => address.split(':')[0]),
     settings: (k) => k.client,
     clusterSettings: (k) => k.clusterSettings(),
     configure: (k, settings) => k.configure(settings),
@@ -127,8 +128,10 @@ const says = (part) => (error) => error.message.includes(part)
 
 for (const it of JSON.parse(readFileSync(new URL('../../cases.json', import.meta.url), 'utf8'))) {
   test(it.name, { timeout: 180_000 }, async (t) => {
-    if (it.startFails) return assert.rejects(start(t, it.options), says(it.startFails))
-    const kafka = await (it.endFails ? start({ ...it.options }) : start(t, it.options))
+    const { snapshot: from, ...others } = it.options ?? {}
+    const options = { from, ...others }
+    if (it.startFails) return assert.rejects(start(t, options), says(it.startFails))
+    const kafka = await (it.endFails ? start(options) : start(t, options))
     const run = steps(kafka)
     for (const step of it.steps) await run(step)
     if (!it.endFails) return

@@ -8,7 +8,9 @@ use minikafka::steering::Steer;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 
-/// Configures a cluster. The cluster uses free ports on 127.0.0.1 and ignores `KAFKA_*` environment variables.
+const OFFSETS_PARTITIONS: &str = "offsets.topic.num.partitions";
+
+/// Configures a cluster. It uses free ports on 127.0.0.1 by default, and ignores `KAFKA_*` environment variables.
 #[must_use = "nothing starts without `start`"]
 pub struct Builder {
     plan: minikafka::Builder,
@@ -16,13 +18,25 @@ pub struct Builder {
     has_options: bool,
     /// Whether an option or a snapshot gives the number of brokers.
     has_size: bool,
+    /// Whether an option or the `listeners` property gives the host.
+    has_host: bool,
+    has_offsets_partitions: bool,
+    is_single_node: bool,
 }
 
 impl Cluster {
     /// Returns a builder for a cluster, with three brokers by default.
     pub fn builder() -> Builder {
         let plan = minikafka::Cluster::builder().steer(Steer::Loopback);
-        Builder { plan, apis: None, has_options: false, has_size: false }
+        Builder {
+            plan,
+            apis: None,
+            has_options: false,
+            has_size: false,
+            has_host: false,
+            has_offsets_partitions: false,
+            is_single_node: false,
+        }
     }
 }
 
@@ -34,6 +48,27 @@ impl Builder {
     /// The number of brokers.
     pub fn brokers(self, brokers: u32) -> Self {
         Self { has_size: true, ..self.with(|plan| plan.brokers(brokers)) }
+    }
+
+    /// Uses the defaults of Testcontainers: one broker on `localhost`, and one partition of `__consumer_offsets`.
+    /// Other options take precedence.
+    pub fn single_node(self) -> Self {
+        Self { is_single_node: true, has_options: true, ..self }
+    }
+
+    /// The id of the first broker, 1 by default. The other brokers use the following ids.
+    pub fn first_broker_id(self, id: i32) -> Self {
+        self.with(|plan| plan.first_broker_id(id))
+    }
+
+    /// The hostname or address that the brokers listen on and advertise.
+    pub fn host(self, host: &str) -> Self {
+        Self { has_host: true, ..self.with(|plan| plan.host(host)) }
+    }
+
+    /// A fixed port for the first broker. The other brokers use the following ports.
+    pub fn port(self, port: u16) -> Self {
+        self.with(|plan| plan.port(port))
     }
 
     /// How many brokers are also controllers: 1 (the default), or 3 to tolerate the loss of any one node.
@@ -52,7 +87,9 @@ impl Builder {
     }
 
     /// Sets a broker property, as in `server.properties`.
-    pub fn property(self, key: &str, value: impl ToString) -> Self {
+    pub fn property(mut self, key: &str, value: impl ToString) -> Self {
+        self.has_host |= key == "listeners";
+        self.has_offsets_partitions |= key == OFFSETS_PARTITIONS;
         self.with(|plan| plan.set(key, &value.to_string()))
     }
 
@@ -84,7 +121,16 @@ impl Builder {
             cluster.reset().await?;
             return Ok(cluster);
         }
-        let mut plan = if self.has_size { self.plan } else { self.plan.brokers(3) };
+        let mut plan = self.plan;
+        if !self.has_size {
+            plan = plan.brokers(if self.is_single_node { 1 } else { 3 });
+        }
+        if self.is_single_node && !self.has_host {
+            plan = plan.host("localhost");
+        }
+        if self.is_single_node && !self.has_offsets_partitions {
+            plan = plan.set(OFFSETS_PARTITIONS, "1");
+        }
         if let Some(release) = self.apis {
             plan = plan.apis(release.parse().map_err(|why| Error::start(format!("apis {release}: {why}")))?);
         }

@@ -65,8 +65,15 @@ def _arguments(options: Options) -> list[str]:
     if unknown := sorted(options.keys() - Options.__annotations__):
         raise TypeError(f"{unknown[0]} is not a cluster option; valid options: {', '.join(Options.__annotations__)}")
     racks = options.get("racks", ())
+    brokers, host, properties = 3, "127.0.0.1", strings(options.get("properties", {}))
+    if options.get("single_node"):
+        brokers, host = 1, "localhost"
+        properties.setdefault("offsets.topic.num.partitions", "1")
     values = {
-        "brokers": options.get("brokers", None if options.get("snapshot") else 3),
+        "brokers": options.get("brokers", None if options.get("snapshot") else brokers),
+        "host": options.get("host") or (None if "listeners" in properties else host),
+        "port": options.get("port") or 0,
+        "first-broker-id": options.get("first_broker_id"),
         "controllers": options.get("controllers"),
         "racks": racks if isinstance(racks, str) else ",".join(racks) or None,
         "security-protocol": options.get("security_protocol"),
@@ -74,10 +81,9 @@ def _arguments(options: Options) -> list[str]:
         "from": options.get("snapshot") and os.fspath(options["snapshot"]),
     }
     return [
-        *("dev", "--host=127.0.0.1", "--port=0", "--steer=loopback", "--metrics=off"),
-        *("--ready-json", "--until-stdin-closes"),
+        *("dev", "--steer=loopback", "--metrics=off", "--ready-json", "--until-stdin-closes"),
         *(f"--{name}={value}" for name, value in values.items() if value is not None),
-        *(f"--override={key}={value}" for key, value in strings(options.get("properties", {})).items()),
+        *(f"--override={key}={value}" for key, value in properties.items()),
         *(["--zookeeper"] if options.get("zookeeper") else []),
     ]
 

@@ -32,6 +32,6 @@ def _time(entry: dict[str, Any]) -> str:
 
 
 def _request(request: dict[str, Any]) -> str:
-    words = [_time(request), f"{request['api']} v{request['version']}", request["state"]]
-    words += [f"{name}={request[name]}" for name in ("node", "client", "group", "error", "rule") if request.get(name)]
+    words = [_time(request), f"{request['api']} v{request['version']}", request["state"], f"node={request['node']}"]
+    words += [f"{name}={request[name]}" for name in ("client", "group", "error", "rule") if request.get(name)]
     return " ".join(words + [f"{topic['topic']}{topic['partitions']}" for topic in request["topics"]])

@@ -21,9 +21,18 @@ Offset = Union[int, Literal["earliest", "latest"]]
 
 
 class Options(TypedDict, total=False):
-    """Cluster options. `properties` are broker properties, and `snapshot` is a file written by `save_snapshot`."""
+    """Cluster options. `properties` are broker properties, and `snapshot` is a file written by `save_snapshot`.
+
+    `port` and `first_broker_id` apply to the first broker, and the other brokers use the following numbers.
+    `single_node` selects the defaults of Testcontainers: one broker on `localhost`, and one partition of
+    `__consumer_offsets`. Other options take precedence over it.
+    """
 
     brokers: int
+    single_node: bool
+    host: str
+    port: int
+    first_broker_id: int
     controllers: int
     racks: Sequence[str]
     zookeeper: bool

@@ -43,7 +43,7 @@ async fn run(case: Value) {
         let error = started.unwrap_err();
         return assert!(error.to_string().contains(part), "{error}");
     }
-    let mut run = Run { handles: vec![started.unwrap()], last: None, sent: None };
+    let mut run = Run { handles: vec![started.unwrap()], last: None, sent: None, open: Vec::new() };
     for step in list(&case["steps"]) {
         match (run.step(step).await, step.get("fails")) {
             (Ok(found), None) => {
@@ -101,6 +101,12 @@ fn option(builder: Builder, (key, value): (&str, &Value)) -> Builder {
     match key {
         "brokers" => builder.brokers(of(value)),
         "controllers" => builder.controllers(of(value)),
+        "singleNode" => builder.single_node(),
+        "firstBrokerId" => builder.first_broker_id(of(value)),
+        "host" => builder.host(text(value)),
+        "port" => builder.port(of(value)),
+        "apis" => builder.apis(text(value)),
+        "snapshot" => builder.from_snapshot(text(value)),
         "racks" => builder.racks(list(value).map(text)),
         "zookeeper" => builder.zookeeper(),
         "properties" => {
@@ -114,6 +120,7 @@ fn option(builder: Builder, (key, value): (&str, &Value)) -> Builder {
 fn filter(filter: Filter, (key, value): (&str, &Value)) -> Filter {
     match key {
         "api" => filter.api(text(value)),
+        "node" => filter.node(of(value)),
         "client" => filter.client(text(value)),
         "transactionalId" => filter.transactional_id(text(value)),
         "error" => filter.error(text(value)),
@@ -163,6 +170,7 @@ struct Run {
     handles: Vec<Cluster>,
     last: Option<Rule>,
     sent: Option<TcpStream>,
+    open: Vec<TcpStream>,
 }
 
 impl Run {
@@ -172,6 +180,7 @@ impl Run {
         let offsets: Vec<_> = list(&step["offsets"]).map(offset).collect();
         Ok(match text(&step["do"]) {
             "info" => json!(kafka.info().await?),
+            "hosts" => kafka.bootstrap().split(',').map(|address| address.split(':').next()).collect(),
             "settings" => json!(kafka.settings()),
             "clusterSettings" => json!(kafka.cluster_settings().await?),
             "nodeInfo" => json!(kafka.node(of(&step["node"])).info().await?),
@@ -224,7 +233,11 @@ impl Run {
             }
             "release" => self.last.as_ref().unwrap().release().await?,
             "send" => self.sent = send(kafka, step).await,
-            "request" => assert_ne!(receive(send(kafka, step).await).await, "closed", "{}", step["note"]),
+            "request" => {
+                let mut stream = send(kafka, step).await;
+                assert_ne!(receive(stream.as_mut()).await, "closed", "{}", step["note"]);
+                self.open.extend(stream);
+            }
             "configure" => {
                 for (key, value) in arguments(step) {
                     match key {
@@ -374,7 +387,7 @@ async fn send(kafka: &Cluster, step: &Value) -> Option<TcpStream> {
     Some(stream)
 }
 
-async fn receive(stream: Option<TcpStream>) -> Value {
+async fn receive(stream: Option<impl AsyncReadExt + Unpin>) -> Value {
     let (Some(mut stream), mut head) = (stream, [0; 10]) else { return json!("closed") };
     match tokio::time::timeout(crate::WAIT_TIMEOUT, stream.read_exact(&mut head)).await.unwrap() {
         Ok(_) => json!(i16::from_be_bytes([head[8], head[9]])),
