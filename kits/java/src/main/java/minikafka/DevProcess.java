@@ -28,7 +28,7 @@ final class DevProcess {
   DevProcess(List<String> options) {
     List<String> command = new ArrayList<>(ownProcessGroup());
     command.add(program.toString());
-    command.addAll(List.of("dev --host 127.0.0.1 --port 0 --ready-json --until-stdin-closes --steer loopback --metrics off".split(" ")));
+    command.addAll(List.of("dev --ready-json --until-stdin-closes --steer loopback --metrics off".split(" ")));
     command.addAll(options);
     ProcessBuilder builder = new ProcessBuilder(command);
     builder.environment().keySet().removeIf(name -> name.startsWith("KAFKA_"));

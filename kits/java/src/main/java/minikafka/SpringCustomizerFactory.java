@@ -2,6 +2,7 @@ package minikafka;
 
 import java.util.List;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.test.context.ContextConfigurationAttributes;
 import org.springframework.test.context.ContextCustomizer;
 import org.springframework.test.context.ContextCustomizerFactory;
@@ -11,7 +12,9 @@ import org.springframework.test.context.TestContextAnnotationUtils;
 /** Spring's test framework finds this by META-INF/spring.factories, and calls it before a context starts. */
 final class SpringCustomizerFactory implements ContextCustomizerFactory {
   @Override public ContextCustomizer createContextCustomizer(Class<?> testClass, List<ContextConfigurationAttributes> attributes) {
-    MiniKafka options = TestContextAnnotationUtils.findMergedAnnotation(testClass, MiniKafka.class);
+    // Before Spring 5.3, a nested class does not inherit its configuration.
+    MiniKafka options = SpringCluster.isPresent("org.springframework.test.context.TestContextAnnotationUtils")
+        ? TestContextAnnotationUtils.findMergedAnnotation(testClass, MiniKafka.class) : AnnotatedElementUtils.findMergedAnnotation(testClass, MiniKafka.class);
     return options == null ? null : new Customizer(options);
   }
 

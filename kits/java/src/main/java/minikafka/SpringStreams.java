@@ -5,29 +5,25 @@ import static org.springframework.test.util.ReflectionTestUtils.invokeMethod;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.concurrent.locks.LockSupport;
-import org.springframework.context.ApplicationContext;
+import java.util.stream.Stream;
 import org.springframework.context.Lifecycle;
 import org.springframework.kafka.config.StreamsBuilderFactoryBean;
-import org.springframework.util.ClassUtils;
 
 /** Kafka Streams in one context, whose local state a reset cannot reach. It is called by reflection, so the kit builds without it. */
 final class SpringStreams {
   private static final Duration PATIENCE = Duration.ofSeconds(60);
-  private final List<Lifecycle> beans;
+  private static final boolean IS_PRESENT = SpringCluster.isPresent("org.apache.kafka.streams.KafkaStreams");
+  private final SpringBeans beans;
   /** Each bean with the KafkaStreams that it had. */
   private final Map<Lifecycle, Object> stopped = new HashMap<>();
 
-  SpringStreams(ApplicationContext context, boolean hasSpringKafka) {
-    boolean isPresent = hasSpringKafka && ClassUtils.isPresent("org.apache.kafka.streams.KafkaStreams", SpringStreams.class.getClassLoader());
-    beans = isPresent ? List.copyOf(context.getBeansOfType(StreamsBuilderFactoryBean.class).values()) : List.of();
-  }
+  SpringStreams(SpringBeans beans) { this.beans = beans; }
 
   /** Returns whether any is stopped now. A stop commits, so offsets and changelogs agree. */
   boolean stop() {
-    beans.stream().filter(Lifecycle::isRunning).forEach(bean -> {
+    factories().filter(Lifecycle::isRunning).forEach(bean -> {
       stopped.put(bean, invokeMethod(bean, "getKafkaStreams"));
       bean.stop();
     });
@@ -46,10 +42,12 @@ final class SpringStreams {
   void awaitRunning() {
     stopped.keySet().forEach(Lifecycle::start);
     stopped.clear();
-    for (Instant deadline = Instant.now().plus(PATIENCE); beans.stream().anyMatch(SpringStreams::isStarting); LockSupport.parkNanos(10_000_000)) {
+    for (Instant deadline = Instant.now().plus(PATIENCE); factories().anyMatch(SpringStreams::isStarting); LockSupport.parkNanos(10_000_000)) {
       if (Instant.now().isAfter(deadline)) throw new AssertionError("Kafka Streams is still rebalancing after " + PATIENCE.toSeconds() + " s");
     }
   }
+
+  private Stream<? extends Lifecycle> factories() { return IS_PRESENT ? beans.ofType(StreamsBuilderFactoryBean.class) : Stream.empty(); }
 
   private static boolean isStarting(Lifecycle bean) {
     Object streams = invokeMethod(bean, "getKafkaStreams");

@@ -32,8 +32,7 @@ class CasesTest {
       return;
     }
     Cluster kafka = builder.start();
-    try {
-      Steps steps = new Steps(kafka);
+    try (Steps steps = new Steps(kafka)) {
       for (Json step : test.get("steps").items()) {
         Set<String> unread = new HashSet<>(step.fields(Json::value).keySet());
         check(steps, tracked(step, unread));
@@ -64,6 +63,12 @@ class CasesTest {
       switch (name) {
         case "brokers": builder.brokers(value.asInt()); break;
         case "controllers": builder.controllers(value.asInt()); break;
+        case "firstBrokerId": builder.firstBrokerId(value.asInt()); break;
+        case "host": builder.host(value.text()); break;
+        case "port": builder.port(value.asInt()); break;
+        case "singleNode": if (value.isTrue()) builder.singleNode(); break;
+        case "apis": builder.apis(value.text()); break;
+        case "snapshot": builder.from(Path.of(value.text())); break;
         case "racks": builder.racks(value.items(Json::text).toArray(String[]::new)); break;
         case "properties": value.fields(Json::text).forEach(builder::property); break;
         case "securityProtocol": builder.securityProtocol(SecurityProtocol.valueOf(value.text())); break;

@@ -68,11 +68,6 @@ class ClusterTest {
     assertEquals(List.of(kept.id()), kafka.call("GET", "rules", null).get("rules").items(rule -> rule.get("id").text()));
   }
 
-  @Test void listenersAreRefused() {
-    Support.assertHas("The kit chooses free ports. Remove the property listeners=PLAINTEXT://localhost:9092",
-        assertThrows(MiniKafkaException.class, () -> Cluster.builder().property("listeners", "PLAINTEXT://localhost:9092")).getMessage());
-  }
-
   @Test void noProxyIsUsed(Cluster kafka) {
     ProxySelector before = ProxySelector.getDefault();
     ProxySelector.setDefault(new ProxySelector() {

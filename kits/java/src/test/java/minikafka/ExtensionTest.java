@@ -68,7 +68,7 @@ class ExtensionTest {
     }
 
     @RepeatedTest(2) void seesOnlyItsRecord(Cluster kafka) throws Exception {
-      if (!Lease.isShared()) BOTH.await(120, TimeUnit.SECONDS);
+      if (Program.setting("url").isEmpty()) BOTH.await(120, TimeUnit.SECONDS);
       assertEquals(1, kafka.records("orders").size());
     }
   }

@@ -13,6 +13,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.HashMap;
@@ -24,14 +25,20 @@ import java.util.function.Function;
 import java.util.stream.Collectors;
 
 /** The kit's public calls for the steps of the table. */
-final class Steps {
+final class Steps implements AutoCloseable {
   private static final byte[] PING = {0, 0, 0, 14, 0, 18, 0, 0, 0, 0, 0, 1, 0, 4, 'p', 'i', 'n', 'g'};
   private final Cluster started;
+  /** They stay open until the case ends, because a group is reading only on open connections. */
+  private final List<Socket> sockets = new ArrayList<>();
   private Cluster kafka;
   private Rule last;
   private Socket sent;
 
   Steps(Cluster kafka) { this.kafka = started = kafka; }
+
+  @Override public void close() throws IOException {
+    for (Socket socket : sockets) socket.close();
+  }
 
   Object run(Json step) throws IOException {
     String topic = step.get("topic").text(), name = step.get("name").text();
@@ -40,6 +47,7 @@ final class Steps {
     switch (step.get("do").text()) {
       case "info": return Map.of("mode", kafka.mode(), "controller", kafka.controller().map(Node::id).orElse(-1),
           "nodes", map(kafka.nodes(), one -> Map.of("id", one.id(), "state", one.state(), "rack", one.rack().orElse(""))));
+      case "hosts": return map(List.of(kafka.bootstrap().split(",")), address -> URI.create("//" + address).getHost());
       case "settings": return object("securityProtocol", kafka.client().securityProtocol().name(),
           "saslMechanism", kafka.client().saslMechanism(), "username", kafka.client().username());
       case "clusterSettings":
@@ -210,6 +218,7 @@ final class Steps {
     RequestFilter filter = RequestFilter.all();
     if (!fields.get("api").isNull()) filter = filter.api(fields.get("api").text());
     if (!fields.get("client").isNull()) filter = filter.client(fields.get("client").text());
+    if (!fields.get("node").isNull()) filter = filter.node(fields.get("node").asInt());
     if (!fields.get("transactionalId").isNull()) filter = filter.transactionalId(fields.get("transactionalId").text());
     return fields.get("error").isNull() ? filter : filter.error(fields.get("error").text());
   }
@@ -252,6 +261,7 @@ final class Steps {
   private Socket send(Node node, byte[] frame) throws IOException {
     URI address = URI.create("//" + kafka.bootstrap().split(",")[node.id() - 1]);
     Socket socket = new Socket();
+    sockets.add(socket);
     try {
       socket.connect(new InetSocketAddress(address.getHost(), address.getPort()));
       socket.setSoTimeout(60_000);
@@ -265,7 +275,8 @@ final class Steps {
 
   private static Object receive(Socket socket) throws IOException {
     if (socket == null) return "closed";
-    try (DataInputStream in = new DataInputStream(socket.getInputStream())) {
+    try {
+      DataInputStream in = new DataInputStream(socket.getInputStream());
       in.readLong();
       return in.readShort();
     } catch (SocketTimeoutException e) {

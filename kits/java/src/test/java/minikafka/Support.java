@@ -30,6 +30,10 @@ final class Support {
 
   static void assertHas(String part, String text) { assertTrue(text.contains(part), () -> "'" + part + "' is not in: " + text); }
 
+  static List<String> values(Cluster kafka, String topic) {
+    return kafka.records(topic).stream().map(KafkaRecord::valueText).sorted().collect(Collectors.toList());
+  }
+
   static <T> T withProperty(String key, Object value, Supplier<T> work) {
     System.setProperty(key, value.toString());
     try {
