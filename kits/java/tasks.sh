@@ -17,6 +17,7 @@ setup() {
   rm -rf "${work:?}/lib" "$work/classes"
   cp "$kit/test-libraries.xml" "$work/pom.xml"
   maven -f "$work/pom.xml" dependency:copy-dependencies -DoutputDirectory="$work/lib"
+  maven -f "$work/pom.xml" dependency:copy -Dartifact=org.apache.kafka:kafka-clients:4.1.1 -DoutputDirectory="$work/lib/kafka-4"
   mv "$work/pom.xml" "$work/lib/pom.xml"
 }
 
@@ -46,6 +47,8 @@ junit() {
 run_tests() {
   lint
   junit "$example/src/main/resources" -p minikafka -p billing -n '.*Test'
+  # Kafka 4's consumer rejects properties that older ones ignore.
+  junit "$work/lib/kafka-4/*" -c minikafka.SpringKindsTest
   rm -rf "$work/bug"
   cp -R "$example" "$work/bug"
   patch -s -d "$work/bug" -p1 <"$example/bug.patch"
@@ -82,18 +85,48 @@ package() {
   rm -rf "$stage"
 }
 
+maven_test() { maven -f "$project/pom.xml" test -Dminikafka.packages="$packages" -DfailIfNoTests -DargLine="${quick[*]}" "$@"; }
+
+# Debian's Gradle is too old for Kotlin build scripts, so a missing one comes from conda-forge.
+gradle_test() {
+  local PATH=$PATH:$work/gradle/bin
+  command -v gradle >/dev/null || micromamba create -y -q -p "$work/gradle" -c conda-forge --no-deps gradle=9.3.1 ||
+    { echo "This needs Gradle 8 or later, or micromamba to install it." >&2 && exit 1; }
+  gradle --no-daemon -g "$work/gradle-home" -p "$project" -Dorg.gradle.jvmargs="-Xmx1g ${quick[*]}" \
+    -Pkotlin.compiler.execution.strategy=in-process -Pminikafka.packages="$packages" test
+}
+
+# boot_test VERSION PROFILE
+boot_test() {
+  cp -R "$kit/projects/spring" "$project"
+  cp -R "$kit/src/test/resources" "$project/src/test"
+  cp "$kit"/src/test/java/minikafka/{Support,ResetTest,EmbeddedBrokerTest,SpringKindsTest}.java "$project/src/test/java/minikafka"
+  maven_test -Dboot="$1" -P "$2"
+}
+
+# KIT_PROJECTS selects some of the projects.
 verify() {
-  local out
-  out=$(cd "$1" && pwd)
-  project=$(mktemp -d)
-  trap 'rm -rf "$project"' EXIT
-  cp -R "$example/." "$project"
+  local name packages project
+  packages=$(cd "$1" && pwd)
+  projects=$(mktemp -d)
+  trap 'rm -rf "$projects"' EXIT
   # Maven would keep the packages of an earlier build, since they have the same version.
   rm -rf "$work/m2/minikafka"
   unset MINIKAFKA_BIN MINIKAFKA_URL
-  XDG_CACHE_HOME=$project/cache maven -f "$project/pom.xml" test -Dminikafka.packages="$out" -DfailIfNoTests -DargLine="${quick[*]}"
-  # The program has come from the package, and not from the PATH.
-  ls "$project"/cache/minikafka/minikafka-*
+  for name in ${KIT_PROJECTS:-example boot-2.7.18 boot-3.5.6 boot-4.0.0 quarkus gradle}; do
+    echo "java: $name"
+    project=$projects/$name
+    export XDG_CACHE_HOME=$project/cache
+    case $name in
+      example) cp -R "$example" "$project" && maven_test ;;
+      boot-[23].*) boot_test "${name#boot-}" before-4 ;;
+      boot-*) boot_test "${name#boot-}" since-4 ;;
+      gradle) cp -R "$kit/projects/gradle" "$project" && gradle_test ;;
+      *) cp -R "$kit/projects/$name" "$project" && maven_test ;;
+    esac
+    # The program has come from the package, and not from the PATH.
+    ls "$project"/cache/minikafka/minikafka-*
+  done
 }
 
 case ${1:-} in

@@ -1,0 +1,26 @@
+plugins { kotlin("jvm") version "2.2.21" }
+
+repositories {
+    maven { url = uri("${property("minikafka.packages")}/maven") }
+    mavenCentral()
+}
+
+val os = if (System.getProperty("os.name").startsWith("Mac")) "macos" else "linux"
+val arch = if (System.getProperty("os.arch") == "aarch64") "arm64" else "amd64"
+
+dependencies {
+    testImplementation("minikafka:minikafka:0.1.0")
+    testRuntimeOnly("minikafka:minikafka-program:0.1.0:$os-$arch")
+    testImplementation("org.apache.kafka:kafka-clients:4.1.1")
+    testImplementation("org.junit.jupiter:junit-jupiter:5.13.4")
+    testRuntimeOnly("org.junit.platform:junit-platform-launcher")
+}
+
+kotlin { compilerOptions { allWarningsAsErrors = true } }
+
+tasks.test {
+    useJUnitPlatform()
+    systemProperty("junit.jupiter.execution.parallel.enabled", true)
+    systemProperty("junit.jupiter.execution.parallel.mode.default", "concurrent")
+    testLogging { events("passed", "failed", "standardError") } // The kit's failure report goes to standard error.
+}
