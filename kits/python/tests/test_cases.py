@@ -13,7 +13,19 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from minikafka import ApiError, Cluster, Error, ExpectationError, NewRecord, Node, Record, Request, Rule, between
+from minikafka import (
+    ApiError,
+    Cluster,
+    Error,
+    ExpectationError,
+    NewRecord,
+    Node,
+    Options,
+    Record,
+    Request,
+    Rule,
+    between,
+)
 
 CASES = json.loads((Path(__file__).parents[2] / "cases.json").read_text(encoding="utf-8"))
 PING = struct.pack(">ihhih4s", 14, 18, 0, 1, 4, b"ping")
@@ -73,6 +85,9 @@ class Steps:
 
     def settings(self):
         return self.kafka.client
+
+    def hosts(self):
+        return [address.split(":")[0] for address in self.kafka.bootstrap.split(",")]
 
     def node_info(self, node):
         return self.kafka.node(node).info()
@@ -184,6 +199,10 @@ def test_every_public_call_has_a_step():
     steps |= {RENAMED[step] for step in steps if step in RENAMED}
     calls = {name for kind in (Cluster, Node, Rule) for name in dir(kind) if not name.startswith("_")}
     assert calls - steps == {"node"}
+
+
+def test_every_option_has_a_case():
+    assert {snake(name) for case in CASES for name in case.get("options", {})} == set(Options.__annotations__)
 
 
 @pytest.mark.kafka(brokers=1)
