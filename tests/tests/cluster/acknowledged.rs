@@ -469,6 +469,6 @@ fn a_gap_does_not_make_the_last_leader_give_way_to_a_shorter_log() {
 
 /// Whether the manifest in the folder of a replica says that records are missing.
 fn remembers_a_loss(folder: &std::path::Path) -> bool {
-    std::fs::read_to_string(folder.join(storage::names::MANIFEST_FILE))
+    std::fs::read_to_string(folder.join("minikafka-manifest.may-be.deleted"))
         .is_ok_and(|text| text.contains("\nmissing "))
 }
