@@ -198,8 +198,8 @@ pub(super) struct Lane {
     queue: VecDeque<Batch>,
     /// Batches that were sent and have no response.
     in_flight: usize,
-    /// Those of them that were sent before. New batches wait for them: the broker recognizes only the last five, and would
-    /// forget one that it has written already.
+    /// Those of them that were sent before. All other batches wait for them: the broker recognizes only the last five, and
+    /// would forget one that it has written already.
     repeated: usize,
     /// Batches that failed and will be sent again.
     returned: Vec<Batch>,
@@ -303,9 +303,7 @@ impl Lane {
             return None;
         }
         let is_repeated = batch.last_error.is_some();
-        if (self.is_new_epoch && batch.sequence.is_none() && self.in_flight > 0)
-            || (self.repeated > 0 && !is_repeated)
-        {
+        if (self.is_new_epoch && batch.sequence.is_none() && self.in_flight > 0) || self.repeated > 0 {
             return None;
         }
         let is_full = self.queue.len() > 1 || batch.size() >= self.full_size(pace) || is_repeated;

@@ -256,6 +256,30 @@ fn run(world: &mut World, steps: Vec<Step>) -> Vec<(u64, usize, i64)> {
         .collect()
 }
 
+/// The halves of later batches must not push a batch without a response out of the five that the broker remembers.
+#[test]
+fn a_batch_whose_retry_is_lost_too_is_written_once() {
+    use Fate::{Fine, Invalid, Lost, Unanswered};
+    use Step::{Answer, Append, Pass};
+    let mut steps = vec![Append(19), Pass(1000), Answer(Lost)];
+    steps.extend([11, 16, 10, 17, 11].map(Append));
+    for (step, fates) in [
+        (Pass(1000), &[Fine, Fine, Fine, Invalid, Fine][..]),
+        (Append(13), &[Fine, Unanswered, Fine, Fine]),
+        (Append(6), &[Fine; 5]),
+        (Pass(1000), &[Fine, Fine, Lost]),
+    ] {
+        steps.push(step);
+        steps.extend(fates.iter().copied().map(Answer));
+    }
+    let mut world = World::new(true, 3);
+    world.partitions.iter_mut().for_each(|partition| partition.limit = 151);
+    run(&mut world, steps);
+    for Partition { log, .. } in &world.partitions {
+        assert!(!log.is_empty() && log.is_sorted_by(|a, b| a < b), "{log:?}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(1000))]
 
