@@ -54,6 +54,8 @@ public final class Cluster implements AutoCloseable {
 
   /** The value for {@code bootstrap.servers}. */
   public String bootstrap() { return ready.get("bootstrap").text(); }
+  /** The same as {@link #bootstrap()}, under the name that Testcontainers uses. */
+  public String getBootstrapServers() { return bootstrap(); }
   /** The URL of the dashboard and control API, as accepted by {@link #attach}. */
   public String url() { return url; }
   /** The connection settings for your application's Kafka clients. */

@@ -38,6 +38,7 @@ final class EmbeddedMethods {
   BrokerAddress[] getBrokerAddresses() { return Arrays.stream(cluster.bootstrap().split(",")).map(BrokerAddress::fromAddress).toArray(BrokerAddress[]::new); }
   BrokerAddress getBrokerAddress(int index) { return getBrokerAddresses()[index]; }
   int getPartitionsPerTopic() { return partitions; }
+  void brokerListProperty(String name) { System.setProperty(name, cluster.bootstrap()); }
   void bounce(BrokerAddress address) { cluster.nodes().stream().filter(node -> node.address().endsWith(":" + address.getPort())).forEach(Node::stop); }
   void restart(int index) { cluster.nodes().get(index).start(); }
 

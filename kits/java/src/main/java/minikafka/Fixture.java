@@ -130,12 +130,14 @@ final class Fixture {
 
   private void setSystemProperties() {
     options.bootstrapProperties.forEach(name -> System.setProperty(name, cluster.bootstrap()));
-    synchronized (Fixture.class) {
-      String value = System.getProperty(EMBEDDED_BROKERS);
-      if (value != null && !value.equals(embeddedBrokers)) return;
-      embeddedBrokers = cluster.bootstrap();
-      System.setProperty(EMBEDDED_BROKERS, embeddedBrokers);
-    }
+    setEmbeddedBrokers(cluster);
+  }
+
+  static synchronized void setEmbeddedBrokers(Cluster cluster) {
+    String value = System.getProperty(EMBEDDED_BROKERS);
+    if (value != null && !value.equals(embeddedBrokers)) return;
+    embeddedBrokers = cluster.bootstrap();
+    System.setProperty(EMBEDDED_BROKERS, embeddedBrokers);
   }
 
   private void release() {

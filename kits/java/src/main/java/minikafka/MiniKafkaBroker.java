@@ -4,6 +4,7 @@ import java.lang.reflect.Method;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import org.aopalliance.intercept.MethodInterceptor;
+import org.springframework.aop.ProxyMethodInvocation;
 import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
@@ -29,6 +30,7 @@ public final class MiniKafkaBroker {
   public static EmbeddedKafkaBroker of(Cluster cluster, int partitions, String... topics) {
     EmbeddedMethods methods = new EmbeddedMethods(cluster, partitions, ConcurrentHashMap.newKeySet());
     methods.addTopics(topics);
+    Fixture.setEmbeddedBrokers(cluster);
     return proxy(() -> methods);
   }
 
@@ -77,7 +79,8 @@ public final class MiniKafkaBroker {
         throw new UnsupportedOperationException("minikafka does not support EmbeddedKafkaBroker." + name
             + "(). Configure the cluster with @MiniKafka, and control its brokers with Cluster.node()");
       }
-      return AopUtils.invokeJoinpointUsingReflection(methods.get(), method, call.getArguments());
+      Object result = AopUtils.invokeJoinpointUsingReflection(methods.get(), method, call.getArguments());
+      return call.getMethod().getReturnType() == EmbeddedKafkaBroker.class ? ((ProxyMethodInvocation) call).getProxy() : result;
     });
     return (EmbeddedKafkaBroker) factory.getProxy(EmbeddedKafkaBroker.class.getClassLoader());
   }

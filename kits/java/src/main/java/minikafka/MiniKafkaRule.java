@@ -22,6 +22,9 @@ public final class MiniKafkaRule implements TestRule {
     return running.cluster;
   }
 
+  /** The value for {@code bootstrap.servers}. */
+  public String getBootstrapServers() { return cluster().getBootstrapServers(); }
+
   @Override public Statement apply(Statement test, Description description) {
     return new Statement() {
       @Override public void evaluate() throws Throwable {

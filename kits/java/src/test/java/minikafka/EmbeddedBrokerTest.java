@@ -91,7 +91,8 @@ class EmbeddedBrokerTest {
 
   @Test void anyClusterCanBeWrapped() {
     try (Cluster kafka = Cluster.builder().singleNode().start()) {
-      assertEquals(kafka.bootstrap(), MiniKafkaBroker.of(kafka, 4, "orders").getBrokersAsString());
+      assertEquals(kafka.bootstrap(), MiniKafkaBroker.of(kafka, 4, "orders").brokerListProperty("own.brokers").getBrokersAsString());
+      for (String name : Set.of("own.brokers", "spring.embedded.kafka.brokers")) assertEquals(kafka.bootstrap(), System.clearProperty(name));
       assertEquals(4, kafka.topic("orders").partitions().size());
     }
   }

@@ -22,6 +22,7 @@ import org.springframework.test.context.junit4.SpringRunner;
 /** Runs JUnit 4 classes that use {@link MiniKafkaRule}. */
 class JUnit4Test {
   static void expectAndAdd(MiniKafkaRule rule, String... expected) {
+    assertEquals(rule.cluster().bootstrap(), rule.getBootstrapServers());
     rule.cluster().topic("orders").create();
     assertEquals(List.of(expected), Support.values(rule.cluster(), "orders"));
     rule.cluster().produce("orders", "7");
