@@ -162,7 +162,10 @@ final class SpringListeners {
     return Subject.group(container.getGroupId()).onTopic(partition.topic()).partition(partition.partition());
   }
 
-  private static boolean isMember(MessageListenerContainer container) { return container.getContainerProperties().getTopicPartitions() == null; }
+  private static boolean isMember(MessageListenerContainer container) {
+    ContainerProperties properties = container.getContainerProperties();
+    return properties.getTopics() != null || properties.getTopicPattern() != null;
+  }
 
   private static boolean isPaused(MessageListenerContainer container, TopicPartition partition) {
     return !isShare(container) && (container.isPauseRequested() || CAN_PAUSE_PARTITIONS && container.isPartitionPauseRequested(partition));
