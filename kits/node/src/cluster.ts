@@ -111,6 +111,10 @@ export class Cluster implements AsyncDisposable {
   async expect(that: Expectation | readonly Expectation[], wait: T.Duration | { within?: T.Duration; stays?: T.Duration } = {}): Promise<void> {
     const { within = 0, stays = 0, ...rest } = typeof wait === 'object' ? wait : { within: wait }
     const subjects = [that].flat().map((it) => {
+      // Other calls return null for a missing leader or offset, but here it counts as omitted.
+      for (const [name, missing] of Object.entries({ leader: -1, committed: 0 })) {
+        if (Reflect.get(it, name) === null) process.emitWarning(`minikafka: ${name}: null checks nothing. To expect none, use ${name}: ${missing}.`)
+      }
       if (!('rule' in it)) return it
       if (it.rule.gone) throw new MiniKafkaError(`Rule ${it.rule.id} was deleted; call hits() for its final count`)
       return { ...it, rule: it.rule.id }

@@ -159,3 +159,12 @@ test('what is misspelt is refused', async (t) => {
   await assert.rejects(kafka.advance('soon'), TypeError)
   await assert.rejects(kafka.produce('orders', [7]), TypeError)
 })
+
+test('null as an expected value causes a warning', async (t) => {
+  const kafka = await start(t, { brokers: 1 })
+  const { mock } = t.mock.method(process, 'emitWarning', () => {})
+  await kafka.topic('orders')
+  await kafka.expect({ topic: 'orders', partition: 0, records: 0, leader: null })
+  assert.equal(mock.callCount(), 1)
+  assert.match(mock.calls[0].arguments[0], /leader: null checks nothing.*leader: -1/)
+})

@@ -99,12 +99,11 @@ def test_an_attached_handle_connects_when_it_is_first_used(kafka):
         other.info()
 
 
-def test_none_as_an_expected_value_is_rejected(kafka):
+def test_none_as_an_expected_value_causes_a_warning(kafka):
     kafka.topic("orders")
     kafka.expect(topic="orders", partition=None, records=0)
-    with pytest.raises(ApiError) as raised:
+    with pytest.warns(UserWarning, match="leader=None checks nothing.*leader=-1"):
         kafka.expect(topic="orders", partition=0, records=0, leader=None)
-    assert raised.value.status == 400
 
 
 def test_a_block_that_fails_prints_the_report_and_keeps_its_error(capsys):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import warnings
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -131,7 +132,12 @@ class Cluster(Lifetime):
         Pass one condition as keywords, `expect(group="billing", lag=0, within="5s")`, or several as dictionaries.
         On failure, raises `ExpectationError` with the actual values.
         """
-        subjects = [with_ids(each) for each in ([*that, subject] if subject else that)]
+        conditions = [*that, subject] if subject else that
+        # Other calls return None for a missing leader or offset, but here it counts as omitted.
+        for name, missing in ("leader", -1), ("committed", 0):
+            if any((name, None) in each.items() for each in conditions):
+                warnings.warn(f"{name}=None checks nothing. To expect none, use {name}={missing}.", stacklevel=2)
+        subjects = [with_ids(each) for each in conditions]
         try:
             self.call("POST", "expect", {"that": subjects, "within": span(within), "stays": span(stays)})
         except ApiError as error:

@@ -7,11 +7,10 @@ from typing import Any
 
 from ._aio import with_aio
 from ._http import Http, given, route
-from ._types import Match, RequestFilter, RuleOptions
+from ._types import Match, RuleOptions
 from ._views import camel
 
 __tracebackhide__ = True
-_SELECTORS = {*RequestFilter.__annotations__, "transaction", "requests"}
 
 
 class Rule:
@@ -56,7 +55,4 @@ def refresh(http: Http, rules: list[Rule]) -> None:
 def with_ids(fields: Any) -> dict[str, Any]:
     """A subject or a filter as the API takes it."""
     forms: dict[str, Any] = {"rule": lambda rule: getattr(rule, "id", rule), "requests": with_ids, "isr": list}
-    # An expected value of None is sent, so that the cluster rejects it instead of checking nothing.
-    nulls = {name: None for name, value in fields.items() if value is None and name not in _SELECTORS}
-    values = {camel(name): forms[name](value) if name in forms else value for name, value in given(**fields).items()}
-    return values | nulls
+    return {camel(name): forms[name](value) if name in forms else value for name, value in given(**fields).items()}
