@@ -42,6 +42,10 @@ const REPLICAS: u32 = 3;
 const BROKERS_MAX: u32 = 100;
 /// The default of `reserved.broker.max.id`. In ZooKeeper mode, higher ids are reserved for generated ones.
 const RESERVED_ID_MAX: i32 = 1000;
+const PROTOCOL_MAP: &str = "listener.security.protocol.map";
+/// Kafka's default for [`PROTOCOL_MAP`], and the controller's listener.
+const PROTOCOLS: &str =
+    "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL,CONTROLLER:PLAINTEXT";
 /// Keys that need a different value on each of several brokers.
 const OWN: [&str; 6] =
     ["broker.id", "controller.quorum.voters", "listeners", "log.dirs", "metadata.log.dir", "node.id"];
@@ -575,22 +579,25 @@ fn properties_of(member: &Member, data: &str, given: BTreeMap<String, String>) -
     if let Metadata::Raft { ports, .. } = &member.metadata
         && let Some(port) = ports.get(member.number as usize - 1)
     {
-        let controllers = properties.get("controller.listener.names").cloned().unwrap_or_default();
-        if let Some(listeners) = properties.get_mut("listeners") {
-            add_controller(listeners, &controllers, *port);
-        }
+        add_controller(&mut properties, *port);
     }
     properties
 }
 
-/// Adds a listener for the controller, unless one of the listeners has a name of `controllers`.
-fn add_controller(listeners: &mut String, controllers: &str, port: u16) {
-    let names = |text: &str| -> Vec<String> {
-        text.split(',').map(|item| item.split("://").next().unwrap_or(item).trim().to_uppercase()).collect()
+/// Adds a listener for the controller unless there is one. It is plaintext unless the protocol map says otherwise.
+fn add_controller(properties: &mut BTreeMap<String, String>, port: u16) {
+    let names = |key: &str| -> Vec<String> {
+        let items = properties.get(key).map_or("", String::as_str).split(',');
+        items.map(|item| item.split(':').next().unwrap_or(item).trim().to_uppercase()).collect()
     };
-    let (controllers, known) = (names(controllers), names(listeners));
-    if !controllers.iter().any(|name| known.contains(name)) {
-        listeners.push_str(&format!(",{}://127.0.0.1:{port}", controllers[0]));
+    let [controllers, known, mapped] = ["controller.listener.names", "listeners", PROTOCOL_MAP].map(names);
+    if controllers.iter().any(|name| known.contains(name)) {
+        return;
+    }
+    let mut append = |key: &str, item: String| properties.entry(key.to_owned()).or_default().push_str(&item);
+    append("listeners", format!(",{}://127.0.0.1:{port}", controllers[0]));
+    if !mapped.contains(&controllers[0]) {
+        append(PROTOCOL_MAP, format!(",{}:PLAINTEXT", controllers[0]));
     }
 }
 
@@ -626,7 +633,7 @@ fn defaults(member: &Member, data: &str, given: &BTreeMap<String, String>) -> BT
             ),
             ("controller.listener.names", own("CONTROLLER")),
             ("controller.quorum.voters", voters(ports, id_of)),
-            ("listener.security.protocol.map", own("PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT")),
+            (PROTOCOL_MAP, own(PROTOCOLS)),
             ("node.id", id_of(*number)),
         ]),
         Metadata::ZooKeeper { connect, .. } => {
@@ -731,7 +738,8 @@ mod tests {
         assert_eq!(listeners("num.partitions", "3"), both);
         assert_eq!(listeners("node.id", "5"), both);
         assert_eq!(listeners("broker.id", "5"), both);
-        let own = "PLAINTEXT://127.0.0.1:1";
+        assert_eq!(listeners(PROTOCOL_MAP, "PLAINTEXT:PLAINTEXT"), both);
+        let own = "PLAINTEXT://127.0.0.1:1,SSL://127.0.0.1:2";
         assert_eq!(listeners("listeners", own), format!("{own},CONTROLLER://127.0.0.1:0"));
         let own = "PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2";
         assert_eq!(listeners("listeners", own), own);
