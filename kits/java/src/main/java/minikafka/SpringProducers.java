@@ -40,14 +40,14 @@ final class SpringProducers {
    * the reset has deleted: it then retries AddPartitionsToTxn without the Metadata request that would create the topic again.
    */
   void closeTransactional() {
-    factories().filter(factory -> SpringBeans.field(factory, "transactionIdPrefix", String.class).isPresent()).forEach(ProducerFactory::reset);
+    factories().filter(factory -> SpringBeans.field(factory, "transactionIdPrefix", String.class).isPresent()).forEach(DefaultKafkaProducerFactory::reset);
   }
 
-  private Stream<ProducerFactory<?, ?>> factories() {
+  private Stream<DefaultKafkaProducerFactory<?, ?>> factories() {
     Stream<Object> ofTemplates = beans.ofType(KafkaTemplate.class).flatMap(template -> SpringBeans.field(template, "producerFactory", Object.class).stream());
     Stream<Object> routed = beans.ofType(KafkaTemplate.class).flatMap(template -> routes(template).stream()).flatMap(routes -> routes.values().stream());
     return Stream.concat(beans.ofType(ProducerFactory.class), Stream.concat(ofTemplates, routed))
-        .filter(DefaultKafkaProducerFactory.class::isInstance).distinct().map(factory -> (ProducerFactory<?, ?>) factory);
+        .filter(DefaultKafkaProducerFactory.class::isInstance).distinct().map(factory -> (DefaultKafkaProducerFactory<?, ?>) factory);
   }
 
   /** The factories of a RoutingKafkaTemplate. */
