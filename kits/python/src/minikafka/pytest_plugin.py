@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import warnings
 from collections.abc import Generator, Iterator
 from contextlib import ExitStack
 from typing import Any, cast
@@ -52,6 +53,7 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
         if marker.args:
             pytest.fail("The kafka marker takes only keyword arguments, such as brokers=1.", pytrace=False)
         options.update(cast(Options, marker.kwargs))
+    isolated_from_the_start = _SNAPSHOT_ERROR in request.node.stash
     with ExitStack() as afterwards:
         if "kafka_session" in request.fixturenames:
             if options:
@@ -65,6 +67,12 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
         request.node.stash[_CLUSTER] = cluster
         yield cluster
         del request.node.stash[_CLUSTER]
+    if "kafka_session" in request.fixturenames and not isolated_from_the_start:
+        warnings.warn(
+            "This test gets kafka or kafka_session through getfixturevalue, so it may use two clusters or leave "
+            'data behind. Add @pytest.mark.usefixtures("kafka_session", "kafka").',
+            stacklevel=1,
+        )
 
 
 @pytest.hookimpl(tryfirst=True)
