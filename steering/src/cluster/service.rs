@@ -63,7 +63,7 @@ impl Service for SteeredService {
             if let Some(held) = snapshots.hold(frame).or_else(|| self.cluster.hold_for_coordinators(frame)) {
                 return held;
             }
-            snapshots.positions.truncate(connection.ends.0, frame);
+            snapshots.positions.truncate(connection.ends.0, frame, &self.cluster.journal);
             if snapshots.is_from_former_member(connection.ends.0, frame) {
                 return self.broker.refuse(
                     &mut connection.broker,

@@ -230,6 +230,27 @@ fn a_consumer_without_a_member_id_cannot_commit_removed_records(mode: &[&str]) {
     }
 }
 
+#[test]
+fn an_old_position_without_a_leader_epoch_is_lowered_until_the_client_has_fetched_again() {
+    let kafka = Steered::start(&[]);
+    let mut wire = crate::groups::coordinator(&kafka);
+    kafka.put("topics/orders", json!({"partitions": 1}));
+    kafka.post("snapshots", json!({"name": "warm"}));
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(3);
+    let topic =
+        OffsetCommitRequestTopic::default().with_name(name("orders")).with_partitions(vec![partition]);
+    let commit = OffsetCommitRequest::default().with_group_id(billing()).with_topics(vec![topic]);
+    for version in 2..=9 {
+        kafka.post("topics/orders/records", json!([{}, {}, {}, {}]));
+        wire.fetch("orders", 0, 3, 1 << 20).unwrap();
+        wire.call(version, &commit).unwrap();
+        assert_eq!(committed(&mut wire), 3, "version {version}");
+        kafka.post("reset", json!({"to": "warm"}));
+        wire.call(version, &commit).unwrap();
+        assert_eq!(committed(&mut wire), 0, "version {version}");
+    }
+}
+
 fn committed(wire: &mut Wire) -> i64 {
     let topic = OffsetFetchRequestTopic::default().with_name(name("orders")).with_partition_indexes(vec![0]);
     let request = OffsetFetchRequest::default().with_group_id(billing()).with_topics(Some(vec![topic]));

@@ -3,14 +3,19 @@
 //! It has no member id that could be refused, but its commit has the leader epoch of the last record that it read. If the reset
 //! has removed that record, the offset is lowered to the snapshot's end, where the consumer resumes (KIP-320). An error would
 //! also fail the other partitions of the commit, again with every retry.
+//!
+//! A commit without a leader epoch is recognized by its client id: that client was reading beyond the snapshot's end at the reset,
+//! and has not fetched the partition successfully since.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use broker::journal::{Entry, Journal, Query};
+use broker::selector::Selector;
 use parking_lot::Mutex;
 use protocol::request::HeaderView;
-use protocol::versions::ApiKey;
+use protocol::versions::{ApiKey, is_flexible};
 use protocol::wire::Reader;
 use storage::TopicPartition;
 use uuid::Uuid;
@@ -18,8 +23,30 @@ use uuid::Uuid;
 use super::snapshot::Snapshot;
 
 /// Older clients may send 0 for an unknown leader epoch.
-const FIRST_VERSION: i16 = 8;
+const FIRST_VERSION_WITH_RELIABLE_EPOCH: i16 = 8;
 const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 10;
+
+/// The latest fetch offset by client id, topic and partition.
+pub(super) type Fetched = HashMap<(String, String, i32), i64>;
+
+/// The successful fetches of the open connections in the request log.
+pub(super) fn fetched(journal: &Journal) -> Fetched {
+    let selector = Selector { apis: Some(vec![ApiKey::FETCH]), ..Selector::default() };
+    let (fetches, _) = journal.find(&Query { selector, ..Query::default() });
+    let is_served =
+        |fetch: &&Entry| fetch.connection.strong_count() > 0 && (fetch.ending.is_some() || fetch.is_parked());
+    let mut latest = HashMap::new();
+    for fetch in fetches.iter().filter(is_served) {
+        let parts = fetch.parts().filter(|part| !part.error.is_error());
+        latest.extend(parts.filter_map(|part| {
+            Some(((fetch.client(), part.scope.topic?, part.scope.partition?), part.offset?))
+        }));
+    }
+    latest
+        .into_iter()
+        .map(|((client, topic, index), at)| ((client.to_owned(), topic.to_owned(), index), at))
+        .collect()
+}
 
 /// What the last reset has restored.
 pub(super) struct Restored {
@@ -28,6 +55,10 @@ pub(super) struct Restored {
     pub(super) leader_epoch: i32,
     /// The connections that have outlived it.
     pub(super) peers: HashSet<SocketAddr>,
+    /// Whether clients use TLS or SASL, and so had to reconnect.
+    pub(super) has_closed_connections: bool,
+    /// The positions before the reset. An entry is removed once its client is seen to have fetched again.
+    pub(super) fetched: Fetched,
 }
 
 #[derive(Default)]
@@ -39,11 +70,12 @@ impl Positions {
     }
 
     /// Lowers the offsets of removed records, if the frame is a commit without a member id.
-    pub(in crate::cluster) fn truncate(&self, peer: SocketAddr, frame: &mut [u8]) {
+    pub(in crate::cluster) fn truncate(&self, peer: SocketAddr, frame: &mut [u8], journal: &Journal) {
         if frame.starts_with(&ApiKey::OFFSET_COMMIT.to_be_bytes())
-            && let Some(restored) = self.0.lock().as_ref().filter(|restored| restored.peers.contains(&peer))
+            && let Some(restored) = self.0.lock().as_mut()
+            && (restored.has_closed_connections || restored.peers.contains(&peer))
         {
-            for (at, end) in restored.removed_offsets(frame).unwrap_or_default() {
+            for (at, end) in restored.removed_offsets(frame, journal).unwrap_or_default() {
                 frame[at..at + 8].copy_from_slice(&end.to_be_bytes());
             }
         }
@@ -52,43 +84,83 @@ impl Positions {
 
 impl Restored {
     /// The index in the frame of each offset to lower, and its new value.
-    fn removed_offsets(&self, frame: &[u8]) -> Option<Vec<(usize, i64)>> {
-        let header = HeaderView::parse(frame).ok().filter(|header| header.api_version >= FIRST_VERSION)?;
-        let (body, mut removed) = (&mut Reader::new(&frame[header.body_start..]), Vec::new());
-        let (_group, _generation) = (text(body)?, body.array::<4>().ok()?);
-        let (_member, _instance) = (text(body).filter(|member| member.is_empty())?, text(body)?);
-        let topics = &self.snapshot.image.topics;
-        for _ in 1..body.uvarint().ok()? {
-            let topic = if header.api_version >= FIRST_VERSION_WITH_TOPIC_IDS {
-                topics.by_id(Uuid::from_bytes(body.array().ok()?))
+    fn removed_offsets(&mut self, frame: &[u8], journal: &Journal) -> Option<Vec<(usize, i64)>> {
+        let header = HeaderView::parse(frame).ok().filter(|header| header.api_version >= 2)?;
+        let (version, client) = (header.api_version, header.client_id(frame).unwrap_or_default());
+        let is_compact = is_flexible(header.api_key, version);
+        let mut body = Body { bytes: Reader::new(&frame[header.body_start..]), is_compact };
+        let (_group, _generation, _member) =
+            (body.text()?, body.i32()?, body.text().filter(|id| id.is_empty())?);
+        let _instance = if version >= 7 { body.text()? } else { "" };
+        let _retention_ms = if version <= 4 { body.i64()? } else { -1 };
+        if self.fetched.keys().any(|(reader, ..)| *reader == client) {
+            let since = fetched(journal);
+            self.fetched.retain(|reader, _| !since.contains_key(reader));
+        }
+        let mut removed = Vec::new();
+        for _ in 0..body.count()? {
+            let topic = if version >= FIRST_VERSION_WITH_TOPIC_IDS {
+                let id = Uuid::from_bytes(body.bytes.array().ok()?);
+                self.snapshot.image.topics.by_id(id).map_or("", |topic| topic.name.as_str())
             } else {
-                topics.by_name(text(body)?)
+                body.text()?
             };
-            for _ in 1..body.uvarint().ok()? {
-                let index = i32::from_be_bytes(body.array().ok()?);
-                let (at, offset) = (frame.len() - body.left(), i64::from_be_bytes(body.array().ok()?));
-                let (epoch, _metadata) = (i32::from_be_bytes(body.array().ok()?), text(body)?);
-                let log =
-                    topic.and_then(|topic| self.snapshot.logs.get(&TopicPartition::new(&topic.name, index)));
-                let end = log.map_or(0, |log| log.end);
-                if (0..self.leader_epoch).contains(&epoch) && offset > end {
+            for _ in 0..body.count()? {
+                let (index, at, offset) = (body.i32()?, frame.len() - body.bytes.left(), body.i64()?);
+                let (epoch, _metadata) = (if version >= 6 { body.i32()? } else { -1 }, body.text()?);
+                let end = self.snapshot.logs.get(&TopicPartition::new(topic, index)).map_or(0, |log| log.end);
+                let is_old = if version >= FIRST_VERSION_WITH_RELIABLE_EPOCH && epoch >= 0 {
+                    epoch < self.leader_epoch
+                } else {
+                    self.fetched
+                        .get(&(client.to_string(), topic.to_owned(), index))
+                        .is_some_and(|old| offset <= *old)
+                };
+                if is_old && offset > end {
                     removed.push((at, end));
                 }
-                no_tagged_fields(body)?;
+                body.no_tagged_fields()?;
             }
-            no_tagged_fields(body)?;
+            body.no_tagged_fields()?;
         }
         Some(removed)
     }
 }
 
-/// A compact string. Null counts as empty.
-fn text<'a>(body: &mut Reader<'a>) -> Option<&'a str> {
-    let len = body.uvarint().ok()?.saturating_sub(1);
-    std::str::from_utf8(body.bytes(len as usize).ok()?).ok()
+/// Reads a request in place, because a decoded one would not tell where its offsets are.
+struct Body<'a> {
+    bytes: Reader<'a>,
+    is_compact: bool,
 }
 
-/// No version of the request defines any.
-fn no_tagged_fields(body: &mut Reader<'_>) -> Option<()> {
-    (body.uvarint().ok()? == 0).then_some(())
+impl<'a> Body<'a> {
+    fn i32(&mut self) -> Option<i32> {
+        self.bytes.array().ok().map(i32::from_be_bytes)
+    }
+
+    fn i64(&mut self) -> Option<i64> {
+        self.bytes.array().ok().map(i64::from_be_bytes)
+    }
+
+    fn count(&mut self) -> Option<usize> {
+        if self.is_compact {
+            return Some(self.bytes.uvarint().ok()?.saturating_sub(1) as usize);
+        }
+        usize::try_from(self.i32()?).ok()
+    }
+
+    /// Null counts as empty.
+    fn text(&mut self) -> Option<&'a str> {
+        let len = if self.is_compact {
+            self.count()?
+        } else {
+            usize::try_from(i16::from_be_bytes(self.bytes.array().ok()?)).unwrap_or(0)
+        };
+        std::str::from_utf8(self.bytes.bytes(len).ok()?).ok()
+    }
+
+    /// No version of the request defines any.
+    fn no_tagged_fields(&mut self) -> Option<()> {
+        (!self.is_compact || self.bytes.uvarint().ok()? == 0).then_some(())
+    }
 }

@@ -18,7 +18,7 @@ use protocol::versions::ApiKey;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::positions::Restored;
+use super::positions::{self, Restored};
 use super::snapshot::{BYTES_MAX, Snapshot};
 use crate::cluster::node_state::NodeState;
 use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_roles, wait_for_threads};
@@ -115,6 +115,7 @@ impl Cluster {
         if !is_stuck {
             self.drain_requests().await;
         }
+        let fetched = positions::fetched(&self.journal);
         let connections = self.recall_clients().await;
         let peers: HashSet<_> = connections.iter().flat_map(|(_, all)| all).map(|one| one.peer).collect();
         let replaced = self.replace_nodes(&snapshot, connections).await;
@@ -125,7 +126,14 @@ impl Cluster {
             .remove_all(|peer| peers.contains(&peer) || self.setup.is_protected, began.elapsed());
         self.reset_journal();
         let leader_epoch = self.snapshots.heard.reset_epochs().leader_epoch;
-        self.snapshots.positions.reset(Restored { snapshot, leader_epoch, peers });
+        let has_closed_connections = self.setup.is_protected;
+        self.snapshots.positions.reset(Restored {
+            snapshot,
+            leader_epoch,
+            peers,
+            has_closed_connections,
+            fetched,
+        });
         self.page.clear_events();
         self.mute_events(false);
         if replaced.is_ok() {

@@ -1,6 +1,6 @@
 //! A property test: after any sequence of operations and a reset, the cluster cannot be told from its snapshot.
 //!
-//! `MINIKAFKA_SEED` repeats the choices of a run, and `MINIKAFKA_RESETS` sets the number of rounds.
+//! `MINIKAFKA_SEED` chooses other operations, and `MINIKAFKA_RESETS` sets the number of rounds.
 
 mod observe;
 mod operations;
@@ -13,10 +13,13 @@ use self::observe::observe;
 use self::operations::{CHANGES, FAULTS, GROUPS, Session};
 use crate::topics::column;
 
+/// Its rounds include a write to a frozen node.
+const SEED: u64 = 1_798_545_452_442_955_937;
+
 minikafka_tests::steered_in_both_modes!(a_reset_leaves_nothing_behind);
 
 fn a_reset_leaves_nothing_behind(mode: &[&str]) {
-    let mut random = Random::from_env("a_reset_leaves_nothing_behind");
+    let mut random = Random::new(std::env::var("MINIKAFKA_SEED").map_or(SEED, |seed| seed.parse().unwrap()));
     let topics = ["offsets.topic", "transaction.state.log", "share.coordinator.state.topic"];
     let sizes = topics.map(|topic| format!("--override={topic}.num.partitions=2"));
     // With the one second of `dev`, a follower on a busy machine could leave an ISR between the reset and the comparison.
