@@ -117,20 +117,21 @@ def test_isolation_does_not_depend_on_the_order_of_fixtures(pytester):
     pytester.runpytest().assert_outcomes(passed=5, errors=1)
 
 
-def test_fixtures_requested_at_run_time_cause_a_warning_unless_declared(pytester):
+def test_fixtures_requested_at_run_time_leave_nothing_behind(pytester):
     pytester.makeconftest(SHARED)
     pytester.makepyfile("""
         import pytest
         @pytest.fixture
         def lazy(request): request.getfixturevalue("customer")
+        def test_starts_the_session(lazy, kafka): kafka.expect(topic="t", records=1)
         def test_late(app, request): request.getfixturevalue("kafka").produce("t", "7")
         @pytest.mark.usefixtures("kafka_session", "kafka")
         def test_declared(lazy, kafka): kafka.expect(topic="t", records=1)
+        def test_before(lazy, kafka): kafka.expect(topic="t", records=1)
+        def test_two_clusters(kafka, lazy): pass
         def test_nothing_is_left(app): app.expect(topic="t", records=0)
-        def test_before(lazy, kafka): pass
-        def test_after(kafka, lazy): pass
     """)
-    pytester.runpytest("-W", "always::UserWarning").assert_outcomes(passed=5, warnings=3)
+    pytester.runpytest("-W", "always::UserWarning").assert_outcomes(passed=6, errors=1, warnings=1)
 
 
 def test_a_suite_with_its_own_kafka_fixture_is_not_reset(pytester):

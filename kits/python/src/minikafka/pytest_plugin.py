@@ -15,6 +15,7 @@ from . import Cluster, Error, Options
 __tracebackhide__ = True
 _CLUSTER = pytest.StashKey[Cluster]()
 _SNAPSHOT_ERROR: pytest.StashKey[Error | None] = pytest.StashKey()
+_IN_FUNCTION_SCOPE = pytest.StashKey[bool]()
 _SNAPSHOT = "pytest-before-test"
 
 
@@ -35,10 +36,12 @@ def kafka_session_options() -> Options:
 
 
 @pytest.fixture(scope="session")
-def kafka_session(kafka_session_options: Options) -> Iterator[Cluster]:
+def kafka_session(pytestconfig: pytest.Config, kafka_session_options: Options) -> Iterator[Cluster]:
     """One cluster per session or xdist worker, for an application that keeps running across tests."""
     with _start(kafka_session_options) as cluster:
+        pytestconfig.stash[_CLUSTER] = cluster
         yield cluster
+        del pytestconfig.stash[_CLUSTER]
 
 
 @pytest.fixture
@@ -53,9 +56,9 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
         if marker.args:
             pytest.fail("The kafka marker takes only keyword arguments, such as brokers=1.", pytrace=False)
         options.update(cast(Options, marker.kwargs))
-    isolated_from_the_start = _SNAPSHOT_ERROR in request.node.stash
+    is_shared = "kafka_session" in request.fixturenames
     with ExitStack() as afterwards:
-        if "kafka_session" in request.fixturenames:
+        if is_shared:
             if options:
                 pytest.fail("This test uses kafka_session, so set options in kafka_session_options.", pytrace=False)
             cluster: Cluster = request.getfixturevalue("kafka_session")
@@ -67,21 +70,39 @@ def kafka(request: pytest.FixtureRequest, kafka_options: Options) -> Iterator[Cl
         request.node.stash[_CLUSTER] = cluster
         yield cluster
         del request.node.stash[_CLUSTER]
-    if "kafka_session" in request.fixturenames and not isolated_from_the_start:
-        warnings.warn(
-            "This test gets kafka or kafka_session through getfixturevalue, so it may use two clusters or leave "
-            'data behind. Add @pytest.mark.usefixtures("kafka_session", "kafka").',
-            stacklevel=1,
-        )
+    remedy = 'Add @pytest.mark.usefixtures("kafka_session", "kafka").'
+    if "kafka_session" in request.fixturenames and not is_shared:
+        pytest.fail(f"This test got kafka_session after kafka, so they were two clusters. {remedy}", pytrace=False)
+    if is_shared and not _uses_kafka_fixture(request.node):
+        warnings.warn(f"Changes made before this test asked for kafka are not undone. {remedy}", stacklevel=1)
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_fixture_setup(request: pytest.FixtureRequest) -> None:
-    """Takes the snapshot before the first function-scoped fixture, wherever `kafka` comes in the order."""
-    if request.scope == "function":
-        cluster = (getattr(request.node, "funcargs", None) or {}).get("kafka_session")
-        if isinstance(cluster, Cluster) and _uses_kafka_fixture(request.node):
-            _isolate(request.node, cluster)
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[Any], request: pytest.FixtureRequest) -> Iterator[None]:
+    """Takes the snapshot before the first function-scoped fixture, wherever `kafka` comes in the order.
+
+    Any fixture may reach a running `kafka_session` through `getfixturevalue`, so this does not depend on arguments.
+    """
+    item = request._pyfuncitem
+    if request.scope == "function" and hasattr(item, "_fixtureinfo") and _uses_kafka_fixture(item):
+        item.stash[_IN_FUNCTION_SCOPE] = True
+        if cluster := _shared(item):
+            _isolate(item, cluster)
+    yield
+    # A fixture with a wider scope was requested at run time. It is not set up again, so its data must stay.
+    is_late = request.scope != "function" and _IN_FUNCTION_SCOPE in item.stash and _CLUSTER not in item.stash
+    if is_late and _builds_on_session(request, fixturedef) and (cluster := _shared(item)):
+        _isolate(item, cluster, again=True)
+
+
+def _shared(item: pytest.Function) -> Cluster | None:
+    cluster = (item.funcargs or {}).get("kafka_session") or item.config.stash.get(_CLUSTER, None)
+    return cluster if isinstance(cluster, Cluster) else None
+
+
+def _builds_on_session(request: pytest.FixtureRequest, fixture: pytest.FixtureDef[Any]) -> bool:
+    needs = [request._fixture_defs.get(name) for name in fixture.argnames if name != fixture.argname]
+    return fixture.argname == "kafka_session" or any(_builds_on_session(request, need) for need in needs if need)
 
 
 def _uses_kafka_fixture(item: pytest.Function) -> bool:
@@ -92,26 +113,32 @@ def _uses_kafka_fixture(item: pytest.Function) -> bool:
     return False
 
 
-def _isolate(item: pytest.Item, cluster: Cluster) -> Error | None:
+def _isolate(item: pytest.Function, cluster: Cluster, *, again: bool = False) -> Error | None:
     """Takes one snapshot per test, and resets to it when all fixtures set up from now on have been torn down.
 
     A failure is returned for `kafka` to raise, because pytest does not expect one from a hook.
     """
-    if _SNAPSHOT_ERROR not in item.stash:
-        afterwards = ExitStack()
-        item.addfinalizer(afterwards.close)
+    is_first = _SNAPSHOT_ERROR not in item.stash
+    if is_first:
+        item.addfinalizer(lambda: _undo(item, cluster))
+    if is_first or again:
         item.stash[_SNAPSHOT_ERROR] = None
-        # Plugins that rerun a test reuse its item.
-        afterwards.callback(item.stash.__delitem__, _SNAPSHOT_ERROR)
         try:
             cluster.snapshot(_SNAPSHOT)
         except Error as error:
             item.stash[_SNAPSHOT_ERROR] = error
-        else:
-            afterwards.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
-            afterwards.callback(cluster._rules.clear)
-            afterwards.callback(cluster.reset, _SNAPSHOT)
     return item.stash[_SNAPSHOT_ERROR]
+
+
+def _undo(item: pytest.Function, cluster: Cluster) -> None:
+    with ExitStack() as steps:
+        # Plugins that rerun a test reuse its item.
+        steps.callback(item.stash.__delitem__, _SNAPSHOT_ERROR)
+        if item.stash[_SNAPSHOT_ERROR] is None:
+            steps.callback(cluster.call, "DELETE", f"snapshots/{_SNAPSHOT}")
+            if "kafka_session" in item._request.fixturenames:
+                steps.callback(cluster._rules.clear)
+                cluster.reset(_SNAPSHOT)
 
 
 def _start(options: Options) -> Cluster:
