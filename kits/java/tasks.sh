@@ -113,7 +113,7 @@ verify() {
   # Maven would keep the packages of an earlier build, since they have the same version.
   rm -rf "$work/m2/minikafka"
   unset MINIKAFKA_BIN MINIKAFKA_URL
-  for name in ${KIT_PROJECTS:-example boot-2.7.18 boot-3.5.6 boot-4.0.0 quarkus gradle}; do
+  for name in ${KIT_PROJECTS:-example boot-2.7.18 boot-3.5.6 boot-4.0.0 spring-junit4 quarkus gradle}; do
     echo "java: $name"
     project=$projects/$name
     export XDG_CACHE_HOME=$project/cache

@@ -14,12 +14,12 @@ final class SpringCluster {
   /** A reset waits for the next heartbeat of each member. */
   static final String HEARTBEAT_MS = "50";
   final Fixture fixture;
-  /** Null without spring-kafka. */
+  /** Null without spring-kafka 2.3 or later: older containers do not expose their consumer properties. */
   private final SpringClients clients;
 
   private SpringCluster(Fixture fixture) {
     this.fixture = fixture;
-    clients = isPresent("org.springframework.kafka.core.KafkaTemplate") ? SpringClients.of(fixture) : null;
+    clients = isPresent("org.springframework.kafka.event.ConsumerStartingEvent") ? SpringClients.of(fixture) : null;
   }
 
   static boolean isPresent(String className) { return ClassUtils.isPresent(className, SpringCluster.class.getClassLoader()); }
