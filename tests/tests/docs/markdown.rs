@@ -7,7 +7,8 @@ use minikafka_tests::setup;
 
 /// Languages of blocks that are no shell or Rust examples. An unknown language is an error, so that no example hides
 /// behind `bash` or behind no language at all.
-const NOT_RUN: &[&str] = &["go", "java", "js", "json", "properties", "python", "text", "toml", "yaml"];
+const NOT_RUN: &[&str] =
+    &["go", "java", "js", "json", "kotlin", "properties", "python", "text", "toml", "yaml"];
 /// The line before a block that cannot run begins like this, and goes on with the reason.
 const MARK: &str = "<!-- not run:";
 
