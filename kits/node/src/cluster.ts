@@ -3,6 +3,7 @@
 import { AssertionError } from 'node:assert'
 import { writeFile } from 'node:fs/promises'
 import { inspect } from 'node:util'
+import { logLateFailure, shortened } from './explore'
 import { Broker, Group, Rule, type RuleView } from './handles'
 import { type Http, type Method, millis, MiniKafkaError, query, span } from './http'
 import type { Program, Ready } from './program'
@@ -208,9 +209,9 @@ export class Cluster implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> { return this.stop() }
 
   /** @internal Ties the cluster to a test, whose name only `minikafka explore` needs. */
-  async tie(name: () => string): Promise<this> {
+  async tie(name: string | undefined): Promise<this> {
     this.tied = true
-    if (process.env.MINIKAFKA_EXPLORE) this.#exploredTest = name()
+    this.#exploredTest = name
     await this.#tellExplore({})
     return this
   }
@@ -222,6 +223,7 @@ export class Cluster implements AsyncDisposable {
   /** @internal Where the framework does not tell whether the test has failed, an unmet expectation is reason enough for the report. */
   async finish(failed?: boolean, print: (text: string) => void = console.error, message?: string): Promise<void> {
     const wanted = failed ?? this.#unmet
+    if (failed && this.#closed && this.#exploredTest) logLateFailure(this.#exploredTest, message)
     const { error, report } = await this.#close(wanted, wanted, message)
     if (this.#finished) return
     this.#finished = true
@@ -231,7 +233,7 @@ export class Cluster implements AsyncDisposable {
 
   #close(withReport: boolean, failed = this.#unmet, message = ''): Promise<{ error?: unknown; report: string }> {
     return (this.#closed ??= (async () => {
-      await this.#tellExplore({ passed: !failed, message: Buffer.from(message).toString('utf8', 0, 4000) })
+      await this.#tellExplore({ passed: !failed, message: shortened(message) })
       let error = await this.#checkRules().catch((error: unknown) => error)
       const report = withReport || error ? await this.report() : ''
       if (!this.#program) for (const { rule } of this.#rules) await rule.release().catch((lost: unknown) => (error ??= lost))

@@ -33,7 +33,7 @@ export async function start(...args: [(TestContext | Options)?, Options?]): Prom
   if (typeof first === 'function' && !isTest(first)) throw new TypeError('start() takes the context of node:test or vitest. In jest, use withCluster()')
   if (!isTest(first)) return open({ ...first, ...options })
   // The hook is set before the wait, so that a test that times out during the start still ends its cluster.
-  const opened = open(options).then((kafka) => kafka.tie(() => testName(first)))
+  const opened = open(options).then((kafka) => kafka.tie(testName(first)))
   const finish = (failed?: boolean, print?: (text: string) => void): Promise<void> => opened.then((kafka) => kafka.finish(failed, print, failureMessage(first)), () => undefined)
   if ('onTestFinished' in first) {
     // vitest's 10 s for a hook are less than the 30 s that the program has for its end.
@@ -79,15 +79,17 @@ function afterAllHooks(t: NodeTestContext, hook: (threw?: true) => Promise<void>
  * @example test('orders', () => withCluster(async (kafka) => { await kafka.topic('orders') }))
  */
 export async function withCluster<Result>(body: (kafka: Cluster) => Result | Promise<Result>, options: Options = {}): Promise<Result> {
-  const kafka = await open(options)
-  await kafka.tie(() => testName({}, body))
-  let failed = true
+  // After a wait, the runner's current test may be another one.
+  const name = testName({}, body)
+  const kafka = await (await open(options)).tie(name)
+  let failure: string | undefined
   try {
-    const result = await body(kafka)
-    failed = false
-    return result
+    return await body(kafka)
+  } catch (error) {
+    failure = failureMessage({ error })
+    throw error
   } finally {
-    await kafka.finish(failed)
+    await kafka.finish(failure !== undefined, undefined, failure)
   }
 }
 

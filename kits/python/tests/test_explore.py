@@ -69,3 +69,35 @@ def test_a_wait_is_extended_after_a_fault(pytester: pytest.Pytester) -> None:
     """)
     report = explore("not-enough-replicas")
     assert verdicts(report) == {"test_order": "survived"}, report
+
+
+def test_a_failure_is_not_hidden_by_that_of_another_test(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("""
+        import pytest
+        from confluent_kafka import Producer
+        pytestmark = pytest.mark.kafka(brokers=1)
+        leftovers = []
+        def order(kafka):
+            kafka.topic("orders")
+            producer = Producer(kafka.client.librdkafka)
+            producer.list_topics("orders")
+            producer.produce("orders", "7")
+            producer.flush()
+            return len(kafka.records("orders"))
+        @pytest.fixture
+        def counts():
+            yield (counts := [])
+            assert counts == [1]
+        def test_teardown(kafka, counts):
+            counts.append(order(kafka))
+        def test_no_cleanup(kafka):
+            if order(kafka) > 1:
+                leftovers.append(1)
+                raise ValueError(chr(0xDCFF))
+        def test_next(kafka):
+            assert not leftovers
+            order(kafka)
+    """)
+    report = explore("lost-response")
+    assert verdicts(report) == {"test_teardown": "failed", "test_no_cleanup": "failed", "test_next": "warning"}, report
+    assert "ValueError: \\udcff" in [fault["output"] for fault in report["faults"]]

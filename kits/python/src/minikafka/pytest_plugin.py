@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import warnings
 from collections.abc import Generator, Iterator
@@ -16,6 +17,7 @@ __tracebackhide__ = True
 _CLUSTER = pytest.StashKey[Cluster]()
 _SNAPSHOT_ERROR: pytest.StashKey[Error | None] = pytest.StashKey()
 _IN_FUNCTION_SCOPE = pytest.StashKey[bool]()
+_EXPLORATION = pytest.StashKey[str]()
 _SNAPSHOT = "pytest-before-test"
 
 
@@ -169,22 +171,31 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
+    if report.failed and (directory := item.stash.get(_EXPLORATION, None)):
+        # The cluster may have stopped, as it has after a teardown.
+        with open(os.path.join(directory, f"{os.getpid()}.jsonl"), "a") as log:
+            print(json.dumps([item.nodeid, {"Failed": _message(report)}]), file=log)
     if cluster := _running(item):
         if report.failed:
             report.sections.append(("minikafka", cluster.report()))
         if report.when == "setup":
             _tell_explore(item, cluster)
         if report.when == "call" or not report.passed:
-            message = getattr(getattr(report.longrepr, "reprcrash", None), "message", "")
-            _tell_explore(item, cluster, passed=not report.failed, message=message[:4000])
+            _tell_explore(item, cluster, passed=not report.failed)
             # The rules of a shared cluster may stay, but must not fail the next test.
             for rule in cluster._rules:
                 rule.optional = True
 
 
+def _message(report: pytest.TestReport) -> str:
+    message: str = getattr(getattr(report.longrepr, "reprcrash", None), "message", "")
+    return message[:4000].encode(errors="backslashreplace").decode()
+
+
 def _tell_explore(item: pytest.Item, cluster: Cluster, **result: object) -> None:
     """Reports the beginning or the result of a test to `minikafka explore`. A repeated call has no effect."""
-    if os.environ.get("MINIKAFKA_EXPLORE"):
+    if directory := os.environ.get("MINIKAFKA_EXPLORE"):
+        item.stash[_EXPLORATION] = directory
         with suppress(Error):
             cluster.call("PUT", "test", {"name": item.nodeid, "kit": "python", **result})
 
