@@ -2,6 +2,7 @@
 
 use clap::ValueEnum;
 use serde::Serialize;
+use steering::exchange::Request;
 use steering::{At, Cause, Rule, Then, When};
 
 /// A kind of fault. They are tried in this order, the most revealing first.
@@ -50,9 +51,13 @@ impl Kind {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// Many correct applications exit at the other faults, and rely on being restarted.
+    /// Many correct applications exit at the other faults, and rely on being restarted. `BootstrapDown` resets a
+    /// connection after accepting it, which breaks some clients that survive a refused connection.
     pub(crate) fn is_default(self) -> bool {
-        !matches!(self, Self::TransactionTimeout | Self::ProducerFenced | Self::BrokerFreeze)
+        !matches!(
+            self,
+            Self::BootstrapDown | Self::TransactionTimeout | Self::ProducerFenced | Self::BrokerFreeze
+        )
     }
 
     /// The requests of an API at which this fault is tried. Each costs a run, so there are several only where the
@@ -73,6 +78,14 @@ impl Kind {
             (Self::RejectedAfterCommit, "Produce") => &[Last],
             _ => &[],
         }
+    }
+
+    /// Kafka checks `min.insync.replicas` only with `acks=all`, and sends no response with `acks=0`.
+    pub(crate) fn can_hit(self, request: &Request) -> bool {
+        !matches!(
+            (self, request.weak_acks),
+            (Self::NotEnoughReplicas, Some(_)) | (Self::LostResponse, Some(0))
+        )
     }
 
     /// The rule for the first matching request. Without a second replica, a move is reduced to the error that clients see.
@@ -140,7 +153,9 @@ impl Fault {
             }
             Kind::LeaderMove => format!("the leader moves just before {request}"),
             Kind::CoordinatorMove => format!("the coordinator moves just before {request}"),
-            Kind::BootstrapDown => "the first bootstrap server is down when a client starts".to_owned(),
+            Kind::BootstrapDown => {
+                "the first bootstrap server resets the connection when a client starts".to_owned()
+            }
             Kind::TransactionTimeout => format!("the transaction times out just before {request}"),
             Kind::ProducerFenced => format!("the producer is fenced just before {request}"),
             Kind::BrokerFreeze => format!("the broker freezes for 3 seconds just before {request}"),

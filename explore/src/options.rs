@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
+use steering::exchange::WHOLE_COMMAND;
 
 use crate::fault::{Fault, Kind, matches};
 
@@ -17,7 +18,7 @@ pub struct Options {
     /// Treat the command as hung if no test begins or ends for this long; default: both baseline runs plus 90s
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
     pub(crate) timeout: Option<Duration>,
-    /// Comma-separated faults to try; default: all except transaction-timeout, producer-fenced and broker-freeze
+    /// Comma-separated faults to try; default: all except bootstrap-down, transaction-timeout, producer-fenced and broker-freeze
     #[arg(long, value_name = "LIST", value_enum, value_delimiter = ',')]
     pub(crate) faults: Vec<Kind>,
     /// Inject no faults for this client.id, such as a producer that seeds test data; a trailing * matches a prefix
@@ -47,14 +48,16 @@ pub struct Options {
 }
 
 impl Options {
-    pub(crate) fn wants(&self, Fault { id, kind, rule, .. }: &Fault) -> bool {
+    pub(crate) fn wants(&self, test: &str, Fault { id, kind, rule, .. }: &Fault) -> bool {
         if let Some(wanted) = &self.replay {
             return wanted == id;
         }
         let written = rule.when.topic.as_ref().filter(|_| rule.when.api.as_deref() == Some("Produce"));
         let is_input =
             written.is_some_and(|topic| self.input_topic.iter().any(|input| matches(input, topic)));
-        !is_input && (self.faults.contains(kind) || self.faults.is_empty() && kind.is_default())
+        // In a whole suite, the commit and the record that follows it may belong to different tests.
+        let is_default = kind.is_default() && (test, *kind) != (WHOLE_COMMAND, Kind::RejectedAfterCommit);
+        !is_input && (self.faults.contains(kind) || self.faults.is_empty() && is_default)
     }
 
     /// The shell command that tries one fault again.

@@ -54,7 +54,8 @@ impl Outcome {
             Event::CaughtUp => self.has_caught_up = true,
             Event::Passed => self.unfinished = self.unfinished.saturating_sub(1),
             Event::Failed(message) => {
-                (self.failure, self.unfinished) = (Some(message), self.unfinished.saturating_sub(1))
+                self.failure = self.failure.take().filter(|known| !known.is_empty()).or(Some(message));
+                self.unfinished = self.unfinished.saturating_sub(1);
             }
         }
     }
@@ -96,7 +97,7 @@ impl Run {
     pub(crate) fn excerpt(&self, name: &str) -> String {
         let message =
             self.tests.get(name).and_then(|test| test.failure.as_deref()).filter(|text| !text.is_empty());
-        match message.or_else(|| go_failure(name, &self.output)) {
+        match message.or_else(|| go_failure(name, &self.output)).or_else(|| first_failure(&self.output)) {
             Some(text) => shortened(text.trim().lines().take(EXCERPT_LINES)),
             None => last_lines(&self.output),
         }
@@ -125,6 +126,13 @@ pub(crate) fn last_lines(output: &str) -> String {
 
 fn shortened<'a>(lines: impl Iterator<Item = &'a str>) -> String {
     lines.map(|line| format!("{line:.300}")).collect::<Vec<_>>().join("\n")
+}
+
+/// The output from Go's first failure or panic on, because it may end with a long dump of goroutines.
+fn first_failure(output: &str) -> Option<&str> {
+    let starts = ["--- FAIL: ", "panic: "].into_iter().flat_map(|mark| output.match_indices(mark));
+    let at = starts.map(|(at, _)| at).filter(|at| *at == 0 || output[..*at].ends_with('\n')).min()?;
+    Some(&output[at..])
 }
 
 /// The Go kit cannot see the messages of a test, but `go test` prints them.

@@ -23,14 +23,20 @@ struct Point<'a> {
     api: &'static str,
     pattern: String,
     ignored_clients: &'a [String],
+    input_topics: &'a [String],
 }
 
 /// All faults of a test, in the order in which to try them.
-pub(crate) fn faults(test: &str, baseline: Baseline<'_>, ignored_clients: &[String]) -> Vec<Fault> {
+pub(crate) fn faults(
+    test: &str,
+    baseline: Baseline<'_>,
+    ignored_clients: &[String],
+    input_topics: &[String],
+) -> Vec<Fault> {
     let mut faults = Vec::new();
     for api in APIS {
         for pattern in patterns(baseline, api) {
-            let point = Point { api, pattern, ignored_clients };
+            let point = Point { api, pattern, ignored_clients, input_topics };
             for kind in Kind::value_variants() {
                 let occurrences = kind.occurrences(api).iter();
                 faults.extend(
@@ -90,6 +96,20 @@ impl Point<'_> {
         self.ignored_clients.iter().any(|pattern| matches(pattern, &request.client))
     }
 
+    /// Whether a request of `seen` ends a transaction that has written only to input topics.
+    fn ends_seeding(&self, seen: &Observation, end: &Request) -> bool {
+        if end.api != "EndTxn" || self.input_topics.is_empty() {
+            return false;
+        }
+        let earlier = seen.requests.iter().rev().skip_while(|request| !std::ptr::eq(*request, end)).skip(1);
+        let own = earlier.filter(|request| request.transactional_id == end.transactional_id);
+        let writes =
+            own.take_while(|request| request.api != "EndTxn").filter(|request| request.api == "Produce");
+        let mut topics = writes.flat_map(subjects).peekable();
+        topics.peek().is_some()
+            && topics.all(|topic| self.input_topics.iter().any(|input| matches(input, topic)))
+    }
+
     fn fault(&self, test: &str, baseline: Baseline<'_>, kind: Kind, occurrence: Occurrence) -> Option<Fault> {
         let seen = baseline[0].iter().find(|seen| seen.requests.iter().any(|request| self.has(request)))?;
         let mut when =
@@ -108,8 +128,8 @@ impl Point<'_> {
             _ => when.group = Some(self.pattern.clone()),
         }
         let mut rule = kind.rule(when, is_replicated)?;
-        let [first, second] =
-            baseline.map(|run| run.iter().filter_map(|seen| self.position(seen, &rule, occurrence)).max());
+        let [first, second] = baseline
+            .map(|run| run.iter().filter_map(|seen| self.position(seen, &rule, kind, occurrence)).max());
         rule.after = first?.min(second?);
         // A rule without a limit cannot skip the requests of ignored clients by counting.
         if rule.times.is_none() && self.selected(seen, &rule).any(|request| self.is_ignored(request)) {
@@ -147,9 +167,10 @@ impl Point<'_> {
     }
 
     /// How many requests the rule must let through.
-    fn position(&self, seen: &Observation, rule: &Rule, occurrence: Occurrence) -> Option<u64> {
-        let mut wanted =
-            (0..).zip(self.selected(seen, rule)).filter(|(_, request)| !self.is_ignored(request));
+    fn position(&self, seen: &Observation, rule: &Rule, kind: Kind, occurrence: Occurrence) -> Option<u64> {
+        let mut wanted = (0..).zip(self.selected(seen, rule)).filter(|(_, request)| {
+            kind.can_hit(request) && !self.ends_seeding(seen, request) && !self.is_ignored(request)
+        });
         let (position, _) = match occurrence {
             Occurrence::First => wanted.next(),
             Occurrence::Second => wanted.nth(1),
@@ -199,7 +220,12 @@ mod tests {
     use crate::fixtures::{commit, observation, produce, request};
 
     fn planned(kind: Kind, first: &[Request], second: &[Request]) -> Vec<Fault> {
-        let mut all = faults("t", [&[observation(first)], &[observation(second)]], &["seed*".to_owned()]);
+        let mut all = faults(
+            "t",
+            [&[observation(first)], &[observation(second)]],
+            &["seed*".to_owned()],
+            &["input".to_owned()],
+        );
         remove_repeated(&mut all);
         all.into_iter().filter(|fault| fault.kind == kind).collect()
     }
@@ -212,7 +238,7 @@ mod tests {
             assert_eq!(faults.iter().map(|fault| fault.rule.after).collect::<Vec<_>>(), expected);
         }
         let idle = [observation(&[request("Heartbeat", "a", 0)])];
-        assert!(faults("t", [&idle, &idle], &[]).is_empty());
+        assert!(faults("t", [&idle, &idle], &[], &[]).is_empty());
     }
 
     #[test]
@@ -251,10 +277,17 @@ mod tests {
     }
 
     #[test]
+    fn a_transaction_that_seeds_an_input_topic_gets_no_faults() {
+        let log = [produce("input"), request("EndTxn", "", 0), produce("out"), request("EndTxn", "", 0)]
+            .map(|request| Request { transactional_id: Some("tx".to_owned()), ..request });
+        assert_eq!(planned(Kind::ProducerFenced, &log, &log)[0].rule.after, 1);
+    }
+
+    #[test]
     fn a_single_broker_gets_only_faults_that_can_fire() {
         let run =
             [Observation { nodes: vec![0], ..observation(&[request("ApiVersions", "", 0), produce("a")]) }];
-        let all = faults("t", [&run, &run], &[]);
+        let all = faults("t", [&run, &run], &[], &[]);
         assert!(all.iter().all(|fault| !fault.kind.is_default() || fault.rule.then.cause.is_none()));
         assert!(all.iter().any(|fault| fault.kind == Kind::LeaderMove));
     }

@@ -24,12 +24,16 @@ pub(crate) struct Report {
     error: Option<String>,
     /// Why the exploration ended early.
     stopped: Option<String>,
+    /// Whether some faults have no result, although they could be tried.
+    incomplete: bool,
     pub(crate) runs: usize,
     tests: usize,
     findings: usize,
     faults: Vec<Item>,
     /// The reason for each test that was not explored.
     left_out: BTreeMap<String, &'static str>,
+    /// The failure message of each test that failed without a fault after the baseline.
+    flaky: BTreeMap<String, String>,
 }
 
 #[derive(Serialize)]
@@ -72,6 +76,8 @@ impl Report {
         (report.stopped, report.tests, report.findings) = (stopped, search.tests.len(), search.findings());
         report.left_out = search.left_out.into_iter().map(|(name, why)| (name.to_owned(), why)).collect();
         for (name, test) in search.tests {
+            report.incomplete |= test.is_incomplete;
+            report.flaky.extend(test.flaky_output.map(|output| (name.to_owned(), output)));
             report.faults.extend(test.done.into_iter().map(|(fault, verdict, evidence)| {
                 let rule = snippet::compact(&fault.rule);
                 let (replay, code) = (options.replay_command(&fault.id), snippet::snippet(test.kit, &rule));
@@ -88,6 +94,15 @@ impl Report {
                 }
             }));
         }
+        report.incomplete |= report.with(Verdict::SlowToRecover).count() > 0;
+        if report.with(Verdict::NotTried).count() == report.faults.len() {
+            let why = if report.faults.is_empty() {
+                "none of the selected faults applies to these tests"
+            } else {
+                "no fault could be tried"
+            };
+            report.error.get_or_insert_with(|| why.to_owned());
+        }
         report
     }
 
@@ -95,6 +110,7 @@ impl Report {
         match (self.findings, &self.error) {
             (1.., _) => 1,
             (0, Some(_)) => 2,
+            (0, None) if self.incomplete => 3,
             (0, None) => 0,
         }
     }
@@ -113,6 +129,9 @@ impl Report {
                 .filter(|item| shown.insert((&item.test, item.kind, item.rule["when"].to_string())));
             text.extend(items.map(|item| format!("\n{}", item.text())));
         }
+        for (test, output) in &self.flaky {
+            text += &format!("\nFLAKY {}\n{}", printable(test), printable_lines(output, "  | "));
+        }
         text += &grouped("Left out", self.left_out.iter().map(|(test, why)| (*why, test.clone())));
         text += &grouped(
             "Not tried",
@@ -125,9 +144,7 @@ impl Report {
             text +=
                 "\nIf a fault hit a test's own client, exclude it with --ignore-client or --input-topic.\n";
         }
-        if self.tests > 0 {
-            let untried = self.with(Verdict::NotTried).count();
-            let tried = self.faults.len() - untried;
+        if let tried @ 1.. = self.faults.len() - self.with(Verdict::NotTried).count() {
             let others = [
                 (Verdict::Warning, "with a warning"),
                 (Verdict::SlowToRecover, "slow to recover"),
@@ -140,7 +157,7 @@ impl Report {
                     text += &format!("; {number} {label}");
                 }
             }
-            text += ".\n";
+            text += if self.incomplete { ". The exploration is incomplete.\n" } else { ".\n" };
         }
         text
     }
@@ -163,15 +180,16 @@ impl Report {
             cases.push(case(&item.test, &item.fault, &body));
         }
         cases.extend(self.left_out.iter().map(|(test, why)| case(test, "without faults", &skipped(why))));
-        cases.extend(self.error.iter().map(|error| {
-            case("minikafka explore", "without faults", &format!("<error message=\"{}\"/>", xml(error)))
+        let error = self.error.as_deref().or(self.incomplete.then_some("the exploration is incomplete"));
+        cases.extend(error.map(|error| {
+            case("minikafka explore", "exploration", &format!("<error message=\"{}\"/>", xml(error)))
         }));
         format!(
             "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
              <testsuite name=\"minikafka explore\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\">\n{}</testsuite>\n",
             cases.len(),
             self.findings,
-            u8::from(self.error.is_some()),
+            u8::from(error.is_some()),
             self.with(Verdict::NotTried).count() + self.left_out.len(),
             cases.concat(),
         )
@@ -189,16 +207,16 @@ impl Item {
             Verdict::SlowToRecover => {
                 ("SLOW TO RECOVER", "the application finished its work after the test had given up")
             }
-            Verdict::NotRepeatable => {
-                ("NOT REPEATABLE", "the test failed, but then passed with the same fault")
-            }
+            Verdict::NotRepeatable => ("NOT REPEATABLE", self.note()),
             _ => ("FAILED", self.note()),
         };
-        let Evidence { client, effects, output, .. } = &self.evidence;
+        let Evidence { client, acks, effects, output, .. } = &self.evidence;
+        let mut client = client.as_deref().filter(|id| !id.is_empty()).unwrap_or("(no client id)").to_owned();
+        client.extend(acks.map(|acks| format!(", with acks={acks}")));
         let (fault, effects) = (format!("{} ({})", self.fault, self.kind.name()), effects.join("; "));
         let rows = [
             ("Fault: ", fault.as_str()),
-            ("Client:", client.as_deref().unwrap_or_default()),
+            ("Client:", &client),
             ("Effect:", &effects),
             ("Result:", result),
             ("Replay:", &self.replay),

@@ -77,6 +77,8 @@ impl<'a> Runner<'a> {
             if wait_until(Duration::from_millis(200), || process.has_exited()) {
                 break;
             }
+            // A test that waits for the end of its daemon would take a zombie for a running process.
+            process.reap(None);
             let bytes: u64 = dir.logs().filter_map(|path| Some(path.metadata().ok()?.len())).sum();
             if bytes != logged {
                 (logged, last_change) = (bytes, Instant::now());

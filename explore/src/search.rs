@@ -22,7 +22,7 @@ use steering::exchange::{Injection, Plan};
 pub(crate) use self::judge::Evidence;
 use self::judge::{Judge, Trial};
 use crate::compare::least_progress;
-use crate::fault::{Fault, Kind};
+use crate::fault::Fault;
 use crate::options::Options;
 use crate::outcome::Run;
 use crate::plan::{self, Baseline};
@@ -65,6 +65,7 @@ struct Attempt {
 }
 
 /// A test that passes without faults.
+#[derive(Default)]
 pub(crate) struct Test<'a> {
     pub(crate) kit: &'a str,
     baseline: Baseline<'a>,
@@ -72,6 +73,10 @@ pub(crate) struct Test<'a> {
     pending: VecDeque<Fault>,
     attempt: Attempt,
     pub(crate) done: Vec<(Fault, Verdict, Evidence)>,
+    /// Whether its exploration ended early.
+    pub(crate) is_incomplete: bool,
+    /// Its failure message, if it has failed without a fault after the baseline.
+    pub(crate) flaky_output: Option<String>,
 }
 
 pub(crate) struct Search<'a> {
@@ -103,11 +108,10 @@ impl<'a> Search<'a> {
                 continue;
             }
             let baseline = [&first.observations[..], &second.observations[..]];
-            let mut faults = plan::faults(name, baseline, &options.ignore_client);
-            faults.retain(|fault| options.wants(fault));
+            let mut faults = plan::faults(name, baseline, &options.ignore_client, &options.input_topic);
+            faults.retain(|fault| options.wants(name, fault));
             plan::remove_repeated(&mut faults);
-            let (pending, attempt) = (faults.into(), Attempt::default());
-            tests.insert(name, Test { kit: &first.kit, baseline, pending, attempt, done: Vec::new() });
+            tests.insert(name, Test { kit: &first.kit, baseline, pending: faults.into(), ..Test::default() });
         }
         let trusts_exit_code = runs.iter().all(|run| run.failure.is_none());
         Self { tests, left_out, trusts_exit_code, is_strict: options.strict }
@@ -148,7 +152,7 @@ impl<'a> Search<'a> {
         let judge = Judge::new(
             plan,
             run,
-            |name| self.tests.contains_key(name),
+            |name| self.tests.get(name).is_some_and(|test| test.flaky_output.is_none()),
             self.trusts_exit_code,
             self.is_strict,
         );
@@ -161,14 +165,17 @@ impl<'a> Search<'a> {
         for (name, trial) in trials {
             let Some(test) = self.tests.get_mut(name) else { continue };
             match trial {
-                Trial::Void if is_stuck => test.miss("the test did not run"),
-                Trial::Void => {}
-                Trial::Flaky => {
-                    self.tests.remove(name);
-                    self.left_out.insert(name, FLAKY);
+                Trial::Void if is_stuck => {
+                    test.attempt.misses += 1;
+                    if test.attempt.misses >= ATTEMPTS {
+                        test.give_up("the command stopped running the test");
+                    }
                 }
+                Trial::Void => {}
+                Trial::Flaky(output) => test.fail_without_fault(output),
                 Trial::PassedWithoutFault => test.pass_without_fault(),
                 Trial::Passed { is_harmful, evidence } => test.pass(is_harmful, evidence),
+                Trial::Slow(evidence) if test.attempt.step == Step::Try => test.fail(false, evidence),
                 Trial::Slow(evidence) => test.conclude(Verdict::SlowToRecover, evidence),
                 Trial::Failed { is_ambiguous, evidence } => test.fail(is_ambiguous, evidence),
             }
@@ -177,16 +184,7 @@ impl<'a> Search<'a> {
 
     /// Marks the remaining faults as not tried.
     pub(crate) fn give_up(&mut self, why: &str) {
-        for test in self.tests.values_mut() {
-            if test.attempt.step != Step::Try {
-                test.conclude(
-                    Verdict::NotTried,
-                    Evidence::note(format!("the test failed, but {why} before that was confirmed")),
-                );
-            }
-            test.done
-                .extend(test.pending.drain(..).map(|fault| (fault, Verdict::NotTried, Evidence::note(why))));
-        }
+        self.tests.values_mut().for_each(|test| test.give_up(why));
     }
 }
 
@@ -199,27 +197,56 @@ impl Test<'_> {
             Step::Repeat => LONG_RECOVERY,
             Step::Control => return None,
         };
-        Some(Injection {
-            rule: self.pending.front()?.rule.clone(),
-            recovery,
-            baseline: least_progress(self.baseline),
-        })
+        let (rule, mut baseline) = (self.pending.front()?.rule.clone(), least_progress(self.baseline));
+        // A producer has recovered once its records are there. A later commit does not excuse a failed test.
+        if rule.when.api.as_deref() == Some("Produce") {
+            baseline.committed = 0;
+        }
+        Some(Injection { rule, recovery, baseline })
     }
 
-    fn miss(&mut self, why: &str) {
-        self.attempt.misses += 1;
-        // Many clients choose a bootstrap server at random, so another run is not worth its time.
-        let is_expected = self.pending[0].kind == Kind::BootstrapDown && self.attempt.step == Step::Try;
-        if self.attempt.misses == ATTEMPTS || is_expected {
-            self.conclude(Verdict::NotTried, Evidence::note(why));
+    fn give_up(&mut self, why: &str) {
+        self.is_incomplete |= !self.pending.is_empty();
+        if self.attempt.step != Step::Try {
+            let note = Some(format!("the test failed, but {why} before that was confirmed"));
+            self.conclude(Verdict::NotTried, Evidence { note, ..self.attempt.evidence.clone() });
         }
+        self.done.extend(self.pending.drain(..).map(|fault| (fault, Verdict::NotTried, Evidence::note(why))));
+    }
+
+    /// Ends the exploration of a flaky test. Its findings stand only if the cluster has seen their harm.
+    fn fail_without_fault(&mut self, output: String) {
+        let why = "the test also failed without a fault";
+        for (_, verdict, evidence) in &mut self.done {
+            if *verdict == Verdict::Failed && !evidence.is_conclusive {
+                (*verdict, evidence.note) = (Verdict::NotRepeatable, Some(why.to_owned()));
+            }
+        }
+        (self.flaky_output, self.attempt) = (Some(output), Attempt::default());
+        self.give_up(why);
+    }
+
+    fn miss(&mut self) {
+        self.attempt.misses += 1;
+        match self.attempt.step {
+            _ if self.attempt.misses < ATTEMPTS => {}
+            Step::Try => self.conclude(Verdict::NotTried, Evidence::note("the fault never fired")),
+            _ => self.not_repeatable("the test failed, but the fault did not fire again"),
+        }
+    }
+
+    fn not_repeatable(&mut self, why: &str) {
+        self.conclude(
+            Verdict::NotRepeatable,
+            Evidence { note: Some(why.to_owned()), ..self.attempt.evidence.clone() },
+        );
     }
 
     fn pass_without_fault(&mut self) {
         match self.attempt.step {
             Step::Control if !self.attempt.evidence.is_conclusive => self.attempt.step = Step::Confirm,
             Step::Control => self.conclude(Verdict::Failed, self.attempt.evidence.clone()),
-            _ => self.miss("the fault never fired"),
+            _ => self.miss(),
         }
     }
 
@@ -230,7 +257,7 @@ impl Test<'_> {
         {
             self.conclude(Verdict::Survived, evidence);
         } else {
-            self.conclude(Verdict::NotRepeatable, self.attempt.evidence.clone());
+            self.not_repeatable("the test failed, but then passed with the same fault");
         }
     }
 

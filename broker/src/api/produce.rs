@@ -192,6 +192,12 @@ impl Appending<'_> {
         }
         if let Some(Permit::Forbidden(error)) = permit {
             result.error = error;
+            // A test discards these records. They are acknowledged at the offset that they would have had.
+            if !error.is_error()
+                && let Ok(partition) = find(ctx, topic, result.index)
+            {
+                result.base_offset = partition.enter().map_or(-1, |state| state.log.log_end_offset());
+            }
             return;
         }
         let partition = match find(ctx, topic, result.index) {

@@ -74,6 +74,8 @@ pub struct Entry {
     pub api: i16,
     /// The version of its API.
     pub version: i16,
+    /// See [`weak_acks`].
+    pub weak_acks: Option<i16>,
     /// Its bytes, without the size field.
     pub request_bytes: usize,
     /// The number of the rule that is expected to fire for it.
@@ -449,6 +451,7 @@ impl Recorder {
             connection: Arc::downgrade(&self.connection),
             api: header.api_key,
             version: header.api_version,
+            weak_acks: weak_acks(&header, frame),
             request_bytes: frame.len(),
             reserved_by,
             fired: None,
@@ -531,6 +534,18 @@ impl Drop for Parked {
             journal.end(&[(self.open.seq, self.error, None)]);
         }
     }
+}
+
+/// The `acks` of a Produce request, unless it is `all`, as for every transactional one.
+pub fn weak_acks(header: &HeaderView, frame: &[u8]) -> Option<i16> {
+    let no_transactional_id: &[u8] = match (header.api_key, header.api_version) {
+        (ApiKey::PRODUCE, ..3) => &[],
+        (ApiKey::PRODUCE, 3..9) => &[0xff, 0xff],
+        (ApiKey::PRODUCE, _) => &[0],
+        _ => return None,
+    };
+    let acks = frame.get(header.body_start..)?.strip_prefix(no_transactional_id)?.first_chunk()?;
+    Some(i16::from_be_bytes(*acks)).filter(|acks| *acks != -1)
 }
 
 /// Whether the sender of a request waits for a response. A producer with acks=0 does not.

@@ -75,7 +75,7 @@ impl Process {
     }
 
     /// Reaps the adopted descendants that have exited, and returns those that it found, whether running or not.
-    fn reap(&self, signal: Option<Signal>) -> Vec<Pid> {
+    pub(super) fn reap(&self, signal: Option<Signal>) -> Vec<Pid> {
         let mut adopted = children();
         adopted.retain(|pid| *pid != Pid::from_child(&self.child) && !self.unrelated.contains(pid));
         for pid in &adopted {

@@ -4,7 +4,7 @@ use serde::Serialize;
 use steering::exchange::{Plan, WHOLE_COMMAND};
 
 use crate::compare::{Effects, has_committed_all};
-use crate::fault::Fault;
+use crate::fault::{Fault, matches};
 use crate::outcome::{Outcome, Run};
 use crate::plan::Baseline;
 
@@ -13,6 +13,8 @@ use crate::plan::Baseline;
 pub(crate) struct Evidence {
     /// The id of the client that the fault hit.
     pub(crate) client: Option<String>,
+    /// Its `acks`, if the fault hit a Produce request without `acks=all`.
+    pub(crate) acks: Option<i16>,
     pub(crate) effects: Vec<String>,
     pub(crate) note: Option<String>,
     /// An excerpt of the test's failure message, or of the command's output.
@@ -31,8 +33,8 @@ impl Evidence {
 pub(super) enum Trial {
     /// The test did not run, or another test's fault kept it from passing.
     Void,
-    /// It failed although no fault could have affected it.
-    Flaky,
+    /// It failed although no fault could have affected it, with this output.
+    Flaky(String),
     PassedWithoutFault,
     Passed {
         is_harmful: bool,
@@ -75,11 +77,17 @@ impl<'a> Judge<'a> {
         let Some(test) = self.run.tests.get(name) else { return Trial::Void };
         let has_other_faults = self.plan.keys().any(|other| other != name);
         if test.fired.is_none() {
+            // A test that a fault has broken may have skipped its cleanup.
+            let is_disturbed = test.unfinished > 0
+                || test.follows.is_some()
+                || self.broken.iter().any(|(_, other)| other.fired.is_some());
             return match test.has_passed() {
-                true if self.has_unexplained_exit && self.plan.is_empty() => Trial::Flaky,
+                true if self.has_unexplained_exit && self.plan.is_empty() => {
+                    Trial::Flaky(self.run.excerpt(name))
+                }
                 true => Trial::PassedWithoutFault,
-                false if has_other_faults && (test.unfinished > 0 || test.follows.is_some()) => Trial::Void,
-                false => Trial::Flaky,
+                false if has_other_faults && is_disturbed => Trial::Void,
+                false => Trial::Flaky(self.run.excerpt(name)),
             };
         }
         let mut effects = Effects::new(baseline, &test.observations);
@@ -93,6 +101,7 @@ impl<'a> Judge<'a> {
         let is_conclusive = effects.duplicated.is_some();
         let mut evidence = Evidence {
             client: test.fired.clone(),
+            acks: weak_acks(test, fault),
             effects: effects.into_list(),
             is_conclusive,
             ..Evidence::default()
@@ -123,4 +132,15 @@ impl<'a> Judge<'a> {
         }
         Trial::Failed { is_ambiguous: has_other_faults && !is_own, evidence }
     }
+}
+
+/// The `acks` of the producer that a fault has hit, if all its requests for the topic agree.
+fn weak_acks(test: &Outcome, fault: &Fault) -> Option<i16> {
+    let (api, topic) = (fault.rule.when.api.as_ref()?, fault.rule.when.topic.as_ref()?);
+    let mut requests = test.observations.iter().flat_map(|seen| &seen.requests).filter(|request| {
+        request.api == *api
+            && test.fired.as_ref() == Some(&request.client)
+            && request.topics.keys().any(|name| matches(topic, name))
+    });
+    requests.next()?.weak_acks.filter(|acks| requests.all(|other| other.weak_acks == Some(*acks)))
 }

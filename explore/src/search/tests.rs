@@ -1,10 +1,10 @@
 //! Runs the search against simulated test suites.
 
 use clap::Parser;
-use steering::exchange::{Entry, Event};
+use steering::exchange::{Entry, Event, WHOLE_COMMAND};
 
 use super::*;
-use crate::fixtures::orders;
+use crate::fixtures::{commit, observation, orders, produce};
 
 /// The faults of a test that makes one Produce request.
 const FAULTS: usize = 4;
@@ -57,10 +57,17 @@ fn more_tests_need_no_more_runs() {
 #[test]
 fn a_flaky_test_gives_no_finding() {
     let (flaky, unrepeated) = (format!("a: {FLAKY}"), "a LostResponse NotRepeatable");
-    for (failing, expected) in [(2..=2, &*flaky), (3..=3, unrepeated), (3..=4, unrepeated), (3..=5, &flaky)] {
+    for (failing, expected) in
+        [(2..=2, &*flaky), (3..=3, unrepeated), (3..=4, unrepeated), (3..=5, "a LostResponse NotTried")]
+    {
         let mut numbers = 1..;
         assert_eq!(
-            explore(&[], |plan| vec![log(plan, "a", !failing.contains(&numbers.next().unwrap()))]).1,
+            explore(&["--faults", "lost-response"], |plan| vec![log(
+                plan,
+                "a",
+                !failing.contains(&numbers.next().unwrap())
+            )])
+            .1,
             [expected]
         );
     }
@@ -94,6 +101,28 @@ fn a_broken_shared_application_is_blamed_on_the_fault_that_broke_it() {
         false => vec![[log(plan, "a", true), log(plan, "b", true)].concat()],
     });
     assert_eq!(found, ["a LostResponse Failed"]);
+}
+
+#[test]
+fn a_late_commit_does_not_excuse_a_producer() {
+    explore(&[], |plan| {
+        assert!(plan.values().all(|injection| injection.baseline.committed == 0));
+        let (mut log, mut seen) = (log(plan, "a", true), orders(1, 0));
+        seen.committed.insert("billing".to_owned(), 1);
+        log[1].1 = Event::Observed(seen);
+        vec![log]
+    });
+}
+
+#[test]
+fn a_record_of_a_whole_command_is_rejected_only_on_request() {
+    let rejects = |flags: &[&str], name: &str| {
+        let mut log = log(&Plan::new(), name, true);
+        log[1].1 = Event::Observed(observation(&[commit("in", 1), produce("out")]));
+        explore(flags, |_| vec![log.clone()]).1.concat().contains("RejectedAfterCommit")
+    };
+    assert!(rejects(&[], "a") && !rejects(&[], WHOLE_COMMAND));
+    assert!(rejects(&["--faults", "rejected-after-commit"], WHOLE_COMMAND));
 }
 
 #[test]

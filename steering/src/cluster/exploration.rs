@@ -9,15 +9,19 @@ mod observe;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hyper::Method;
+use net::RequestOutcome;
 use parking_lot::Mutex;
+use protocol::request::HeaderView;
+use protocol::versions::ApiKey;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use self::exchange::{Event, Injection, LOG_EXTENSION, PLAN_FILE, Plan, Progress, VARIABLE, WHOLE_COMMAND};
-use self::observe::Origin;
+use self::observe::{Origin, Work};
 use super::Cluster;
 use super::route::{NoParameters, Route};
 use super::topics::asking::Changes;
@@ -86,6 +90,7 @@ pub(super) struct Exploration {
 struct Test {
     name: String,
     origin: Origin,
+    before_deletions: Work,
     /// The id of the planned rule.
     rule: Option<String>,
     fired: Option<Instant>,
@@ -150,7 +155,7 @@ impl Exploration {
         let injection = self.plan.get(&name);
         // The rule can fire before the call that adds it returns.
         let rule = injection.map(|_| cluster.rules.next_id());
-        *self.test.lock() = Some(Test { name, origin, rule, fired: None });
+        *self.test.lock() = Some(Test { name, origin, rule, ..Test::default() });
         match injection {
             Some(injection) => cluster.add_planned_rule(injection.rule.clone()).await,
             None => Ok(()),
@@ -175,7 +180,8 @@ impl Exploration {
         let has_timed_out = !has_passed && fired.elapsed() >= SHORTEST_TIMEOUT;
         let mut changes = Changes::within(cluster, recovery.saturating_sub(fired.elapsed()));
         let mut was_behind = false;
-        while (has_passed || has_timed_out) && is_behind(cluster.observe_since(&test.origin).await.progress())
+        while (has_passed || has_timed_out)
+            && is_behind(cluster.observe_since(&test.origin, test.before_deletions.clone()).await.progress())
         {
             was_behind = true;
             if !changes.next().await {
@@ -189,7 +195,10 @@ impl Exploration {
 
     async fn observe(&self, cluster: &Cluster) {
         if let Some(test) = self.current() {
-            self.write(&test.name, &Event::Observed(cluster.observe_since(&test.origin).await));
+            self.write(
+                &test.name,
+                &Event::Observed(cluster.observe_since(&test.origin, test.before_deletions).await),
+            );
         }
     }
 }
@@ -210,6 +219,32 @@ impl Cluster {
         if let Some(exploration) = self.exploration.get() {
             Box::pin(exploration.observe(self)).await;
         }
+    }
+
+    /// Counts the work of the running test, because many tests delete their topics and groups before they end.
+    pub(super) async fn observe_before_deletion(&self) {
+        let Some(exploration) = self.exploration.get() else { return };
+        let Some(Test { name, origin, .. }) = exploration.current() else { return };
+        let work = Box::pin(self.work_since(&origin)).await;
+        if let Some(test) = exploration.test.lock().as_mut().filter(|test| test.name == name) {
+            test.before_deletions.update(work);
+        }
+    }
+
+    /// Makes a deletion wait for [`Self::observe_before_deletion`], unless its correlation id shows that it has waited.
+    pub(super) fn hold_deletion(
+        self: &Arc<Self>,
+        frame: &[u8],
+        last_held: &mut Option<i32>,
+    ) -> Option<RequestOutcome> {
+        self.exploration.get()?;
+        let HeaderView { api_key, correlation_id, .. } = HeaderView::parse(frame).ok()?;
+        let deletes = matches!(api_key, ApiKey::DELETE_TOPICS | ApiKey::DELETE_GROUPS);
+        (deletes && last_held.replace(correlation_id) != Some(correlation_id)).then(|| {
+            let cluster = self.clone();
+            let observed = self.runtime.spawn(async move { cluster.observe_before_deletion().await });
+            RequestOutcome::Early(Box::pin(async move { drop(observed.await) }))
+        })
     }
 
     /// Injects the fault of the running test again after a reset.

@@ -28,6 +28,8 @@ pub(super) struct SteeredConnection {
     from: Option<Option<i32>>,
     /// Rules and the journal. Made for the first request too.
     requester: Option<Requester>,
+    /// For [`Cluster::hold_deletion`].
+    last_deletion: Option<i32>,
 }
 
 impl SteeredConnection {
@@ -39,7 +41,7 @@ impl SteeredConnection {
 impl Reception for SteeredService {
     fn open(&self, info: &ConnectionInfo) -> SteeredConnection {
         let (broker, ends) = (self.broker.open(info), (info.peer, info.local));
-        SteeredConnection { broker, ends, from: None, requester: None }
+        SteeredConnection { broker, ends, from: None, requester: None, last_deletion: None }
     }
 
     fn logged_in(&self, connection: &mut SteeredConnection, principal: &Arc<Principal>) {
@@ -61,6 +63,9 @@ impl Service for SteeredService {
         if from.is_none() {
             let snapshots = &self.cluster.snapshots;
             if let Some(held) = snapshots.hold(frame).or_else(|| self.cluster.hold_for_coordinators(frame)) {
+                return held;
+            }
+            if let Some(held) = self.cluster.hold_deletion(frame, &mut connection.last_deletion) {
                 return held;
             }
             snapshots.positions.truncate(connection.ends.0, frame, &self.cluster.journal);

@@ -151,6 +151,7 @@ impl Cluster {
     pub async fn delete_topic(&self, name: &str) -> Result<TopicView, Problem> {
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         let before = view(&topic, &self.logs_of(std::slice::from_ref(&topic)).await);
+        self.observe_before_deletion().await;
         self.remove_topic(&topic).await?;
         Ok(before)
     }

@@ -12,7 +12,8 @@ use tempfile::TempDir;
 
 const FUNCTIONS: &str = r#"
 tool() { "$MINIKAFKA_BIN" "$@" --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --topic "orders-$$"; }
-order() { echo 7 | tool kafka-console-producer --producer-property "enable.idempotence=$1"; }
+order() { echo 7 | tool kafka-console-producer --producer-property "enable.idempotence=$1" --request-required-acks "${2:-all}"; }
+run_number() { echo >>runs; grep -c "" runs; }
 is_there_once() { tool kafka-get-offsets | grep ':1$'; }
 "#;
 const LOST_RESPONSE: [&str; 4] = ["--cluster", "--brokers 1", "--faults", "lost-response"];
@@ -72,14 +73,64 @@ fn a_duplicate_is_found_and_replayed() {
 #[test]
 fn a_correct_producer_survives_all_faults() {
     let report = Project::new().explore(&["--cluster", "", "--strict"], "order true && is_there_once", 0);
-    let survived = report["faults"].as_array().unwrap().iter().filter(|fault| fault["verdict"] == "survived");
-    let kinds: Vec<_> = survived.map(|fault| fault["kind"].as_str().unwrap()).take(4).collect();
+    let faults = report["faults"].as_array().unwrap();
+    assert!(faults.iter().all(|fault| fault["verdict"] == "survived"), "{report:#}");
+    let kinds: Vec<_> = faults.iter().map(|fault| fault["kind"].as_str().unwrap()).collect();
     assert_eq!(kinds, ["lost-response", "not-enough-replicas", "leader-loss", "leader-move"], "{report:#}");
 }
 
 #[test]
 fn a_duplicate_that_the_test_misses_is_a_warning() {
     assert_eq!(Project::new().explore(&LOST_RESPONSE, "order false", 0)["faults"][0]["verdict"], "warning");
+}
+
+#[test]
+fn a_topic_is_compared_even_if_the_test_deletes_it() {
+    let report = Project::new().explore(&LOST_RESPONSE, "order false; tool kafka-topics --delete", 0);
+    assert_eq!(report["faults"][0]["verdict"], "warning");
+}
+
+#[test]
+fn a_producer_gets_only_the_faults_that_its_acks_allow() {
+    let options = ["--cluster", "--brokers 1", "--faults", "lost-response,not-enough-replicas"];
+    let faults = Project::new().explore(&options, "order false 1", 0)["faults"].take();
+    assert_eq!(json!([faults[0]["kind"], faults[0]["acks"], faults[1]]), json!(["lost-response", 1, null]));
+    let report = Project::new().explore(&options, "order false 0; until is_there_once; do :; done", 2);
+    assert_eq!(report["error"], "none of the selected faults applies to these tests");
+}
+
+#[test]
+fn an_incomplete_exploration_does_not_pass() {
+    for (script, code, verdict) in [
+        ("[ $(run_number) -gt 2 ] || order true", 2, "notTried"),
+        ("[ $(run_number) -le 3 ] || { kill $PPID; sleep 600; }; order true", 3, "survived"),
+        ("[ $(run_number) -le 3 ] && order true", 3, "survived"),
+        ("[ $(run_number) -le 5 ] && order false && is_there_once", 1, "failed"),
+    ] {
+        let project = Project::new();
+        assert_eq!(
+            project.explore(&["--cluster", "--brokers 1"], script, code)["faults"][0]["verdict"],
+            verdict
+        );
+        assert!(project.read("junit.xml").contains(r#"errors="1""#));
+    }
+}
+
+#[test]
+fn a_failure_is_reported_even_if_its_fault_does_not_fire_again() {
+    let script = "[ $(run_number) -gt 3 ] || { order false; is_there_once || { echo 'panic: twice'; seq 99; false; }; }";
+    let fault = Project::new().explore(&LOST_RESPONSE, script, 0)["faults"][0].take();
+    assert_eq!(fault["verdict"], "notRepeatable");
+    assert!(fault["output"].as_str().unwrap().starts_with("panic: twice"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_command_can_wait_for_the_end_of_its_daemon() {
+    let script =
+        "(sleep 600 & echo $! >pids); kill $(cat pids); while kill -0 $(cat pids); do sleep 0.01; done";
+    let report = Project::new().explore(&["--timeout", "30s"], script, 2);
+    assert!(report["error"].as_str().unwrap().contains("never talked"), "{report:#}");
 }
 
 #[test]
@@ -108,7 +159,7 @@ fn a_signal_ends_the_run_and_reports_what_was_not_tried() {
         std::thread::sleep(Duration::from_millis(10));
     }
     kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
-    let report = project.report(child, 0);
+    let report = project.report(child, 2);
     assert_eq!(
         json!([report["stopped"], report["faults"][0]["verdict"]]),
         json!(["the exploration was interrupted", "notTried"])

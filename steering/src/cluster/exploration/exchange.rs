@@ -1,7 +1,8 @@
 //! The files through which `minikafka explore` and the clusters of one run communicate.
 //!
 //! The directory has the [`Plan`], and a log of [`Entry`] lines for each cluster. A cluster locks its log while it runs. Both
-//! sides are the same release, so these types are not a stable interface.
+//! sides are the same release, so these types are not a stable interface. The exception is [`Event::Failed`], which kits
+//! write to a log of their own if a test fails after its cluster has stopped.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -100,6 +101,8 @@ pub struct Request {
     pub transactional_id: Option<String>,
     /// The topics, each with the known offsets by partition.
     pub topics: BTreeMap<String, BTreeMap<i32, i64>>,
+    /// The `acks` of a Produce request, unless it is `all`.
+    pub weak_acks: Option<i16>,
     /// Whether the response had an error.
     pub has_failed: bool,
 }

@@ -24,6 +24,27 @@ pub(super) struct Origin {
     committed: BTreeMap<String, i64>,
 }
 
+/// What a test has written to each topic, and committed in each group.
+#[derive(Clone, Default)]
+pub(super) struct Work {
+    topics: BTreeMap<(String, Uuid), Written>,
+    committed: BTreeMap<String, i64>,
+}
+
+impl Work {
+    /// Takes in a later count, which lacks whatever has been deleted meanwhile.
+    pub(super) fn update(&mut self, later: Self) {
+        for (topic, written) in later.topics {
+            if self.topics.get(&topic).is_none_or(|earlier| earlier.records <= written.records) {
+                self.topics.insert(topic, written);
+            }
+        }
+        for (group, sum) in later.committed {
+            self.committed.entry(group).and_modify(|earlier| *earlier = sum.max(*earlier)).or_insert(sum);
+        }
+    }
+}
+
 impl Cluster {
     pub(super) async fn origin(&self) -> Origin {
         let logs = self.logs_of(&self.user_topics()).await;
@@ -34,20 +55,40 @@ impl Cluster {
         }
     }
 
-    pub(super) async fn observe_since(&self, origin: &Origin) -> Observation {
+    pub(super) async fn work_since(&self, origin: &Origin) -> Work {
         let mut committed = self.committed_sums().await;
         committed.iter_mut().for_each(|(group, sum)| *sum -= origin.committed.get(group).unwrap_or(&0));
         let (topics, from) = (self.user_topics(), origin.clone());
         let logs = self.logs_of(&topics).await;
         let count = move || {
-            topics.iter().map(|topic| (topic.name.to_string(), written(topic, &logs, &from))).collect()
+            topics
+                .iter()
+                .map(|topic| ((topic.name.to_string(), topic.id), written(topic, &logs, &from)))
+                .collect()
         };
+        Work { topics: aside(count).await.unwrap_or_default(), committed }
+    }
+
+    /// `work` is what was counted before deletions.
+    pub(super) async fn observe_since(&self, origin: &Origin, mut work: Work) -> Observation {
+        work.update(self.work_since(origin).await);
+        let mut topics = BTreeMap::<_, Written>::new();
+        for ((name, _), written) in work.topics {
+            let sum = topics.entry(name).or_insert(Written { is_replicated: true, ..Written::default() });
+            sum.records += written.records;
+            sum.duplicates += written.duplicates;
+            sum.has_open_transaction |= written.has_open_transaction;
+            sum.is_replicated &= written.is_replicated;
+        }
         let filter = RequestFilter { since: Some(origin.next_request), ..RequestFilter::default() };
+        let views = self.requests(&filter).into_iter().flat_map(|log| log.requests);
+        let (entries, _) = self.journal.find(&Query { since: origin.next_request, ..Query::default() });
+        let acks = entries.iter().filter_map(|entry| Some((entry.seq, entry.weak_acks?))).collect();
         Observation {
             nodes: self.slots.iter().map(|slot| slot.id()).collect(),
-            topics: aside(count).await.unwrap_or_default(),
-            requests: self.requests(&filter).into_iter().flat_map(|log| log.requests).map(request).collect(),
-            committed,
+            topics,
+            requests: views.map(|view| request(view, &acks)).collect(),
+            committed: work.committed,
         }
     }
 
@@ -70,10 +111,18 @@ impl Cluster {
     }
 }
 
-fn request(view: RequestView) -> Request {
-    let RequestView { api, client, group, transactional_id, topics, error, .. } = view;
+fn request(view: RequestView, acks: &BTreeMap<u64, i16>) -> Request {
+    let RequestView { seq, api, client, group, transactional_id, topics, error, .. } = view;
     let topics = topics.into_iter().map(|topic| (topic.topic, topic.offsets)).collect();
-    Request { api, client, group, transactional_id, topics, has_failed: error.is_some() }
+    Request {
+        api,
+        client,
+        group,
+        transactional_id,
+        topics,
+        weak_acks: acks.get(&seq).copied(),
+        has_failed: error.is_some(),
+    }
 }
 
 fn written(topic: &TopicImage, logs: &Logs, origin: &Origin) -> Written {

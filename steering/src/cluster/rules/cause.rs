@@ -8,7 +8,6 @@ use broker::journal::Query;
 use broker::reads::{GROUPS_TOPIC, TRANSACTIONS_TOPIC, partition_of_id};
 use broker::refusals::{Subject, subject_kinds};
 use broker::selector::{Asked, Selector};
-use protocol::request::HeaderView;
 use protocol::versions::ApiKey;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
@@ -75,17 +74,6 @@ impl Affected {
             _ => {}
         }
     }
-}
-
-/// Whether a Produce request has `acks=all`, as every transactional one has.
-pub(super) fn waits_for_replicas(header: &HeaderView, frame: &[u8]) -> bool {
-    let no_transactional_id: &[u8] = match header.api_version {
-        ..3 => &[],
-        3..9 => &[0xff, 0xff],
-        9.. => &[0],
-    };
-    let acks = frame[header.body_start..].strip_prefix(no_transactional_id).and_then(<[u8]>::first_chunk);
-    acks.is_none_or(|acks| i16::from_be_bytes(*acks) == -1)
 }
 
 impl Cluster {

@@ -10,7 +10,7 @@ use std::future::{pending, poll_fn, ready};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use broker::journal::{Fired, Interceptor, Recorder, awaits_response};
+use broker::journal::{Fired, Interceptor, Recorder, awaits_response, weak_acks};
 use broker::refusals::{self, LateRefusal, Partitions, observe};
 use broker::selector::Asked;
 use broker::{BrokerService, ConnectionState};
@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::amend::fail_partitions;
-use super::cause::{Affected, Cause, waits_for_replicas};
+use super::cause::{Affected, Cause};
 use super::matching::{Arrival, Match, Matches};
 use super::rule::{ActiveRule, Effect};
 use crate::cluster::Cluster;
@@ -201,7 +201,7 @@ impl Interceptor for Intercepted {
                     return self.clone().cause(seq, cause, taken.clone(), frame);
                 }
                 Effect::Cause(Cause::LeaderLoss) if self.fired.get().is_some() => {
-                    if waits_for_replicas(&self.header, frame) {
+                    if weak_acks(&self.header, frame).is_none() {
                         return RequestOutcome::Close(format!("rule {} says so", taken.rule.id));
                     }
                     // The records are acknowledged, but the new leader does not have them.

@@ -18,17 +18,18 @@ fn once(api: &str, cause: &str) -> Value {
 fn a_lost_leader_acknowledges_only_without_acks_all(mode: &[&str]) {
     let kafka = with_orders(mode, 3);
     let leader = || kafka.get("topics/orders/partitions/0")["leader"].as_i64().unwrap();
-    for (version, acks, expected) in [(7, 1, Some(0)), (9, 1, Some(0)), (7, -1, None), (9, -1, None)] {
+    produce(&mut wire(&kafka, leader()), "orders");
+    for (version, acks, expected) in
+        [(7, 1, Some((0, 1))), (9, 1, Some((0, 1))), (7, -1, None), (9, -1, None)]
+    {
         add(&kafka, once("Produce", "leaderLoss"));
         let (before, request) = (leader(), produce_request("orders", 0, batch(&["lost"])).with_acks(acks));
         let response = wire(&kafka, before).call(version, &request).ok();
-        assert_eq!(
-            response.map(|response| response.responses[0].partition_responses[0].error_code),
-            expected
-        );
+        let partition = response.as_ref().map(|response| &response.responses[0].partition_responses[0]);
+        assert_eq!(partition.map(|partition| (partition.error_code, partition.base_offset)), expected);
         assert_ne!(leader(), before);
     }
-    assert_eq!(produce(&mut wire(&kafka, leader()), "orders"), (ErrorCode::NONE, 0));
+    assert_eq!(produce(&mut wire(&kafka, leader()), "orders"), (ErrorCode::NONE, 1));
 }
 
 #[test]
