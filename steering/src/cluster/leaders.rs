@@ -166,6 +166,7 @@ impl Cluster {
 
     /// Moves the leader to any other in-sync replica. `None` if that is impossible.
     pub(super) async fn move_leader_on(&self, topic: &str, index: i32) -> Option<()> {
+        let _moving = self.leader_moves.write().await;
         let image = self.image_now()?;
         let state = image.topics.by_name(topic)?.partition(index)?;
         let leader = Some(*state.isr.iter().find(|id| **id != state.leader)?);

@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::view::RecordView;
 use super::walk::{Batch, walk};
 use crate::cluster::Cluster;
-use crate::cluster::topics::asking::{LOOK_TIMEOUT, aside, check_partition, topic_in};
+use crate::cluster::topics::asking::{aside, check_partition, topic_in};
 use crate::problem::Problem;
 
 /// The usual and the largest value of `limit`, and of `maxBytes`.
@@ -373,14 +373,9 @@ impl Cluster {
         let topic = topic_in(&*self.newest_metadata()?, &query.topic)?;
         query.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
         let cursor = query.cursor(topic.partitions.len())?;
-        let mut logs = match query.partition.and_then(|index| Some((index, topic.partition(index)?.leader))) {
+        let mut logs = match query.partition {
             None => self.logs_of(std::slice::from_ref(&topic)).await,
-            Some((index, leader)) => {
-                let key = (topic.id, index);
-                let asked = self
-                    .ask_node(leader, LOOK_TIMEOUT, |broker| async move { broker.led_logs(&[key]).await });
-                asked.await.into_iter().flatten().flatten().map(|log| (key, log)).collect()
-            }
+            Some(index) => self.partition_logs(&[(topic.id, index)]).await,
         };
         let logs: Vec<_> =
             (0..).take(topic.partitions.len()).map(|index| logs.remove(&(topic.id, index))).collect();

@@ -76,10 +76,21 @@ impl Cluster {
 
     /// The logs of all partitions of these topics, from their leaders.
     pub(in crate::cluster) async fn logs_of(&self, topics: &[Arc<TopicImage>]) -> Logs {
-        let mut by_leader: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
+        let mut partitions = Vec::new();
         for topic in topics {
-            for (index, partition) in topic.partitions.iter() {
-                by_leader.entry(partition.leader).or_default().push((topic.id, *index));
+            partitions.extend(topic.partitions.iter().map(|(index, _)| (topic.id, *index)));
+        }
+        self.partition_logs(&partitions).await
+    }
+
+    /// The logs of these partitions, from their current leaders.
+    pub(in crate::cluster) async fn partition_logs(&self, partitions: &[(Uuid, i32)]) -> Logs {
+        let _no_moves = self.leader_moves.read().await;
+        let Ok(image) = self.newest_metadata() else { return Logs::new() };
+        let mut by_leader: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
+        for &(topic, index) in partitions {
+            if let Some(partition) = image.topics.partition(topic, index) {
+                by_leader.entry(partition.leader).or_default().push((topic, index));
             }
         }
         let asked = by_leader.into_iter().map(|(leader, partitions)| {

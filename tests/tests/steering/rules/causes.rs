@@ -45,6 +45,27 @@ fn leaders_and_coordinators_move_before_the_request() {
 }
 
 #[test]
+fn a_leader_move_does_not_fail_reads_and_writes_of_the_control_api() {
+    let kafka = with_orders(&[], 3);
+    let rule = add(&kafka, json!({"when": {"api": "Produce"}, "then": {"cause": "leaderMove"}}));
+    std::thread::scope(|scope| {
+        let moves = scope.spawn(|| {
+            for _ in 0..20 {
+                let leader = kafka.get("topics/orders/partitions/0")["leader"].as_i64().unwrap();
+                assert_eq!(produce(&mut wire(&kafka, leader), "orders").0, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+            }
+        });
+        for offset in (0..).take_while(|_| !moves.is_finished()) {
+            let written = kafka.post("topics/orders/records", json!([{"value": "7", "partition": 0}]));
+            assert_eq!(written["records"][0]["offset"], offset);
+            let page = kafka.get(&format!("topics/orders/records?partition=0&offset={offset}"));
+            assert_eq!(page["records"][0]["offset"], offset, "{page}");
+        }
+    });
+    assert_eq!(hits(&kafka, &rule), 20);
+}
+
+#[test]
 fn an_impossible_incident_does_not_fire() {
     let kafka = with_orders(&[], 1);
     let rules = [once("Produce", "leaderLoss"), once("ConsumerGroupHeartbeat", "coordinatorMove")]
