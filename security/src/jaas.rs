@@ -13,10 +13,10 @@ use std::{fmt, io};
 
 mod words;
 
+use text::{CURLY_QUOTES, Warning};
 use words::{Token, Words};
 
 use crate::java_options;
-use crate::text::{CURLY_QUOTES, Warning};
 
 /// A login module with its options. The options have passwords, so `Debug` shows only their names.
 #[derive(Clone, PartialEq, Eq)]

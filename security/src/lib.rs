@@ -5,8 +5,6 @@
 //!   key stores ──▶ TLS (in `net`) ──▶ subject ──▶ rules ───────┴──▶ Principal
 //! ```
 //!
-//! [`text`] reads the files that people write, those without secrets too.
-//!
 //! Everything here is a pure function of its arguments, or a state machine that gets bytes and the time. `net` reads, waits
 //! and writes. Secrets never appear in `Debug` and in errors.
 
@@ -19,4 +17,3 @@ pub mod old_certificate;
 pub mod principal_rules;
 pub mod sasl;
 pub mod stores;
-pub mod text;

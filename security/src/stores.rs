@@ -12,9 +12,9 @@ mod pkcs12;
 
 pub use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use rustls_pki_types::{PrivatePkcs8KeyDer, pem::Error as PemError};
+use text::Text;
 
 use crate::der::{SEQUENCE, inside};
-use crate::text::Text;
 
 /// A private key, and the certificates that belong to it. The own certificate comes first.
 #[derive(Debug)]

@@ -40,5 +40,4 @@ pub use names::TopicPartition;
 pub use open_files::limit_open_files;
 pub use producer_state::{AppendOrigin, ProducerArgs, VerificationGuard};
 pub use scan::is_unknown_format;
-pub use security::text::properties;
 pub use segment_file::SegmentFile;

@@ -1,4 +1,4 @@
-//! The files that options name. `security::text` reads them, and its warnings go to standard error.
+//! The files that options name. `text` reads them, and its warnings go to standard error.
 
 pub(crate) mod offsets;
 
@@ -7,8 +7,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 
 use security::jaas;
-use security::text::properties::Pairs;
-use security::text::{Encoding, Text, latin1};
+use text::properties::Pairs;
+use text::{Encoding, Text, latin1};
 
 use crate::java::exception::{Exception, Thrown};
 
@@ -34,12 +34,12 @@ pub(crate) fn properties(path: &str) -> Thrown<Pairs> {
 /// Reads a properties file. If it is UTF-8, the second map has what Java finds in it, by decoding it as ISO 8859-1.
 pub(crate) fn properties_in_both_encodings(path: &str) -> Thrown<(Pairs, Pairs)> {
     let text = read(path).map_err(|error| Exception::file(path, &error))?;
-    let (pairs, warnings) = security::text::properties::parse(&text)
+    let (pairs, warnings) = text::properties::parse(&text)
         .map_err(|why| Exception::illegal_argument(format!("{path}: {why}")))?;
     warnings.iter().for_each(|warning| warn(warning.in_file(path)));
     let in_java = (text.encoding == Encoding::Utf8)
         .then(|| Text { content: latin1(text.content.as_bytes()), encoding: Encoding::Latin1 })
-        .and_then(|text| security::text::properties::parse(&text).ok());
+        .and_then(|text| text::properties::parse(&text).ok());
     Ok((pairs, in_java.unwrap_or_default().0))
 }
 

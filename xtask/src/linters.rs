@@ -26,7 +26,7 @@ const EXEMPT_SCRIPTS: &[&str] = &[
 /// The Java programs that are not exempt.
 const JAVA: &[&str] = &[
     "security/testdata/origins/Make.java",
-    "security/testdata/properties/Record.java",
+    "text/testdata/properties/Record.java",
     "tests/clients/java/WarmUp.java",
 ];
 

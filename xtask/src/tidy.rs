@@ -20,16 +20,17 @@ const FUNCTION_CAP: usize = 70;
 const LAYERS: &[(&str, &[&str])] = &[
     ("protocol", &[]),
     ("planted", &[]),
-    ("security", &["protocol"]),
+    ("text", &[]),
+    ("security", &["protocol", "text"]),
     ("metadata", &["protocol", "planted"]),
     ("raft", &["protocol", "planted"]),
-    ("storage", &["protocol", "planted", "security"]),
-    ("net", &["protocol", "security", "metadata", "raft", "storage"]),
+    ("storage", &["protocol", "planted", "text"]),
+    ("net", &["protocol", "text", "security", "metadata", "raft", "storage"]),
     ("client", &["protocol", "net"]),
     ("broker", &["protocol", "planted", "security", "metadata", "raft", "storage", "net"]),
     ("controller", &["protocol", "planted", "metadata", "raft", "storage", "net"]),
     ("zookeeper", &["storage", "net"]),
-    ("tools", &["protocol", "security", "metadata", "storage", "net", "client"]),
+    ("tools", &["protocol", "text", "security", "metadata", "storage", "net", "client"]),
     ("page", &["protocol", "metadata", "net", "client"]),
     (
         "steering",
@@ -40,6 +41,7 @@ const LAYERS: &[(&str, &[&str])] = &[
         "node",
         &[
             "protocol",
+            "text",
             "security",
             "metadata",
             "raft",
@@ -60,7 +62,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 /// Any crate may run this server in its tests.
 const TEST_SERVER: &str = "zookeeper";
 /// Crates that use no clock, no randomness and no async code.
-const PURE: &[&str] = &["protocol", "security", "metadata", "raft", "storage"];
+const PURE: &[&str] = &["protocol", "text", "security", "metadata", "raft", "storage"];
 /// Crates that a pure crate may use only in its tests.
 const IMPURE: &[&str] = &["tokio", "tokio-util", "getrandom", "rand", "mio"];
 

@@ -235,7 +235,7 @@ impl Supply {
                 let of_task = path.clone();
                 let bytes = tokio::task::spawn_blocking(move || read_small_file(&of_task)).await;
                 let bytes = bytes.map_err(std::io::Error::other).flatten();
-                let text = bytes.and_then(|bytes| security::text::Text::read(&*bytes));
+                let text = bytes.and_then(|bytes| text::Text::read(&*bytes));
                 let text = text.map_err(|error| format!("{URL}: {path}: {error}"))?;
                 (text.content.trim().to_owned(), None)
             }

@@ -15,8 +15,8 @@ use clap::ValueEnum;
 use figment::value::{Dict, Map, Value};
 use figment::{Error, Figment, Metadata, Profile, Provider};
 use security::jaas;
-use security::text::properties::{self, Pairs};
-use security::text::{Text, latin1};
+use text::properties::{self, Pairs};
+use text::{Text, latin1};
 use tracing::subscriber::NoSubscriber;
 
 /// Where the properties of a node come from.

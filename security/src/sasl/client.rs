@@ -3,10 +3,10 @@
 use std::fmt;
 
 use serde_json::json;
+use text::latin1;
 
 use super::{Mechanism, bearer, scram};
 use crate::jaas::JaasEntry;
-use crate::text::latin1;
 
 /// How long an unsecured token is valid that a client makes for itself.
 const DEFAULT_TOKEN_SECONDS: i64 = 3600;

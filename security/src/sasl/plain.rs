@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use subtle::ConstantTimeEq;
+use text::latin1;
 
 use super::{Proof, Refusal, Reply, other_authorization_id};
 use crate::jaas::JaasEntry;
-use crate::text::latin1;
 
 /// The users of a listener and their passwords. `Debug` shows only their number.
 #[derive(Clone, Default)]

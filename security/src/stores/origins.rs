@@ -1,7 +1,8 @@
 //! Tests with one key and its certificate, as each tool writes them. `testdata/origins/make.sh` makes the files.
 
+use text::as_saved;
+
 use super::*;
-use crate::text::tests::as_saved;
 
 const BOTH: Passwords<'static> = Passwords { store: Some("store-pw"), key: Some("key-pw") };
 

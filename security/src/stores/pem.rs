@@ -2,10 +2,10 @@
 
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
+use text::Text;
 
 use super::{Kind, StoreError, kind_of, pkcs8, pkcs12, single_der};
 use crate::der::DerReader;
-use crate::text::Text;
 
 pub(super) fn certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, StoreError> {
     // Java takes OpenSSL's other names too, and ignores what follows the certificate in such a section.

@@ -42,7 +42,7 @@ impl MetaProperties {
 
     /// Parses the text of a properties file.
     pub fn parse(text: &[u8]) -> Result<MetaProperties, String> {
-        let pairs = crate::properties::read(text).map_err(|e| format!("not a properties file: {e}"))?;
+        let pairs = text::properties::read(text).map_err(|e| format!("not a properties file: {e}"))?;
         let has_broker_id = pairs.contains_key("broker.id");
         let mut properties = MetaProperties::default();
         let mut version = None;

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use client::TopicPartition;
-use security::text::lines;
+use text::lines;
 
 /// The new offsets of each group.
 pub(crate) type Plan = BTreeMap<String, BTreeMap<TopicPartition, i64>>;

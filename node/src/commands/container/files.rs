@@ -7,7 +7,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use storage::{durable, properties};
+use storage::durable;
+use text::properties;
 
 use super::ContainerError;
 use super::variables::Pairs;

@@ -270,7 +270,7 @@ fn as_in_file(value: &str, has_tag: bool) -> String {
     if !value.contains('\\') {
         return value.to_owned();
     }
-    let pasted = || security::text::properties::read(format!("key={value}").as_bytes()).ok();
+    let pasted = || text::properties::read(format!("key={value}").as_bytes()).ok();
     // Lines that are not continued stay part of the value.
     let whole = has_tag.then(pasted).flatten().filter(|pairs| pairs.len() == 1);
     whole.and_then(|mut pairs| pairs.remove("key")).unwrap_or_else(|| {

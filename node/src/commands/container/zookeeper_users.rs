@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::process::{Command, Stdio};
 
 use metadata::config::node::NodeConfig;
-use security::text::properties;
+use text::properties;
 
 use super::ContainerError;
 use super::bitnami::ScramUser;

@@ -68,7 +68,7 @@ impl KeySet {
     ///
     /// The text is no key set.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
-        let text = crate::text::Text::decode(text)?.content;
+        let text = text::Text::decode(text)?.content;
         let set: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
         let keys = set["keys"].as_array().ok_or("the JWKS has no list of keys")?;
         Ok(Self(keys.iter().filter_map(Key::parse).collect()))

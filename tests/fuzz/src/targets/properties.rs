@@ -25,7 +25,7 @@ fn meta(text: &[u8]) {
 }
 
 fn node(text: &[u8]) {
-    let Ok(pairs) = storage::properties::read(text) else { return };
+    let Ok(pairs) = text::properties::read(text) else { return };
     let Ok(properties) = StaticConfig::new(pairs) else { return };
     let _ = (properties.unknown().count(), properties.unused().count());
     for (name, _) in properties.originals() {

@@ -18,7 +18,7 @@ const MOST_BYTES: u64 = 256 << 20;
 const MARK: char = '\u{feff}';
 
 /// The quotes that word processors and web pages put in the place of `"` and `'`. The last four are those of Windows-1252.
-pub(crate) const CURLY_QUOTES: [char; 12] =
+pub const CURLY_QUOTES: [char; 12] =
     ['“', '”', '„', '‘', '’', '‚', '«', '»', '\u{91}', '\u{92}', '\u{93}', '\u{94}'];
 
 /// How the characters of a file were stored.
@@ -121,20 +121,20 @@ pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..).zip(lines.flat_map(|line| line.split('\r')))
 }
 
-#[cfg(test)]
-pub(crate) mod tests {
-    use super::*;
-
-    /// A text in each encoding that editors offer.
-    pub(crate) fn as_saved(text: &str) -> Vec<Vec<u8>> {
-        let mut all = vec![text.chars().map(|c| c as u8).collect()];
-        for text in [text.to_owned(), format!("{MARK}{text}")] {
-            all.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
-            all.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
-            all.push(text.into_bytes());
-        }
-        all
+/// Encodes a text in each encoding that editors offer, for the tests of code that reads files.
+pub fn as_saved(text: &str) -> Vec<Vec<u8>> {
+    let mut all = vec![text.chars().map(|c| c as u8).collect()];
+    for text in [text.to_owned(), format!("{MARK}{text}")] {
+        all.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
+        all.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
+        all.push(text.into_bytes());
     }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
 
     #[test]
     fn each_encoding_gives_the_same_text() {

@@ -142,12 +142,12 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
-    use crate::text::tests::as_saved;
+    use crate::as_saved;
 
     /// What Java 17 makes of these texts. `Record.java` beside them writes the file.
     #[test]
     fn texts_are_read_as_java_reads_them() {
-        for line in include_str!("../../testdata/properties/java.jsonl").lines() {
+        for line in include_str!("../testdata/properties/java.jsonl").lines() {
             let (text, pairs): (String, Value) = serde_json::from_str(line).unwrap();
             assert_eq!(serde_json::json!(read(text.as_bytes()).ok()), pairs, "{text:?}");
         }
