@@ -211,7 +211,6 @@ impl Outbox {
     pub(crate) fn try_send(&mut self, transport: &mut Transport) -> io::Result<Sent> {
         match transport {
             Transport::Plain(socket) => self.try_send_plain(socket),
-            Transport::Tls(stream) if stream.is_in_kernel() => self.try_send_through_kernel(stream),
             Transport::Tls(stream) => self.try_send_encrypted(stream),
         }
     }
@@ -245,16 +244,6 @@ impl Outbox {
         }
         self.reset();
         Ok(Sent::All)
-    }
-
-    fn try_send_through_kernel(&mut self, stream: &mut TlsStream) -> io::Result<Sent> {
-        if !stream.try_flush()? {
-            return Ok(Sent::Blocked);
-        }
-        let before = self.unsent();
-        let sent = self.try_send_plain(stream.socket())?;
-        stream.count(before - self.unsent());
-        Ok(sent)
     }
 
     /// Encrypts as much as the TLS connection holds, and sends it. The outbox is empty only when the socket has everything.

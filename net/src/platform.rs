@@ -1,4 +1,4 @@
-//! What differs between operating systems: how bytes and files get to a socket, kernel TLS, and ports.
+//! What differs between operating systems: how bytes and files get to a socket, and ports.
 //!
 //! Both ways have the same items. The feature `portable` selects the portable way on Linux, so that tests run it there.
 

@@ -17,15 +17,12 @@ use tokio::net::TcpStream;
 
 pub use self::settings::{ClientAuth, Lookup, TlsSettings, rehearse};
 pub use self::small_file::read_small_file;
-use crate::transport::kernel::{self, SecretLog};
 use crate::transport::{TlsStream, until_left};
 
 /// TLS on a listener. Its certificates can be replaced while it runs: connections that are open keep the old ones.
 pub struct TlsListener {
     current: RwLock<Current>,
     rules: PrincipalRules,
-    /// Whether the kernel can encrypt the responses.
-    has_kernel_tls: bool,
 }
 
 struct Current {
@@ -63,11 +60,7 @@ impl TlsListener {
     /// A store cannot be used, or no protocol or cipher is left.
     pub fn new(settings: &TlsSettings, rules: PrincipalRules) -> Result<Self, String> {
         let (config, identity) = settings::server(settings)?;
-        Ok(Self {
-            current: RwLock::new(Current { config, identity }),
-            rules,
-            has_kernel_tls: kernel::is_available(),
-        })
+        Ok(Self { current: RwLock::new(Current { config, identity }), rules })
     }
 
     /// Takes new certificates. They have to be for the same names.
@@ -110,15 +103,10 @@ impl TlsListener {
 
     /// Accepts a client. Returns its name too, if it has shown a certificate.
     pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<(TlsStream, Option<String>)> {
-        let mut config = self.current.read().config.clone();
-        let log = self.has_kernel_tls.then(Arc::<SecretLog>::default);
-        if let Some(log) = &log {
-            // This copies the configuration: the log belongs to one connection.
-            Arc::make_mut(&mut config).key_log = log.clone();
-        }
+        let config = self.current.read().config.clone();
         let tls = ServerConnection::new(config).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, tls.into());
-        if let Err(error) = stream.handshake(log.as_deref()).await {
+        if let Err(error) = stream.handshake().await {
             if error.kind() == io::ErrorKind::InvalidData {
                 // The alert has the reason.
                 until_left(stream.socket()).await;
@@ -181,19 +169,19 @@ impl TlsClient {
         let config = self.config.read().clone();
         let tls = ClientConnection::new(config, name).map_err(io::Error::other)?;
         let mut stream = TlsStream::new(socket, tls.into());
-        stream.handshake(None).await?;
+        stream.handshake().await?;
         Ok(stream)
     }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use rustls::{Connection, KeyLog, SupportedCipherSuite};
+    use rustls::{Connection, SupportedCipherSuite};
 
     use super::*;
 
     /// A client and a server with one cipher, before their handshake. The server gives its secrets away.
-    pub(crate) fn pair(suite: SupportedCipherSuite, log: Arc<dyn KeyLog>) -> (Connection, Connection) {
+    pub(crate) fn pair(suite: SupportedCipherSuite) -> (Connection, Connection) {
         let settings = TlsSettings::read(&|key| match key {
             "ssl.keystore.location" | "ssl.truststore.location" => Some(
                 concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores/client.p12").to_owned(),
@@ -205,7 +193,7 @@ pub(crate) mod tests {
         });
         let settings = settings.unwrap();
         let mut server = Arc::unwrap_or_clone(settings::server(&settings).unwrap().0);
-        (server.key_log, server.enable_secret_extraction) = (log, true);
+        server.enable_secret_extraction = true;
         let client =
             ClientConnection::new(settings::client(&settings).unwrap(), "localhost".try_into().unwrap());
         (client.unwrap().into(), ServerConnection::new(Arc::new(server)).unwrap().into())

@@ -1,10 +1,8 @@
 //! The bytes of a connection, plain or in TLS.
 //!
-//! On a plain connection the kernel sends file ranges by itself. In TLS it does so too if it can encrypt ([`kernel`]).
-//! Otherwise this process reads and encrypts them. The paths part once for each read and each send, and the plain one takes no other
-//! step than without TLS.
+//! A plain connection sends file ranges with `sendfile`. With TLS, this process reads and encrypts them. TLS support costs a plain
+//! connection one branch for each read and each send.
 
-pub(crate) mod kernel;
 mod stream;
 
 use std::io;

@@ -20,7 +20,6 @@ const EXEMPT_SCRIPTS: &[&str] = &[
     "security/testdata/old/",
     "tests/compat/aiokafka/",
     "tests/compat/kafka-home/bin/kafka-run-class.sh",
-    "tests/kernel/",
     "tests/scripts/",
 ];
 /// The Java programs that are not exempt.

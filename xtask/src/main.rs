@@ -9,7 +9,6 @@ mod compat;
 mod cross;
 mod docker;
 mod fuzz;
-mod kernel_tls;
 mod kits;
 mod kubernetes;
 mod linters;
@@ -50,7 +49,6 @@ cargo xtask applications [NAME...]   run Kafka Connect, Flink, Spring and others
 cargo xtask compat [NAME...] [--write] [--saved]
                                       run test suites of other projects; --write updates the table of results, --saved reuses the last run
 cargo xtask cross                     check the types of the program for macOS, and of the client library for Windows
-cargo xtask kernel-tls                test kernel TLS under a new Linux, in an emulator
 cargo xtask fuzz [--target T] [--seconds N]   run libFuzzer on the targets of tests/fuzz/; default: 60 s for each target
 cargo xtask fuzz --merge [--target T]  write the smallest inputs with full coverage to tests/fuzz/corpus
 cargo xtask sim [--seeds N] [--first S] [--bugs] ...   simulate clusters from seeds: `cargo xtask sim help`
@@ -97,7 +95,6 @@ fn main() -> ExitCode {
         ["applications", names @ ..] => applications::run(&shell, names),
         ["compat", options @ ..] => compat::run(&shell, options),
         ["cross"] => cross::run(&shell, &cross::CHECKS),
-        ["kernel-tls"] => kernel_tls::run(&shell),
         ["fuzz", options @ ..] => match fuzz_options(options) {
             Some(options) => fuzz::run(&shell, &options),
             None => return usage(),

@@ -1,7 +1,5 @@
 //! The way of Linux: the kernel sends file ranges by itself.
 
-pub(crate) mod kernel_tls;
-
 use std::fs::{self, File};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -31,7 +29,7 @@ pub(crate) fn try_send_file(
         let mut next = position;
         rustix::fs::sendfile(socket, file, Some(&mut next), len).map_err(|errno| {
             let error = io::Error::from(errno);
-            if is_disk_error(errno, file, position) {
+            if is_disk_error(errno) {
                 failed(&error);
             }
             error
@@ -40,13 +38,9 @@ pub(crate) fn try_send_file(
 }
 
 /// Whether an error of `sendfile` comes from reading the file, and not from the socket.
-fn is_disk_error(errno: Errno, file: &File, position: u64) -> bool {
-    match errno {
-        Errno::IO | Errno::NXIO | Errno::NODEV | Errno::STALE | Errno::UCLEAN => true,
-        // A wrong checksum in the file system, or a failure of kernel TLS.
-        Errno::BADMSG => read_at(file, &mut [0; 1], position).is_err(),
-        _ => false,
-    }
+fn is_disk_error(errno: Errno) -> bool {
+    // EBADMSG is a wrong checksum in the file system.
+    matches!(errno, Errno::IO | Errno::NXIO | Errno::NODEV | Errno::STALE | Errno::UCLEAN | Errno::BADMSG)
 }
 
 /// Reads from a file at a position.

@@ -69,22 +69,3 @@ pub(crate) fn reuse_port(socket: &TcpSocket, address: SocketAddr) -> io::Result<
 pub(crate) fn default_gateway() -> Option<IpAddr> {
     None
 }
-
-/// Only Linux has kernel TLS. Here the process encrypts, and nobody calls these functions.
-pub(crate) mod kernel_tls {
-    use std::io;
-
-    pub(crate) const EXISTS: bool = false;
-
-    pub(crate) fn attach<S>(_socket: &S) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    pub(crate) fn set_key<S>(_socket: &S, _key: &[u8]) -> io::Result<()> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-
-    pub(crate) fn send_record<S>(_socket: &S, _kind: u8, _content: &[u8]) -> io::Result<usize> {
-        Err(io::ErrorKind::Unsupported.into())
-    }
-}

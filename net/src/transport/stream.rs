@@ -5,8 +5,7 @@
 //! ```
 //!
 //! Invariants: the buffer for received bytes exists only while there are some. An error of the peer is answered with its alert,
-//! if the socket takes it. Once the kernel has the key, nothing that rustls encrypts reaches the socket, not even an alert: both
-//! would use the same nonces.
+//! if the socket takes it.
 
 use std::future::poll_fn;
 use std::io::{self, Read, Write};
@@ -16,10 +15,9 @@ use std::task::{Context, Poll, ready};
 
 use rustls::pki_types::CertificateDer;
 use rustls::{Connection, ProtocolVersion};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-use super::kernel::{self, KernelSender, SecretLog, SendingSecret};
 use crate::pool;
 
 /// The most bytes of a peer until the handshake is complete. rustls would keep 64 KiB for anybody. Java allows 32 KiB for each message.
@@ -38,8 +36,6 @@ pub(crate) struct TlsStream {
     allowance: usize,
     /// What is left of [`KEY_BYTES`]. At 0, a new key comes before the next bytes.
     key_bytes: u64,
-    /// `None` while rustls encrypts.
-    kernel: Option<KernelSender>,
 }
 
 impl TlsStream {
@@ -51,41 +47,22 @@ impl TlsStream {
             unread: 0..0,
             allowance: HANDSHAKE_BYTES,
             key_bytes: KEY_BYTES,
-            kernel: None,
         }
     }
 
-    /// Exchanges keys and certificates with the peer. If `log` learns the secret meanwhile, the kernel encrypts from then on.
-    pub(crate) async fn handshake(&mut self, log: Option<&SecretLog>) -> io::Result<()> {
+    /// Exchanges keys and certificates with the peer.
+    pub(crate) async fn handshake(&mut self) -> io::Result<()> {
         while self.tls.is_handshaking() {
             poll_fn(|cx| self.poll_sent(cx)).await?;
             if poll_fn(|cx| self.poll_receive(cx)).await? {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
-        // On a server with TLS 1.3 these are the session tickets: the only records so far that have the key for answers.
-        let mut last_records = Vec::new();
-        while self.tls.wants_write() {
-            self.tls.write_tls(&mut last_records)?;
-        }
-        self.socket.write_all(&last_records).await?;
-        if let Some(secret) =
-            log.and_then(|log| SendingSecret::first(log, self.tls.negotiated_cipher_suite()?))
-        {
-            let started = KernelSender::start(&self.socket, secret, kernel::count_records(&last_records));
-            self.kernel =
-                started.inspect_err(|e| tracing::debug!("the kernel rejected the TLS key: {e}")).ok();
-        }
-        Ok(())
-    }
-
-    /// Whether the kernel encrypts. Then plain bytes go to the socket: after [`Self::try_flush`], and before [`Self::count`].
-    pub(crate) fn is_in_kernel(&self) -> bool {
-        self.kernel.is_some()
+        poll_fn(|cx| self.poll_sent(cx)).await
     }
 
     /// Notes that so many bytes were encrypted.
-    pub(crate) fn count(&mut self, bytes: usize) {
+    fn count(&mut self, bytes: usize) {
         self.key_bytes = self.key_bytes.saturating_sub(bytes as u64);
     }
 
@@ -107,30 +84,16 @@ impl TlsStream {
         self.tls.writer().write(bytes).inspect(|taken| self.count(*taken))
     }
 
-    /// Sends what has to come before the next bytes. False if the socket takes no more now.
+    /// Sends the encrypted bytes. False if the socket takes no more now.
     pub(crate) fn try_flush(&mut self) -> io::Result<bool> {
-        match self.send_due() {
-            Ok(()) => Ok(true),
-            Err(e) if e.kind() == io::ErrorKind::WouldBlock => Ok(false),
-            Err(e) => Err(e),
-        }
-    }
-
-    fn send_due(&mut self) -> io::Result<()> {
-        if let Some(kernel) = &mut self.kernel {
-            if take_key_request(&mut self.tls)? {
-                self.key_bytes = 0;
-            }
-            if self.key_bytes == 0 {
-                kernel.try_update_key(&self.socket)?;
-                self.key_bytes = KEY_BYTES;
-            }
-            return Ok(());
-        }
         while self.tls.wants_write() {
-            self.tls.write_tls(&mut Wire(&self.socket))?;
+            match self.tls.write_tls(&mut Wire(&self.socket)) {
+                Ok(_) => {}
+                Err(e) if e.kind() == io::ErrorKind::WouldBlock => return Ok(false),
+                Err(e) => return Err(e),
+            }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Completes when there are decrypted bytes, or when the peer has closed its side.
@@ -235,12 +198,6 @@ impl AsyncRead for TlsStream {
 
 impl AsyncWrite for TlsStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        if self.is_in_kernel() {
-            ready!(self.poll_sent(cx))?;
-            let taken = ready!(Pin::new(&mut self.socket).poll_write(cx, bytes))?;
-            self.count(taken);
-            return Poll::Ready(Ok(taken));
-        }
         loop {
             let taken = self.encrypt(bytes)?;
             if taken > 0 || bytes.is_empty() {
@@ -256,25 +213,10 @@ impl AsyncWrite for TlsStream {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.is_in_kernel() {
-            kernel::say_goodbye(&self.socket);
-        } else {
-            self.tls.send_close_notify();
-            ready!(self.poll_sent(cx))?;
-        }
+        self.tls.send_close_notify();
+        ready!(self.poll_sent(cx))?;
         Pin::new(&mut self.socket).poll_shutdown(cx)
     }
-}
-
-/// Whether the peer has asked for a new key since the last call. rustls tells that only by its own response, which is dropped here.
-pub(super) fn take_key_request(tls: &mut Connection) -> io::Result<bool> {
-    // It holds that answer back until the next write.
-    let _nothing = tls.writer().write(&[])?;
-    let is_asked = tls.wants_write();
-    while tls.wants_write() {
-        tls.write_tls(&mut io::sink())?;
-    }
-    Ok(is_asked)
 }
 
 /// The socket, as rustls writes to it.
@@ -296,10 +238,8 @@ impl Write for Wire<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use rustls::crypto::aws_lc_rs::cipher_suite::TLS13_AES_128_GCM_SHA256;
-    use tokio::io::AsyncReadExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::net::TcpListener;
 
     use super::*;
@@ -309,10 +249,10 @@ mod tests {
     async fn a_key_that_is_used_up_is_replaced() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let (client, server) = pair(TLS13_AES_128_GCM_SHA256, Arc::new(rustls::NoKeyLog));
+        let (client, server) = pair(TLS13_AES_128_GCM_SHA256);
         let mut client = TlsStream::new(socket, client);
         let mut server = TlsStream::new(listener.accept().await.unwrap().0, server);
-        tokio::try_join!(client.handshake(None), server.handshake(None)).unwrap();
+        tokio::try_join!(client.handshake(), server.handshake()).unwrap();
         server.count(KEY_BYTES as usize - 1);
         for byte in [1, 2] {
             server.write_all(&[byte]).await.unwrap();

@@ -277,18 +277,3 @@ async fn every_cipher_carries_files_while_the_keys_change() {
     let fitting = aws_lc_rs::ALL_CIPHER_SUITES.iter().filter(|suite| !format!("{suite:?}").contains("_RSA_"));
     fitting.for_each(|suite| ask_with_new_keys(&server, *suite));
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a kernel with TLS: cargo xtask kernel-tls"]
-async fn the_kernel_encrypts_and_changes_the_key() {
-    let counter = |name: &str| {
-        let counters = std::fs::read_to_string("/proc/net/tls_stat").unwrap();
-        counters.lines().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok()).unwrap()
-    };
-    let server = serve_with_large_curve().await;
-    for suite in aws_lc_rs::ALL_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_some()) {
-        let before = (counter("TlsTxSw"), counter("TlsTxRekeyOk"));
-        ask_with_new_keys(&server, *suite);
-        assert!(counter("TlsTxSw") > before.0 && counter("TlsTxRekeyOk") >= before.1 + 2, "{suite:?}");
-    }
-}

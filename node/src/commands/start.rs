@@ -140,6 +140,9 @@ pub(crate) fn check(properties: BTreeMap<String, String>) -> Result<NodeConfig, 
     for warning in config.warnings.iter().chain(&unheeded).chain(&typos::warnings(&config.properties)) {
         tracing::warn!("{warning}");
     }
+    if std::env::var_os("MINIKAFKA_KERNEL_TLS").is_some() {
+        tracing::warn!("MINIKAFKA_KERNEL_TLS has no effect: responses are always encrypted in the process");
+    }
     Ok(config)
 }
 

@@ -532,7 +532,7 @@ fn the_log_names_a_client_that_does_not_log_in() {
     secured.node.output().wait(0, Duration::from_secs(30), |line| is_it(line).then_some(())).expect("a line");
 }
 
-/// The password of the key store is a mounted secret. With `cargo xtask kernel-tls`, the kernel encrypts these answers.
+/// The password of the key store is a mounted secret.
 #[test]
 fn large_fetches_in_tls_have_every_byte() {
     let secrets = tempfile::tempdir().expect("a directory");
