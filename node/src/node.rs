@@ -512,9 +512,6 @@ fn announce(
         (Some(_), None) => tell_addresses(&addresses.join(",")),
         (None, _) => {}
     }
-    if slot.is_none() {
-        limits::unload_code();
-    }
 }
 
 /// Logs the addresses of the cluster, separated by commas.

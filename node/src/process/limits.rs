@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use broker::{Broker, Capacity};
 
-pub(crate) use crate::process::platform::unload_code;
 use crate::process::platform::{memory_limit, raise_open_files, trim_heap};
 
 /// Requests in flight may use one part in this many of the memory.

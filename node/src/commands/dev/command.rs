@@ -13,8 +13,8 @@ use crate::cli::{DevOptions, SteerOption};
 use crate::commands::start::{self, StartError};
 use crate::config::properties;
 use crate::node::{self, NodeError};
+use crate::process::logging;
 use crate::process::signals::Signals;
-use crate::process::{limits, logging};
 
 /// Runs the command.
 pub(crate) fn run(options: &DevOptions) -> ExitCode {
@@ -129,9 +129,5 @@ fn announce(cluster: &DevCluster, as_json: bool, has_page: bool) {
     node::tell_addresses(&view.bootstrap);
     if has_page {
         tracing::info!(target: "minikafka", "Open {url}/ in a browser to see the cluster");
-    }
-    // A test sends its first request at once, and would wait for the code to be loaded again.
-    if !as_json {
-        limits::unload_code();
     }
 }

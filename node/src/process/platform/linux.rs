@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::Path;
 
-use rustix::mm::{Advice, madvise};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Raises the limit of open files as far as the system allows. Returns the limit, if there is one.
@@ -74,23 +73,6 @@ fn group_limit(line: &str) -> Option<u64> {
     groups.filter_map(limit).min()
 }
 
-/// Gives back the memory with the program's code. The start has used much code that a running node seldom needs. The system
-/// loads each part again when it is used.
-pub(crate) fn unload_code() {
-    let maps = fs::read_to_string("/proc/self/maps").unwrap_or_default();
-    let program = fs::read_link("/proc/self/exe").unwrap_or_default();
-    for (start, len) in maps.lines().filter_map(|line| code_of(line, &program)) {
-        let start = std::ptr::with_exposed_provenance_mut(start);
-        // SAFETY: the range holds code, which is mapped from a file and never changes. So every part is the same when it is
-        // loaded again.
-        #[expect(unsafe_code, reason = "the standard library has no call for this")]
-        let unloaded = unsafe { madvise(start, len, Advice::LinuxDontNeed) };
-        if let Err(error) = unloaded {
-            tracing::debug!("cannot release the memory of the startup code: {error}");
-        }
-    }
-}
-
 /// Gives the free memory of the allocator back to the system. By itself, glibc does that only at the end of a heap.
 pub(crate) fn trim_heap() {
     #[cfg(target_env = "gnu")]
@@ -101,16 +83,6 @@ pub(crate) fn trim_heap() {
     }
 }
 
-/// The start and the length of a range, if this line of `/proc/self/maps` is for code of `program`.
-fn code_of(line: &str, program: &Path) -> Option<(usize, usize)> {
-    let mut words = line.split_ascii_whitespace();
-    let (range, access) = (words.next()?, words.next()?);
-    let (start, end) = range.split_once('-')?;
-    let [start, end] = [start, end].map(|text| usize::from_str_radix(text, 16).ok());
-    let is_code = access == "r-xp" && line.ends_with(program.to_str().filter(|path| !path.is_empty())?);
-    is_code.then_some((start?, end?.checked_sub(start?)?))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,20 +90,5 @@ mod tests {
     #[test]
     fn only_groups_for_memory_limit_it() {
         assert_eq!(group_limit("3:cpu,cpuacct:/x"), None);
-    }
-
-    #[test]
-    fn only_the_code_of_the_program_is_unloaded() {
-        let find = |line: &str| code_of(line, Path::new("/usr/bin/minikafka"));
-        assert_eq!(find("1000-3000 r-xp 00474000 fe:00 53 /usr/bin/minikafka"), Some((0x1000, 0x2000)));
-        for other in [
-            "1000-3000 r--p 00474000 fe:00 53 /usr/bin/minikafka",
-            "1000-3000 r-xp 00474000 fe:00 53 /lib/libc.so.6",
-            "1000-3000 r-xp 00000000 00:00 0",
-            "",
-        ] {
-            assert_eq!(find(other), None, "{other}");
-        }
-        assert_eq!(code_of("1000-3000 r-xp 00000000 00:00 0", Path::new("")), None);
     }
 }

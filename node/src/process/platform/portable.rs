@@ -56,8 +56,5 @@ pub(crate) fn memory_limit() -> u64 {
     u64::try_from(pages).unwrap_or(0).saturating_mul(rustix::param::page_size() as u64)
 }
 
-/// The code stays in memory until the system needs the room.
-pub(crate) fn unload_code() {}
-
 /// The allocator decides when free memory goes back to the system.
 pub(crate) fn trim_heap() {}
