@@ -5,10 +5,10 @@ pub(crate) mod help;
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use container::HEALTH_ADDRESS;
 use metadata::config::listeners::SecurityProtocol;
+use settings::properties::Sources;
 
-use crate::config::properties::Sources;
-use crate::observe::IN_CONTAINER;
 use crate::process::logging::LogOptions;
 
 const START_HELP: &str = "Properties can also be set in the environment: KAFKA_LOG_DIRS sets log.dirs. In a variable \
@@ -71,7 +71,7 @@ pub(crate) enum Command {
     #[command(after_help = "Example: minikafka health http://127.0.0.1:9644")]
     Health {
         /// An address from the node's metrics.listener; default: the health socket of the container image
-        #[arg(value_name = "http://HOST:PORT|unix:/PATH", default_value = IN_CONTAINER, hide_default_value = true)]
+        #[arg(value_name = "http://HOST:PORT|unix:/PATH", default_value = HEALTH_ADDRESS, hide_default_value = true)]
         address: String,
     },
     /// Print a shell completion script for minikafka and Kafka's tools

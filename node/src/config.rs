@@ -1,7 +1,5 @@
-//! From files, variables and options to the properties of a node.
+//! Applies minikafka's own properties, and warns of misspelled ones.
 
 pub(crate) mod certificate_watcher;
 pub(crate) mod own_keys;
-pub(crate) mod properties;
-pub(crate) mod providers;
 pub(crate) mod typos;

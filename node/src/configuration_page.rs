@@ -8,10 +8,10 @@ use metadata::config::{
     ConfigDef, Effect, Scope, broker_keys, changed_zookeeper_keys, dynamic_only_keys, group_keys, topic_keys,
     zookeeper_keys, zookeeper_topic_keys,
 };
+use settings::own_keys;
 
 use crate::cli::help::honoured;
 use crate::commands::dev;
-use crate::config::own_keys;
 
 /// A broker property belongs to the first area that lists a substring of its name.
 const AREAS: [(&str, &[&str]); 14] = [

@@ -16,7 +16,7 @@
 //! | modules | purpose |
 //! |---|---|
 //! | `cli`, `commands` | the command line, and a module for each command |
-//! | `config` | from files, variables and options to the properties of a node |
+//! | `config` | minikafka's own properties, and warnings about misspelled ones |
 //! | `node` | starts and stops the broker and the controller of a node |
 //! | `log_dirs`, `listener_security` | what a node opens first: its directories, and the security of its listeners |
 //! | `observe` | metrics and health over HTTP |
@@ -63,14 +63,12 @@ pub fn main() -> ExitCode {
         Some(Command::Storage { sources, command }) => commands::storage::run(sources, &command),
         Some(Command::Migrate(options)) => commands::migrate::run(&options),
         Some(Command::ZooKeeper(options)) => commands::zookeeper::run(&options),
-        Some(Command::Health { address }) => {
-            commands::health::run(&address, commands::zookeeper::image::is_wanted)
-        }
+        Some(Command::Health { address }) => commands::health::run(&address),
         Some(Command::Completions { shell }) => commands::completions::print_script(shell),
         Some(Command::Complete { shell, line }) => commands::completions::complete(shell, &line),
         Some(Command::Link { directory, program }) => commands::aliases::run(&directory, program),
         Some(Command::Container { log, command: ContainerCommand::Run })
-            if commands::zookeeper::image::is_wanted() =>
+            if container::zookeeper::is_wanted() =>
         {
             commands::zookeeper::image::run(&log, None)
         }

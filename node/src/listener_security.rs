@@ -57,7 +57,7 @@ impl NodeSecurity {
     /// A listener cannot be protected as its keys say. The text names the key, and shows no secret.
     pub(crate) fn read(config: &NodeConfig, java_options: &str) -> Result<Self, String> {
         ignored_keys::check_java_options(config, java_options)?;
-        let file = jaas::named_file(java_options, crate::config::properties::jaas_text)?;
+        let file = jaas::named_file(java_options, settings::properties::jaas_text)?;
         if config.properties.is_zookeeper_mode() && file.contains_key("Client") {
             tracing::warn!(
                 "The Client section of the JAAS file has no effect: this node does not authenticate to ZooKeeper"

@@ -29,15 +29,9 @@ use std::{fmt, io};
 use broker::Probe;
 use controller::ControllerHandle;
 use metadata::config::node::NodeConfig;
+use settings::own_keys::METRICS_LISTENER as KEY;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
-
-/// The address that every node in a container has.
-pub(crate) const IN_CONTAINER: &str = "unix:/tmp/minikafka-health";
-
-/// The configuration key. Its value is `off`, or a list of `http://host:port` and `unix:/path`. An empty host means every
-/// address, port 0 a free port.
-pub(crate) const KEY: &str = "metrics.listener";
 
 /// Why the metrics listener does not start.
 #[derive(Debug, thiserror::Error)]

@@ -36,12 +36,18 @@ const LAYERS: &[(&str, &[&str])] = &[
         "steering",
         &["protocol", "metadata", "storage", "net", "client", "broker", "controller", "zookeeper", "page"],
     ),
+    ("settings", &["text", "security"]),
+    (
+        "container",
+        &["protocol", "text", "security", "metadata", "storage", "net", "client", "zookeeper", "settings"],
+    ),
     ("explore", &["steering"]),
     (
         "node",
         &[
             "protocol",
-            "text",
+            "settings",
+            "container",
             "security",
             "metadata",
             "raft",
@@ -179,6 +185,7 @@ fn circles(sources: &[(String, String)]) -> Result<Vec<String>, Failed> {
     for (layer, _) in LAYERS {
         let start = match *layer {
             "kit" => "kits/rust/src/".to_owned(),
+            "settings" | "container" => format!("node/{layer}/src/"),
             "page" => "steering/page/src/".to_owned(),
             _ => format!("{layer}/src/"),
         };

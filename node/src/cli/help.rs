@@ -3,8 +3,7 @@
 use std::fmt::Write;
 
 use metadata::config::{ConfigDef, broker_keys, zookeeper_keys};
-
-use crate::config::own_keys;
+use settings::own_keys;
 
 /// The end of `minikafka --help`.
 pub(crate) fn overview() -> String {

@@ -7,7 +7,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use crate::commands::container::{wait, zookeeper_shell};
+use container::wait;
+
 use crate::commands::zookeeper::image;
 
 /// What a name stands for.
@@ -28,7 +29,7 @@ static NAMES: &[(&str, Runs)] = &[
     ("nc", Runs::Program(wait::nc)),
     ("ub", Runs::Program(wait::cub)),
     ("zookeeper-server-start", Runs::Command(&["zookeeper"])),
-    ("zookeeper-shell", Runs::Program(zookeeper_shell::run)),
+    ("zookeeper-shell", Runs::Program(image::zookeeper_shell)),
 ];
 
 /// Names that get their links from the files of the image. On another machine they would hide the real programs.

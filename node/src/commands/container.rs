@@ -1,173 +1,92 @@
-//! A node in a container: the image takes the place of those that people know, and starts from their variables.
-//!
-//! ```text
-//!   configure: environment ─▶ properties      format: new directories, cluster id      then the node itself
-//! ```
-//!
-//! The scripts in `docker/rootfs` call these steps one by one, because test libraries and users edit the scripts between
-//! them. [`run`] does all of them in one process, for an image without a shell.
+//! `minikafka container`: formats and starts a node with the configuration that the `container` crate derives from the environment.
 
-mod bitnami;
-mod client_auth;
-mod data_dir;
-mod family;
-mod files;
-mod format;
-mod java_options;
-mod jobs;
 pub(crate) mod packaged;
-mod secrets;
 #[cfg(test)]
 mod tests;
-mod topics;
-mod translate;
-mod variables;
-pub(crate) mod wait;
-pub(crate) mod zookeeper_shell;
-mod zookeeper_users;
 
-use std::io;
-use std::os::unix::process::CommandExt;
+use std::error::Error;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitCode};
+use std::process::ExitCode;
 
+use clap::Parser;
+use container::files::{self, read};
+use container::translate::Surroundings;
+use container::{
+    ContainerError, Environment, Pairs, configure, jobs, surroundings, topics, translated, zookeeper_users,
+};
 use metadata::config::StaticConfig;
-use metadata::config::listeners::SecurityProtocol;
-use metadata::config::node::NodeConfig;
-use security::jaas;
+use metadata::config::node::{Mode, NodeConfig};
 
-use self::family::Family;
-use self::files::read;
-use self::translate::{Surroundings, Translation, translate};
-use self::variables::{Meaning, Pairs};
-use crate::cli::{ContainerCommand, FormatOptions};
+use crate::cli::{Cli, Command, ContainerCommand, FormatOptions, StorageCommand};
+use crate::commands::format;
 use crate::commands::start::{self, StartError};
-use crate::config::properties::process_environment;
-use crate::observe::IN_CONTAINER;
-use crate::process::logging;
-use crate::process::logging::LogOptions;
-
-/// The socket at which wurstmeister's image asks for its port on the host.
-const ENGINE: &str = "/var/run/docker.sock";
-
-/// Why a step failed.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ContainerError {
-    /// The node does not start with these properties.
-    #[error(transparent)]
-    Start(#[from] StartError),
-    /// A file cannot be read or written.
-    #[error("{}: {error}", path.display())]
-    File {
-        /// The path of the file.
-        path: PathBuf,
-        /// What is wrong.
-        error: String,
-    },
-    /// The user has to change something outside of the container.
-    #[error("{0}")]
-    Refused(String),
-}
-
-impl ContainerError {
-    fn file(path: &Path, error: &impl ToString) -> Self {
-        Self::File { path: path.to_owned(), error: error.to_string() }
-    }
-}
+use crate::listener_security::ignored_keys;
+use crate::process::logging::{self, LogOptions};
 
 /// Runs a step.
 pub(crate) fn run(log: &LogOptions, command: &ContainerCommand) -> ExitCode {
     logging::init(log);
-    let step = |environment: Environment| {
-        let variables = &environment.variables;
-        match command {
-            ContainerCommand::Configure { file } => configure(file, &environment)?,
-            ContainerCommand::Format { file } => {
-                format::if_new(file, &config(read(file)?)?, variables, &surroundings(&environment)?)?;
-            }
-            ContainerCommand::CreateTopics { file } => topics::create(&config(read(file)?)?, variables)?,
-            ContainerCommand::JavaOptions => println!("{}", environment.java_options()),
-            ContainerCommand::Run => return run_node(environment),
-            ContainerCommand::Provision { file, brokers, topics, users } => {
-                jobs::provision(file, *brokers, topics.as_deref(), users.as_deref())?;
-            }
-            ContainerCommand::CheckDrained { file, brokers } => jobs::check_drained(file, *brokers)?,
+    step(command).unwrap_or_else(|error| {
+        tracing::error!(target: "minikafka", "{error}");
+        ExitCode::FAILURE
+    })
+}
+
+fn step(command: &ContainerCommand) -> Result<ExitCode, Box<dyn Error>> {
+    let environment = Environment::of_process()?;
+    let variables = &environment.variables;
+    match command {
+        ContainerCommand::Configure { file } => configure(file, &environment)?,
+        ContainerCommand::Format { file } => {
+            format_if_new(file, &config(read(file)?)?, variables, &surroundings(&environment)?)?;
         }
-        Ok(ExitCode::SUCCESS)
-    };
-    Environment::of_process().and_then(step).unwrap_or_else(|e| fail(&e))
-}
-
-fn fail(error: &ContainerError) -> ExitCode {
-    tracing::error!(target: "minikafka", "{error}");
-    ExitCode::FAILURE
-}
-
-/// The variables of the container that count.
-struct Environment {
-    /// With the values that files hold, and with the JAAS file in `KAFKA_OPTS`.
-    variables: Pairs,
-    /// The names of those that the original of this tag does not read.
-    of_others: Vec<String>,
-    /// A JAAS file that a variable names, and that does not exist.
-    missing_jaas: Option<String>,
-}
-
-impl Environment {
-    fn of_process() -> Result<Self, ContainerError> {
-        let variables = process_environment().map(variables::empty_if_blank).collect();
-        let variables = bitnami::in_files(variables, crate::config::properties::text_of);
-        let mut variables = variables.map_err(ContainerError::Refused)?;
-        let of_others = family::remove_foreign(&mut variables).map_err(ContainerError::Refused)?;
-        let missing_jaas = java_options::settle(&mut variables, files::is_jaas_of_user);
-        Ok(Self { variables, of_others, missing_jaas })
+        ContainerCommand::CreateTopics { file } => topics::create(&config(read(file)?)?, variables)?,
+        ContainerCommand::JavaOptions => println!("{}", environment.java_options()),
+        ContainerCommand::Run => return run_node(environment),
+        ContainerCommand::Provision { file, brokers, topics, users } => {
+            jobs::provision(file, *brokers, topics.as_deref(), users.as_deref())?;
+        }
+        ContainerCommand::CheckDrained { file, brokers } => jobs::check_drained(file, *brokers)?,
     }
-
-    fn java_options(&self) -> &str {
-        self.variables.get("KAFKA_OPTS").map_or("", String::as_str)
-    }
+    Ok(ExitCode::SUCCESS)
 }
 
-/// All steps in one process.
-fn run_node(environment: Environment) -> Result<ExitCode, ContainerError> {
-    let options = environment.java_options();
-    if std::env::var("KAFKA_OPTS").unwrap_or_default() != options {
-        // The node reads its options from the environment, as after the script of the image with a shell.
-        let again = |program| {
-            let mut command = Command::new(program);
-            command
-                .args(std::env::args_os().skip(1))
-                .env("KAFKA_OPTS", options)
-                .env_remove("KAFKA_OPTS_FILE");
-            if let Some(missing) = &environment.missing_jaas {
-                // The new process must know of it too: it gives nobody the default password then.
-                command.env("EXTRA_ARGS", format!("{}{missing}", java_options::JAAS_OPTION));
-            }
-            command.exec()
-        };
-        let error = crate::process::limits::program().map_or_else(|error| error, again);
-        return Err(ContainerError::file(Path::new("minikafka"), &error));
-    }
+/// Runs all steps in one process.
+fn run_node(environment: Environment) -> Result<ExitCode, Box<dyn Error>> {
+    container::export_java_options(&environment)?;
     let around = surroundings(&environment)?;
     let properties = translated(&environment, &around)?.properties;
     let config = config(properties.clone())?;
-    format::if_new(Path::new("the environment"), &config, &environment.variables, &around)?;
+    format_if_new(Path::new("the environment"), &config, &environment.variables, &around)?;
     topics::create_in_background(config, environment.variables);
     Ok(start::run_translated(properties))
 }
 
-/// Writes the properties. A file that the user has mounted at this place stays as it is.
-fn configure(file: &Path, environment: &Environment) -> Result<(), ContainerError> {
-    if files::of_user()?.is_some_and(|path| path == file) {
-        tracing::info!(target: "minikafka", "Using the mounted file {} as it is. Environment variables are ignored", file.display());
+/// Formats the log directories that are new. In ZooKeeper mode, the startup does that. `file` is only for messages.
+fn format_if_new(
+    file: &Path,
+    config: &NodeConfig,
+    variables: &Pairs,
+    around: &Surroundings,
+) -> Result<(), Box<dyn Error>> {
+    let directories: Vec<PathBuf> = format::directories(config).into_iter().map(PathBuf::from).collect();
+    let users = container::format::prepare(config, &directories, variables, around)?;
+    if config.mode != Mode::KRaft {
+        let check_security = || ignored_keys::check(config).map(drop).map_err(ContainerError::Refused);
+        return Ok(zookeeper_users::add(config, variables, &users, check_security)?);
+    }
+    if container::format::is_skipped(&directories, variables) {
         return Ok(());
     }
-    let around = surroundings(environment)?;
-    let translation = translated(environment, &around)?;
-    if !translation.of_clients.is_empty() {
-        files::write_for_clients(&translation.of_clients);
+    let command = ["minikafka", "storage", "format", "--config", &file.to_string_lossy()].map(str::to_owned);
+    let arguments =
+        container::format::arguments(config, variables, &users, format::id_on_disk(&directories)?);
+    let parsed = Cli::try_parse_from(command.into_iter().chain(arguments))?;
+    if let Some(Command::Storage { command: StorageCommand::Format(options), .. }) = parsed.command {
+        let say = |line: &str| tracing::info!(target: "minikafka", "{line}");
+        format::by_options(config, &options, say)?;
     }
-    files::write(file, &translation.properties, &around.edits)
+    Ok(())
 }
 
 /// The options of a `storage format` that a start script runs on a file of the image. Such scripts often make a new id at each
@@ -175,9 +94,8 @@ fn configure(file: &Path, environment: &Environment) -> Result<(), ContainerErro
 pub(crate) fn with_id_on_disk(config: &NodeConfig, options: &FormatOptions) -> FormatOptions {
     let mut options = options.clone();
     if options.ignore_formatted && files::is_of_image(&options.config) {
-        let directories: Vec<PathBuf> =
-            crate::commands::format::directories(config).into_iter().map(PathBuf::from).collect();
-        if let Ok(Some(id)) = crate::commands::format::id_on_disk(&directories)
+        let directories: Vec<PathBuf> = format::directories(config).into_iter().map(PathBuf::from).collect();
+        if let Ok(Some(id)) = format::id_on_disk(&directories)
             && id != options.cluster_id
         {
             eprintln!(
@@ -190,126 +108,8 @@ pub(crate) fn with_id_on_disk(config: &NodeConfig, options: &FormatOptions) -> F
     options
 }
 
-/// What this container has besides its variables.
-fn surroundings(environment: &Environment) -> Result<Surroundings, ContainerError> {
-    let health = IN_CONTAINER.to_owned();
-    let at_build = Surroundings {
-        data_dir: data_dir::DEFAULT.to_owned(),
-        health: health.clone(),
-        ..Surroundings::default()
-    };
-    let packaged = translate(&Pairs::new(), &at_build).map_err(StartError::from)?.properties;
-    Ok(Surroundings {
-        // The start reads the file again, and says what is wrong with it. A script may also write it after this step.
-        jaas: jaas::named_file(environment.java_options(), crate::config::properties::text_of)
-            .unwrap_or_default(),
-        lacks_jaas_file: environment.missing_jaas.is_some(),
-        file: files::of_user()?.map(|path| read(&path)).transpose()?,
-        edits: files::edits(&packaged)?,
-        data_dir: data_dir::choose(&data_dir::mounts(), &environment.variables, data_dir::has_data),
-        health,
-    })
-}
-
-/// The properties for this container. Logs what has no effect.
-fn translated(environment: &Environment, around: &Surroundings) -> Result<Translation, ContainerError> {
-    if let Some(path) = files::of_user()? {
-        tracing::info!(target: "minikafka", "Reading properties from {} and the environment", path.display());
-    }
-    let set_wins = Family::of_tag(&environment.variables) == Some(Family::Wurstmeister);
-    let evaluated = variables::evaluate(&environment.variables, set_wins, shell);
-    let evaluated = secrets::mounted(evaluated, crate::config::properties::text_of);
-    let evaluated = evaluated.map_err(StartError::Unsupported)?;
-    let translation = translate_with_mounts(&evaluated, around, crate::config::properties::text_of)?;
-    let only_names_jaas_file = |value: &str| {
-        security::java_options::split(value).iter().all(|option| option.contains(java_options::JAAS_OPTION))
-    };
-    let named = |wanted: Meaning| {
-        let has_it = |(name, value): &(&String, &String)| {
-            variables::meaning(name, value).as_ref() == Some(&wanted) && !only_names_jaas_file(value)
-        };
-        evaluated.iter().filter(has_it).map(|(name, _)| name.clone()).collect::<Vec<_>>()
-    };
-    for (what, names) in [
-        ("Variables that have no effect here", &translation.without_effect),
-        ("Variables that have no effect here or in the image that this tag replaces", &environment.of_others),
-        ("Variables for Java and its tools, which have no effect here", &named(Meaning::Java)),
-        (
-            "Java logging configuration files, which have no effect here",
-            &data_dir::mounted_log_settings(&data_dir::mounts()),
-        ),
-    ] {
-        if !names.is_empty() {
-            tracing::warn!(target: "minikafka", "{what}: {}", names.join(", "));
-        }
-    }
-    let of_services = named(Meaning::Foreign);
-    if !of_services.is_empty() {
-        tracing::info!(target: "minikafka", "Ignoring service discovery variables, which are not Kafka properties: {}", of_services.join(", "));
-    }
-    if let Some(path) = &environment.missing_jaas {
-        tracing::warn!(target: "minikafka", "The JAAS file {path} does not exist. Only credentials from environment variables and \
-             properties are used");
-    }
-    if environment.java_options().contains("-javaagent") {
-        tracing::warn!(target: "minikafka", "KAFKA_OPTS: -javaagent has no effect. Set KAFKA_METRICS_LISTENER to export Prometheus metrics");
-    }
-    let has_port =
-        ["ADVERTISED_PORT", "LISTENERS", "ADVERTISED_LISTENERS"].map(|name| format!("KAFKA_{name}"));
-    if !has_port.iter().any(|name| evaluated.contains_key(name)) && Path::new(ENGINE).exists() {
-        tracing::warn!(target: "minikafka", "{ENGINE} has no effect. If the host port differs from the container port, set \
-             KAFKA_ADVERTISED_PORT");
-    }
-    for warning in translation.warnings.iter().chain(&translation.advice) {
-        tracing::warn!(target: "minikafka", "{warning}");
-    }
-    Ok(translation)
-}
-
-/// Translates the variables with the files in the places of Bitnami's image. As there, the key stores count only for a node that
-/// uses TLS. They go together with their default for `ssl.client.auth`, so a listener that is added later cannot have TLS without it.
-fn translate_with_mounts(
-    own: &Pairs,
-    around: &Surroundings,
-    read: impl Fn(&str) -> io::Result<String>,
-) -> Result<Translation, StartError> {
-    let mut variables = bitnami::mounted(own.clone(), read).map_err(StartError::Unsupported)?;
-    let mut with_stores = translate(&variables, around)?;
-    let is_of_stores = |name: &String| name.starts_with("KAFKA_SSL_") && !own.contains_key(name);
-    let is_idle = || config(with_stores.properties.clone()).is_ok_and(|config| !uses_tls(&config));
-    if !variables.keys().any(is_of_stores) || !is_idle() {
-        if variables.keys().any(|name| name == "KAFKA_SSL_CLIENT_AUTH" && is_of_stores(name)) {
-            let warning = "Because keystores are mounted, SSL listeners require client certificates by default. Set \
-                           KAFKA_TLS_CLIENT_AUTH to none, requested or required";
-            with_stores.warnings.push(warning.to_owned());
-        }
-        return Ok(with_stores);
-    }
-    variables.retain(|name, _| !is_of_stores(name));
-    Ok(translate(&variables, around)?)
-}
-
-/// Whether a listener of the node has TLS, or the one at which it reaches the controllers or other brokers.
-fn uses_tls(config: &NodeConfig) -> bool {
-    let of_peers = config.controller_listener_names.iter().chain([&config.inter_broker_listener_name]);
-    let of_peers = of_peers.filter_map(|name| config.protocols.get(name).copied());
-    let mut all = config.listeners.iter().map(|listener| listener.protocol).chain(of_peers);
-    all.any(|protocol| matches!(protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
-}
-
-/// The output of a command that a variable holds. The log has its complaints, such as a program that the image lacks.
-fn shell(name: &str, command: &str) -> io::Result<String> {
-    let output = Command::new("bash").args(["-c", command]).output()?;
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    if !output.status.success() || !complaint.is_empty() {
-        tracing::warn!(target: "minikafka", "{name}: {}: {}", output.status, complaint.trim());
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
-}
-
-/// Checks the properties.
-fn config(mut properties: Pairs) -> Result<NodeConfig, ContainerError> {
-    crate::commands::start::prepare(&mut properties, None)?;
-    let fixed = StaticConfig::new(properties).map_err(StartError::from)?;
-    Ok(NodeConfig::new(fixed).map_err(StartError::from)?)
+/// Validates the properties.
+fn config(mut properties: Pairs) -> Result<NodeConfig, StartError> {
+    start::prepare(&mut properties, None)?;
+    Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }

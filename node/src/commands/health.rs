@@ -1,29 +1,26 @@
 //! `minikafka health`: asks a node whether clients can use it. It is the health check of the container image, so it is a
 //! plain request over a blocking socket, and ends within milliseconds.
 
-mod image;
-
 use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::net::UnixStream;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::observe::{IN_CONTAINER, MetricsListener};
+use container::{HEALTH_ADDRESS, health};
 
-/// The folder of this address. The container must be able to write there.
-pub(crate) const FOLDER_OF_HEALTH: &str = "/tmp";
+use crate::observe::MetricsListener;
 
 /// How long the node may take for each step of its answer.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Runs the command. `is_for_zookeeper` tells whether the container is meant for ZooKeeper.
-pub(crate) fn run(address: &str, is_for_zookeeper: fn() -> bool) -> ExitCode {
+/// Runs the command.
+pub(crate) fn run(address: &str) -> ExitCode {
     let Some(listener) = MetricsListener::parse(address) else {
         eprintln!("{address} is not an address: expected http://host:port or unix:/path");
         return ExitCode::FAILURE;
     };
-    let is_of_image = || address == IN_CONTAINER && image::is_here();
+    let is_of_image = || address == HEALTH_ADDRESS && health::is_here();
     match ask(&listener) {
         Ok(answer) => {
             let body = answer.split("\r\n\r\n").nth(1).unwrap_or_default().trim_end();
@@ -31,7 +28,7 @@ pub(crate) fn run(address: &str, is_for_zookeeper: fn() -> bool) -> ExitCode {
             if answer.split(' ').nth(1) == Some("200") {
                 return ExitCode::SUCCESS;
             }
-            let unknown = if is_of_image() { image::unknown_voters(body) } else { Vec::new() };
+            let unknown = if is_of_image() { health::unknown_voters(body) } else { Vec::new() };
             if unknown.is_empty() {
                 return ExitCode::FAILURE;
             }
@@ -45,7 +42,7 @@ pub(crate) fn run(address: &str, is_for_zookeeper: fn() -> bool) -> ExitCode {
             // A socket that refuses is that of a node which has died.
             if e.kind() == io::ErrorKind::NotFound
                 && is_of_image()
-                && let Some(why) = image::Container::this(is_for_zookeeper()).without_node()
+                && let Some(why) = health::Container::this().without_node()
             {
                 println!("{why}");
                 return ExitCode::SUCCESS;

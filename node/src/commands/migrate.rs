@@ -29,13 +29,13 @@ use metadata::config::zookeeper::parse_connect;
 use metadata::config::{ConfigError, StaticConfig};
 use metadata::image::ConfigResource;
 use metadata::zookeeper::migration::LEVEL;
+use settings::properties::{self, SourceError};
 use storage::dirs::DirError;
 use tokio::runtime::Runtime;
 
 use self::dirs::Dirs;
 use crate::cli::MigrateOptions;
 use crate::commands::format::{self, FormatError, Plan, initial_voters};
-use crate::config::properties::{self, SourceError};
 use crate::log_dirs::OpenError;
 
 /// How long ZooKeeper keeps the session of this command if the command is killed.
@@ -80,7 +80,7 @@ pub(crate) fn run(options: &MigrateOptions) -> ExitCode {
 
 fn read_config(file: &Path) -> Result<NodeConfig, MigrateError> {
     let mut properties = properties::load(Some(file), properties::process_environment(), &[])?;
-    crate::config::providers::resolve(&mut properties).map_err(ConfigError::Invalid)?;
+    settings::providers::resolve(&mut properties).map_err(ConfigError::Invalid)?;
     Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }
 

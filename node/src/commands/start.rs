@@ -8,21 +8,23 @@ use std::process::ExitCode;
 
 use broker::RACK_AWARE_SELECTOR;
 use broker::group::Assignor;
+use container::HEALTH_ADDRESS;
 use metadata::config::describe::may_be_shown;
 use metadata::config::node::{Mode, NodeConfig};
 use metadata::config::{ConfigError, Kind, Layers, StaticConfig};
+use settings::properties::{self, SourceError, Sources};
+use settings::{own_keys, providers};
 
 use crate::cli::StartOptions;
 use crate::commands::format::FormatError;
 use crate::config::certificate_watcher::CertificateWatcher;
 use crate::config::own_keys::OwnKeys;
-use crate::config::properties::{self, SourceError, Sources};
-use crate::config::{providers, typos};
+use crate::config::typos;
 use crate::listener_security::{ignored_keys, is_token_class};
 use crate::log_dirs::{self, OpenDirs, OpenError};
 use crate::node::zookeeper_mode::{self, ClusterError};
 use crate::node::{self, Cluster, NodeError};
-use crate::observe::{IN_CONTAINER, ObserveError};
+use crate::observe::ObserveError;
 use crate::process::logging;
 
 /// Why a node did not start, or why it failed.
@@ -74,7 +76,7 @@ fn start(options: &StartOptions) -> Result<u8, StartError> {
     let mut properties = properties::load(Some(&options.file), environment, &options.overrides)?;
     if matches!(options.sources, Sources::Container) {
         // The file may be the user's own.
-        OwnKeys::set_for_container(&mut properties, IN_CONTAINER);
+        own_keys::set_for_container(&mut properties, HEALTH_ADDRESS);
     }
     let own = prepare(&mut properties, options.metrics.as_deref())?;
     let config = match options.sources {

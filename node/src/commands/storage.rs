@@ -6,14 +6,14 @@ use std::process::ExitCode;
 
 use metadata::config::StaticConfig;
 use metadata::config::node::{Mode, NodeConfig};
+use settings::properties;
+use settings::properties::Sources;
 use storage::dirs::MetaProperties;
 
 use crate::cli::StorageCommand;
 use crate::commands::container;
 use crate::commands::format::{self, FormatError, directories};
 use crate::commands::start::StartError;
-use crate::config::properties;
-use crate::config::properties::Sources;
 use crate::node;
 
 const LEGACY_FORMAT: &str = "The kafka configuration file appears to be for a legacy cluster. Formatting is only supported \

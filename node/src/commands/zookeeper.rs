@@ -2,16 +2,15 @@
 
 mod admin;
 pub(crate) mod image;
-mod variables;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
+use settings::properties::{self, SourceError};
 use tokio::runtime::Builder;
 use zookeeper::{Config, ConfigError, DataError, Service, StartError};
 
 use crate::cli::ZooKeeperOptions;
-use crate::config::properties::{self, SourceError};
 use crate::process::logging;
 use crate::process::signals::{Signals, Stop};
 
@@ -30,6 +29,9 @@ enum ServerError {
     /// The data cannot be written.
     #[error("Shutting down because the transaction log cannot be written: {0}")]
     Data(#[from] DataError),
+    /// The container is not set up correctly.
+    #[error(transparent)]
+    Container(#[from] container::ContainerError),
     /// The user has to change something outside of the container.
     #[error("{0}")]
     Refused(String),

@@ -11,11 +11,8 @@ use broker::ListenerStores;
 use metadata::config::StaticConfig;
 use net::tasks::Tasks;
 use net::tls::read_small_file;
-
-use super::providers;
-
-/// The property that enables the watcher.
-pub(super) const KEY: &str = "certificate.reload.interval.ms";
+use settings::own_keys::CERTIFICATE_RELOAD as KEY;
+use settings::providers;
 
 /// Watches the files that `ssl.*` properties name, directly or through a config provider.
 #[derive(Clone)]

@@ -2,8 +2,7 @@
 
 use metadata::config::describe::may_be_shown;
 use metadata::config::{StaticConfig, broker_keys, zookeeper_keys};
-
-use crate::config::own_keys;
+use settings::own_keys;
 
 /// Names that differ in more characters are usually properties of plugins or of other Kafka versions.
 const MAX_EDITS: usize = 2;

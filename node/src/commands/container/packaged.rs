@@ -5,15 +5,15 @@
 
 use std::path::Path;
 
+use container::Pairs;
+use container::files;
+use container::translate::PRIVATE_CONTROLLER;
 use controller::kraft::format::BOOTSTRAP_FILE;
 use metadata::config::node::NodeConfig;
+use settings::properties::{self, Sources};
 use storage::dirs::CLUSTER_METADATA_DIR;
 
-use super::files;
-use super::translate::PRIVATE_CONTROLLER;
-use super::variables::Pairs;
 use crate::cli::{FormatOptions, StartOptions};
-use crate::config::properties::{self, Sources};
 
 const VOTERS: &str = "controller.quorum.voters";
 

@@ -3,9 +3,10 @@
 
 use std::path::Path;
 
-use super::translate::{Surroundings, Translation, translate};
-use super::translate_with_mounts;
-use super::variables::Pairs;
+use container::Pairs;
+use container::translate::{Surroundings, Translation, translate};
+use container::translate_with_mounts;
+
 use crate::commands::start::check;
 use crate::listener_security::{NodeSecurity, ignored_keys};
 
@@ -266,7 +267,7 @@ fn variables_about_client_certificates_take_effect_or_are_reported() {
     for truststore in ["", "KAFKA_CFG_SSL_TRUSTSTORE_LOCATION="] {
         let properties =
             judged(&format!("{base} KAFKA_TLS_CLIENT_AUTH=required {truststore}"), None).unwrap();
-        let error = super::client_auth::check_truststores(&check(properties).unwrap()).unwrap_err();
+        let error = container::client_auth::check_truststores(&check(properties).unwrap()).unwrap_err();
         assert!(
             error.contains("has no truststore") && error.contains("KAFKA_TLS_CLIENT_AUTH=none"),
             "{error}"

@@ -5,13 +5,13 @@ use std::process::ExitCode;
 
 use metadata::config::listeners::SecurityProtocol;
 use serde_json::json;
+use settings::properties;
 use steering::Steer;
 use tokio_util::sync::CancellationToken;
 
 use super::{DevCluster, Plan};
 use crate::cli::{DevOptions, SteerOption};
 use crate::commands::start::{self, StartError};
-use crate::config::properties;
 use crate::node::{self, NodeError};
 use crate::process::logging;
 use crate::process::signals::Signals;

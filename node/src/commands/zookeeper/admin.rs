@@ -6,11 +6,10 @@ use std::convert::Infallible;
 use std::io;
 use std::time::Duration;
 
+use container::Pairs;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-
-use super::variables::Pairs;
 
 /// The longest time from accept to close.
 const CONNECTION_LIFE: Duration = Duration::from_secs(5);

@@ -40,11 +40,6 @@ pub(crate) fn memory_in_use() -> Option<(u64, u64)> {
     bytes.next().zip(bytes.next())
 }
 
-/// What is mounted, one line each.
-pub(crate) fn mounts() -> String {
-    fs::read_to_string("/proc/self/mountinfo").unwrap_or_default()
-}
-
 /// The memory that this process may use, in bytes: that of the machine, or the lower limit of a control group.
 pub(crate) fn memory_limit() -> u64 {
     let info = rustix::system::sysinfo();

@@ -43,11 +43,6 @@ pub(crate) fn memory_in_use() -> Option<(u64, u64)> {
     None
 }
 
-/// Only a node in a container asks what is mounted, and containers are Linux.
-pub(crate) fn mounts() -> String {
-    String::new()
-}
-
 /// The memory of the machine, in bytes. 0 if the system does not tell.
 #[expect(unsafe_code, reason = "neither the standard library nor rustix has this call")]
 pub(crate) fn memory_limit() -> u64 {

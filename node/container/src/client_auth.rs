@@ -45,7 +45,7 @@ pub(super) fn resolve(variables: &Pairs, given: &mut Pairs) -> Vec<String> {
 /// # Errors
 ///
 /// A listener requests client certificates and has no usable truststore. The startup reports all other TLS errors.
-pub(super) fn check_truststores(config: &NodeConfig) -> Result<(), String> {
+pub fn check_truststores(config: &NodeConfig) -> Result<(), String> {
     for listener in &config.listeners {
         let keys = ListenerKeys::new(Layers::of(&config.properties), &listener.name, listener.protocol);
         let get = |key: &str| keys.get(key).map(|value| value.trim().to_owned());

@@ -14,12 +14,12 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::process::ExitCode;
 use std::time::Duration;
 
-pub(crate) use self::cub::run as cub;
-pub(crate) use self::curl::run as curl;
-pub(crate) use self::nc::run as nc;
+pub use self::cub::run as cub;
+pub use self::curl::run as curl;
+pub use self::nc::run as nc;
 
 /// `getent hosts NAME`, with which scripts wait for a name. The exit code is 2 if it does not resolve.
-pub(crate) fn getent(words: Vec<OsString>) -> ExitCode {
+pub fn getent(words: Vec<OsString>) -> ExitCode {
     let words: Vec<_> = words.iter().skip(1).map(|word| word.to_string_lossy()).collect();
     let (database, name) = match &words[..] {
         [database, name] if ["hosts", "ahosts", "ahostsv4"].contains(&&**database) => (database, name),

@@ -3,11 +3,9 @@
 //!
 //! A variable that asks for an ensemble or for a protection ends the start. Any other one works, or is named in a warning.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
-/// Variables or properties.
-pub(super) type Pairs = BTreeMap<String, String>;
+use crate::Pairs;
 
 /// The key of `zoo.cfg` for a variable, without its prefix `ZOOKEEPER_` or `ZOO_`.
 const KEYS: [(&str, &str); 30] = [
@@ -70,9 +68,11 @@ pub(super) struct Volumes<'a> {
 
 /// The properties for a container.
 #[derive(Debug)]
-pub(super) struct Translation {
-    pub(super) properties: Pairs,
-    pub(super) without_effect: Vec<String>,
+pub struct Translation {
+    /// The properties of the server.
+    pub properties: Pairs,
+    /// The variables that have no effect.
+    pub without_effect: Vec<String>,
 }
 
 /// The variables that somebody has set. Kubernetes and links add others, for each service that is called `zookeeper` or `kafka`.

@@ -66,7 +66,7 @@ pub(super) fn mounted_log_settings(mounts: &str) -> Vec<String> {
 
 /// What is mounted in this container.
 pub(super) fn mounts() -> String {
-    crate::process::platform::mounts()
+    fs::read_to_string("/proc/self/mountinfo").unwrap_or_default()
 }
 
 /// Whether a folder seems to be in the user's volume, but is in that of the image.

@@ -35,13 +35,13 @@ const STARTERS: [&str; 9] = [
 const DOCKER_DNS: &str = "0B00007F:";
 
 /// Whether this program runs in the image, with or without a shell.
-pub(super) fn is_here() -> bool {
+pub fn is_here() -> bool {
     Path::new("/etc/confluent/docker/run").exists()
-        || crate::process::limits::program().is_ok_and(|program| program == Path::new("/minikafka"))
+        || crate::program().is_ok_and(|program| program == Path::new("/minikafka"))
 }
 
 /// What can be seen of a container from the inside.
-pub(super) struct Container {
+pub struct Container {
     /// The command lines of its processes, with spaces between the words.
     commands: Vec<String>,
     /// Whether it has variables that only a node needs.
@@ -66,7 +66,7 @@ enum Server {
 
 impl Container {
     /// Looks at this container.
-    pub(super) fn this(is_for_zookeeper: bool) -> Self {
+    pub fn this() -> Self {
         let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
         let commands = processes.filter_map(|process| fs::read(process.path().join("cmdline")).ok());
         let is_of_node = |(name, value): (OsString, OsString)| {
@@ -78,14 +78,14 @@ impl Container {
         Self {
             commands: commands.map(|line| String::from_utf8_lossy(&line).replace('\0', " ")).collect(),
             is_for_node: std::env::vars_os().any(is_of_node),
-            is_for_zookeeper,
+            is_for_zookeeper: crate::zookeeper::is_wanted(),
             listens: sockets.iter().flatten().any(|table| has_listener(table)),
             age: age().unwrap_or(Duration::MAX),
         }
     }
 
     /// Why the container is healthy though it has no socket for health. `None` if it is not.
-    pub(super) fn without_node(&self) -> Option<&'static str> {
+    pub fn without_node(&self) -> Option<&'static str> {
         let is_young = self.age < TIME_TO_START;
         let has_starter = self.commands.iter().any(|line| STARTERS.iter().any(|part| line.contains(part)));
         match self.commands.iter().filter_map(|line| server(line, self.is_for_zookeeper)).max() {
@@ -133,7 +133,7 @@ fn age() -> Option<Duration> {
 }
 
 /// The voters that a node waits for, by its answer to `/health/ready`, and whose names do not resolve.
-pub(super) fn unknown_voters(answer: &str) -> Vec<String> {
+pub fn unknown_voters(answer: &str) -> Vec<String> {
     let answer: serde_json::Value = serde_json::from_str(answer).unwrap_or_default();
     let hosts = answer["waits_for"].as_array().into_iter().flatten().filter_map(|host| host.as_str());
     let mut unknown: Vec<String> = hosts.map(str::to_owned).collect();

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::commands::container::variables::Pairs;
+use crate::variables::Pairs;
 
 /// The folders where people mount the key stores.
 const FOLDERS: [&str; 2] = ["/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs"];

@@ -3,8 +3,9 @@
 //! Each family has a tag, which names it in the variable `MINIKAFKA_IMAGE`. There, the variables of other families have no effect,
 //! as in the original. Only the plain tag guesses the family from the variables, and takes those of all.
 
+use settings::own_keys;
+
 use super::variables::{Meaning, Pairs, Rank, matches, meaning};
-use crate::config::own_keys;
 
 /// The variable in which a tag names its family.
 const TAG: &str = "MINIKAFKA_IMAGE";

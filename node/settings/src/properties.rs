@@ -21,7 +21,7 @@ use tracing::subscriber::NoSubscriber;
 
 /// Where the properties of a node come from.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Sources {
+pub enum Sources {
     /// From the file, the `KAFKA_*` variables and the options.
     #[default]
     All,
@@ -32,7 +32,7 @@ pub(crate) enum Sources {
 }
 
 /// Variables of Kafka's images that are not configuration keys.
-pub(crate) const NOT_PROPERTIES: [&str; 15] = [
+pub const NOT_PROPERTIES: [&str; 15] = [
     "KAFKA_DEBUG",
     "KAFKA_GC_LOG_OPTS",
     "KAFKA_HEAP_OPTS",
@@ -52,7 +52,7 @@ pub(crate) const NOT_PROPERTIES: [&str; 15] = [
 
 /// Why the properties cannot be read.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum SourceError {
+pub enum SourceError {
     /// The file is missing, cannot be read, or is not a properties file.
     #[error("{}: {reason}", path.display())]
     File {
@@ -86,12 +86,12 @@ fn warn(message: String) {
 }
 
 /// The text of a file, such as one with a secret.
-pub(crate) fn text_of(path: &str) -> io::Result<String> {
+pub fn text_of(path: &str) -> io::Result<String> {
     Ok(Text::read(File::open(path)?)?.content)
 }
 
 /// The text of a JAAS file. Warns of what is probably a mistake.
-pub(crate) fn jaas_text(path: &str) -> io::Result<String> {
+pub fn jaas_text(path: &str) -> io::Result<String> {
     let text = text_of(path)?;
     jaas::warnings(&text).iter().for_each(|warning| warn(warning.in_file(path)));
     Ok(text)
@@ -102,7 +102,7 @@ pub(crate) fn jaas_text(path: &str) -> io::Result<String> {
 /// # Errors
 ///
 /// The file cannot be read. The text does not name it.
-pub(crate) fn read_file(path: &Path) -> Result<Pairs, String> {
+pub fn read_file(path: &Path) -> Result<Pairs, String> {
     let text = File::open(path).and_then(Text::read).map_err(|e| e.to_string())?;
     let (mut pairs, warnings) = properties::parse(&text)?;
     warnings.iter().for_each(|warning| warn(warning.in_file(path.display())));
@@ -179,7 +179,7 @@ fn flat(pairs: &BTreeMap<String, String>) -> Map<Profile, Dict> {
 /// Converts `KAFKA_LOG_DIRS` to `log.dirs`: one underscore becomes a dot, two become an underscore, three a dash.
 ///
 /// `None` if the variable does not start with `KAFKA_`.
-pub(crate) fn property_name(variable: &str) -> Option<String> {
+pub fn property_name(variable: &str) -> Option<String> {
     let rest = variable.strip_prefix("KAFKA_").filter(|rest| !rest.is_empty())?;
     let mut name = String::with_capacity(rest.len());
     let mut underscores = 0;
@@ -207,7 +207,7 @@ pub(crate) fn property_name(variable: &str) -> Option<String> {
 /// # Errors
 ///
 /// There is no equal sign, or no key before it.
-pub(crate) fn parse_override(text: &str) -> Result<(String, String), SourceError> {
+pub fn parse_override(text: &str) -> Result<(String, String), SourceError> {
     match text.split_once('=') {
         Some((key, value)) if !key.trim().is_empty() => Ok((key.trim().to_owned(), value.to_owned())),
         _ => {
@@ -223,7 +223,7 @@ pub(crate) fn parse_override(text: &str) -> Result<(String, String), SourceError
 /// # Errors
 ///
 /// The file cannot be read, or an override does not have the form `key=value`.
-pub(crate) fn load(
+pub fn load(
     file: Option<&Path>,
     environment: impl Iterator<Item = (String, String)>,
     overrides: &[String],
@@ -242,12 +242,12 @@ pub(crate) fn load(
 }
 
 /// The variables that count for a command with these sources.
-pub(crate) fn environment_for(sources: Sources) -> impl Iterator<Item = (String, String)> {
+pub fn environment_for(sources: Sources) -> impl Iterator<Item = (String, String)> {
     process_environment().filter(move |_| sources == Sources::All)
 }
 
 /// The environment of this process, without variables that are not UTF-8.
-pub(crate) fn process_environment() -> impl Iterator<Item = (String, String)> {
+pub fn process_environment() -> impl Iterator<Item = (String, String)> {
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
 }

@@ -34,12 +34,13 @@ const WRITTEN: &str = "/etc/kafka/kafka.properties";
 /// The folder of the files for clients in Bitnami's image.
 const OF_CLIENTS: &str = "/opt/bitnami/kafka/config";
 
-pub(super) fn read(file: &Path) -> Result<Pairs, ContainerError> {
-    crate::config::properties::read_file(file).map_err(|e| ContainerError::file(file, &e))
+/// Reads a properties file.
+pub fn read(file: &Path) -> Result<Pairs, ContainerError> {
+    settings::properties::read_file(file).map_err(|e| ContainerError::file(file, &e))
 }
 
 /// Whether the image has written this properties file.
-pub(super) fn is_of_image(file: &Path) -> bool {
+pub fn is_of_image(file: &Path) -> bool {
     fs::read(file).is_ok_and(|text| text.starts_with(MARK.as_bytes()))
 }
 

@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::config::properties::{read_file, text_of};
+use crate::properties::{read_file, text_of};
 
 const KEY: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
@@ -59,7 +59,7 @@ impl Provider {
 /// # Errors
 ///
 /// A placeholder has no value, or its provider is none of Kafka's.
-pub(crate) fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), String> {
+pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), String> {
     let names = properties.remove(KEY).unwrap_or_default();
     let provider =
         |name| properties.get(&format!("{KEY}.{name}.class")).and_then(|class| Provider::of_class(class));
@@ -74,6 +74,7 @@ pub(crate) fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), S
     for (key, value) in properties {
         if names_another(value, &providers) {
             tracing::warn!(
+                target: "minikafka::config::providers",
                 "{key} has a placeholder whose provider is not in {KEY}. The placeholder is used literally"
             );
         }

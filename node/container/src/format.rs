@@ -1,4 +1,4 @@
-//! Formats the log directories of a container that are new.
+//! Decides how a container's new log directories are formatted.
 //!
 //! What is on the disk counts, unless `CLUSTER_ID` names another cluster: then the volume is a wrong one, and the node does
 //! not start. Other ids are only for a new disk.
@@ -6,32 +6,26 @@
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
-use metadata::config::node::{Mode, NodeConfig};
+use metadata::config::node::NodeConfig;
 
 use super::bitnami::ScramUser;
 use super::family::Family;
 use super::translate::Surroundings;
 use super::variables::Pairs;
-use super::{ContainerError, bitnami, client_auth, data_dir, zookeeper_users};
-use crate::cli::{Cli, Command, StorageCommand};
-use crate::commands::format;
-use crate::commands::health::FOLDER_OF_HEALTH;
-use crate::commands::start::StartError;
+use super::{ContainerError, HEALTH_DIRECTORY, bitnami, client_auth, data_dir};
 
 /// The cluster id of a new disk if no variable names one. It is that of apache/kafka's image. All nodes of a cluster get
 /// the same one.
 const DEFAULT_ID: &str = "5L6g3nShT-eMCtK--X86sw";
 
-/// Formats the directories that are not formatted. In ZooKeeper mode, the start does that. `file` is only for messages.
-pub(super) fn if_new(
-    file: &Path,
+/// Makes the log directories writable, and warns of risky settings. Returns the SCRAM users to create.
+pub fn prepare(
     config: &NodeConfig,
+    directories: &[PathBuf],
     variables: &Pairs,
     around: &Surroundings,
-) -> Result<(), ContainerError> {
-    let directories: Vec<PathBuf> = format::directories(config).into_iter().map(PathBuf::from).collect();
-    for directory in directories.iter().map(PathBuf::as_path).chain([Path::new(FOLDER_OF_HEALTH)]) {
+) -> Result<Vec<ScramUser>, ContainerError> {
+    for directory in directories.iter().map(PathBuf::as_path).chain([Path::new(HEALTH_DIRECTORY)]) {
         data_dir::make_writable(directory).map_err(ContainerError::Refused)?;
     }
     if Family::of(variables) == Family::Bitnami || bitnami::stores::are_mounted() {
@@ -48,37 +42,42 @@ pub(super) fn if_new(
         tracing::warn!(target: "minikafka", "The data is not in your volume: the image's anonymous volume at {} hides it. Mount your volume \
              at that path", data_dir::DEFAULT);
     }
-    if let Some(place) = data_dir::unused_volume(&mounts, &directories) {
+    if let Some(place) = data_dir::unused_volume(&mounts, directories) {
         tracing::warn!(target: "minikafka", "The data is not in your volume. Set KAFKA_LOG_DIRS={place} to keep it there");
     }
-    if config.mode != Mode::KRaft {
-        return zookeeper_users::add(config, variables, &users);
-    }
+    Ok(users)
+}
+
+/// Whether the user has turned formatting off.
+pub fn is_skipped(directories: &[PathBuf], variables: &Pairs) -> bool {
     if variables.get("KAFKA_SKIP_KRAFT_STORAGE_INIT").is_some_and(|skip| bitnami::is_yes(skip)) {
         let is_formatted = directories.iter().any(|directory| directory.join("meta.properties").exists());
         if is_formatted || Family::of_tag(variables).is_some() {
-            return Ok(());
+            return true;
         }
         tracing::warn!(target: "minikafka", "KAFKA_SKIP_KRAFT_STORAGE_INIT is ignored, because no log directory is formatted. \
              minikafka:bitnami fails at startup instead");
     }
-    let id = cluster_id(variables, format::id_on_disk(&directories).map_err(StartError::from)?);
-    let file = file.display().to_string();
-    let fixed =
-        ["minikafka", "storage", "format", "--ignore-formatted", "--config", &file, "--cluster-id", &id];
-    let mut words: Vec<&str> = fixed.to_vec();
+    false
+}
+
+/// The arguments of `storage format`, except for `--config`.
+pub fn arguments(
+    config: &NodeConfig,
+    variables: &Pairs,
+    users: &[ScramUser],
+    id_on_disk: Option<String>,
+) -> Vec<String> {
+    let id = cluster_id(variables, id_on_disk);
+    let options: Vec<String> = users.iter().map(ScramUser::option).collect();
+    let mut words = vec!["--ignore-formatted", "--cluster-id", &id];
     if config.is_controller && config.voters.is_empty() {
         let peers = config.properties.original("controller.quorum.bootstrap.servers").unwrap_or_default();
         words.extend(quorum_options(variables, peers, |host| UdpSocket::bind((host, 0)).is_ok()));
     }
     words.extend(options.iter().flat_map(|user| ["--add-scram", user]));
     words.extend(variables.get("STORAGE_FORMAT_ARGS").into_iter().flat_map(|words| words.split_whitespace()));
-    let parsed = Cli::try_parse_from(words).map_err(|e| ContainerError::Refused(e.to_string()))?;
-    if let Some(Command::Storage { command: StorageCommand::Format(options), .. }) = parsed.command {
-        let say = |line: &str| tracing::info!(target: "minikafka", "{line}");
-        format::by_options(config, &options, say).map_err(StartError::from)?;
-    }
-    Ok(())
+    words.into_iter().map(str::to_owned).collect()
 }
 
 /// The options of `storage format` for a controller without fixed voters. Bitnami's image begins a quorum by itself. Here only a

@@ -85,7 +85,7 @@ struct Curl {
 }
 
 /// Runs the program.
-pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
+pub fn run(words: Vec<OsString>) -> ExitCode {
     let curl = Curl::parse_from(words);
     let format = curl.write_out.as_deref().unwrap_or_default().replace("%{response_code}", "%{http_code}");
     if let Some(at) = format.replace("%{http_code}", "").find("%{") {

@@ -13,10 +13,14 @@ use super::ContainerError;
 use super::bitnami::ScramUser;
 use super::family::Family;
 use super::variables::Pairs;
-use crate::listener_security::ignored_keys;
 
-/// Sets the passwords of these users.
-pub(super) fn add(config: &NodeConfig, variables: &Pairs, users: &[ScramUser]) -> Result<(), ContainerError> {
+/// Sets the passwords of these users, if `check_security` accepts the configuration.
+pub fn add(
+    config: &NodeConfig,
+    variables: &Pairs,
+    users: &[ScramUser],
+    check_security: impl FnOnce() -> Result<(), ContainerError>,
+) -> Result<(), ContainerError> {
     if users.is_empty() {
         return Ok(());
     }
@@ -26,7 +30,7 @@ pub(super) fn add(config: &NodeConfig, variables: &Pairs, users: &[ScramUser]) -
         return Ok(());
     }
     // No credential goes to a ZooKeeper for which the settings ask for TLS or a login.
-    ignored_keys::check(config).map_err(ContainerError::Refused)?;
+    check_security()?;
     let address = config.properties.original("zookeeper.connect").unwrap_or_default().trim();
     users.iter().try_for_each(|user| {
         set_password(address, user).map_err(|error| {
@@ -37,7 +41,7 @@ pub(super) fn add(config: &NodeConfig, variables: &Pairs, users: &[ScramUser]) -
 
 /// Runs `kafka-configs`. It is a process of its own, because a tool takes over the signals. The password is on no command line.
 fn set_password(address: &str, user: &ScramUser) -> io::Result<()> {
-    let mut tool = Command::new(crate::process::limits::program()?)
+    let mut tool = Command::new(crate::program()?)
         .args(["kafka-configs", "--zookeeper", address, "--alter", "--add-config-file", "/dev/stdin"])
         .args(["--entity-type", "users", "--entity-name", &user.name])
         .stdin(Stdio::piped())

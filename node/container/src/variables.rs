@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use crate::config::properties::{self, property_name};
+use settings::properties::{self, property_name};
 
 /// Names and values: variables, or properties.
-pub(crate) type Pairs = BTreeMap<String, String>;
+pub type Pairs = BTreeMap<String, String>;
 
 /// The meaning of one variable.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -42,7 +42,7 @@ struct Nc {
 }
 
 /// Runs the program.
-pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
+pub fn run(words: Vec<OsString>) -> ExitCode {
     let Nc { zero, verbose, wait, quit, host, port, .. } = Nc::parse_from(words);
     let wait = wait.filter(|wait| !wait.is_zero());
     let done = connect(&host, port, wait.unwrap_or(CONNECT_TIMEOUT)).and_then(|stream| {

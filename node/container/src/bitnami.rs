@@ -329,7 +329,7 @@ pub(super) fn has_default_password(text: &str) -> bool {
 }
 
 /// A user for one mechanism of SCRAM.
-pub(super) struct ScramUser {
+pub struct ScramUser {
     pub(super) mechanism: String,
     pub(super) name: String,
     pub(super) password: String,

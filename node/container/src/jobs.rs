@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use client::{Admin, Client, Config, ErrorCode, NewTopic, ScramCredential, ScramMechanism};
 use serde::Deserialize;
+use settings::providers;
 
 use super::{ContainerError, files, wait};
-use crate::config::providers;
 
 /// How long the brokers may take to start, which includes pulling images and attaching volumes.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
@@ -32,7 +32,7 @@ struct Topic {
 }
 
 /// Creates the missing topics, and makes the SCRAM users match the files in `users`.
-pub(super) fn provision(
+pub fn provision(
     file: &Path,
     brokers: usize,
     topics: Option<&Path>,
@@ -58,7 +58,7 @@ pub(super) fn provision(
 }
 
 /// Fails if a broker whose id is `brokers` or higher has a replica.
-pub(super) fn check_drained(file: &Path, brokers: i32) -> Result<(), ContainerError> {
+pub fn check_drained(file: &Path, brokers: i32) -> Result<(), ContainerError> {
     with_admin(file, async |admin| {
         let mut topics = admin.list_topics().await?;
         topics.retain(|topic| topic.partitions.iter().flat_map(|p| &p.replicas).any(|id| *id >= brokers));

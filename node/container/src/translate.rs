@@ -11,28 +11,28 @@ use std::collections::BTreeMap;
 
 use metadata::config::{ConfigError, StaticConfig};
 use security::jaas::JaasFile;
+use settings::own_keys;
+use settings::providers;
 
 use super::family::{self, Family};
 use super::variables::{Meaning, OF_USERS, Pairs, Rank, meaning};
 use super::{bitnami, client_auth};
-use crate::config::own_keys::{self, OwnKeys};
-use crate::config::providers;
 
 /// What a container has besides its variables.
 #[derive(Debug, Default)]
-pub(crate) struct Surroundings {
+pub struct Surroundings {
     /// The content of the properties file that the user has put into the container.
-    pub(crate) file: Option<Pairs>,
+    pub file: Option<Pairs>,
     /// What the user has changed in the files of the image. It counts if the user has no file.
-    pub(crate) edits: Pairs,
+    pub edits: Pairs,
     /// The JAAS file that `KAFKA_OPTS` names.
-    pub(crate) jaas: JaasFile,
+    pub jaas: JaasFile,
     /// Whether a variable names a JAAS file that does not exist.
-    pub(crate) lacks_jaas_file: bool,
+    pub lacks_jaas_file: bool,
     /// The folder for the data if nobody names one.
-    pub(crate) data_dir: String,
+    pub data_dir: String,
     /// The address where `minikafka health` asks.
-    pub(crate) health: String,
+    pub health: String,
 }
 
 impl Surroundings {
@@ -46,20 +46,21 @@ impl Surroundings {
 
 /// The properties of a node, and what the user should know.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Translation {
-    pub(crate) properties: Pairs,
+pub struct Translation {
+    /// The properties of the node.
+    pub properties: Pairs,
     /// The variables that have no effect.
-    pub(crate) without_effect: Vec<String>,
+    pub without_effect: Vec<String>,
     /// The keys with which a tool in Bitnami's image reaches the listener for clients.
-    pub(crate) of_clients: Pairs,
+    pub of_clients: Pairs,
     /// Names the tag to use, if the guess of the family has decided something.
-    pub(crate) advice: Option<String>,
+    pub advice: Option<String>,
     /// Mistakes in the variables that do not stop the node.
-    pub(crate) warnings: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The controller address of a single node. Nobody else connects to it, so any free port will do.
-pub(super) const PRIVATE_CONTROLLER: &str = "127.0.0.1:0";
+pub const PRIVATE_CONTROLLER: &str = "127.0.0.1:0";
 
 /// Keys whose type allows an empty value, although no node starts with one.
 const NEVER_EMPTY: [&str; 3] = ["inter.broker.listener.name", "log.dirs", "metadata.log.dir"];
@@ -85,7 +86,7 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 /// # Errors
 ///
 /// The value of a key is invalid, or a listener cannot be protected as the variables say.
-pub(crate) fn translate(variables: &Pairs, around: &Surroundings) -> Result<Translation, ConfigError> {
+pub fn translate(variables: &Pairs, around: &Surroundings) -> Result<Translation, ConfigError> {
     let family = Family::of(variables);
     let tag = Family::of_tag(variables);
     let (mut given, mut sources) = given(variables);
@@ -134,7 +135,7 @@ pub(crate) fn translate(variables: &Pairs, around: &Surroundings) -> Result<Tran
     if !properties.contains_key("log.dir") {
         add(&mut properties, "log.dirs", &around.data_dir);
     }
-    OwnKeys::set_for_container(&mut properties, &around.health);
+    own_keys::set_for_container(&mut properties, &around.health);
     if let Some(class) = properties.get_mut("authorizer.class.name") {
         // Its name before Kafka 3.0.
         *class = class.replace("auth.SimpleAclAuthorizer", "authorizer.AclAuthorizer");
@@ -398,11 +399,16 @@ fn single_node(properties: &mut Pairs) {
     }
 }
 
-/// The keys that have no effect.
-fn without_effect(properties: &Pairs) -> Result<Vec<String>, ConfigError> {
+/// Resolves the placeholders, and keeps only Kafka's properties.
+pub(crate) fn kafka_config(properties: &Pairs) -> Result<StaticConfig, ConfigError> {
     let mut kafkas = properties.clone();
     providers::resolve(&mut kafkas).map_err(ConfigError::Invalid)?;
     own_keys::KEYS.iter().for_each(|(key, ..)| drop(kafkas.remove(*key)));
-    let config = StaticConfig::new(kafkas)?;
+    StaticConfig::new(kafkas)
+}
+
+/// The properties that have no effect.
+fn without_effect(properties: &Pairs) -> Result<Vec<String>, ConfigError> {
+    let config = kafka_config(properties)?;
     Ok(config.unused().chain(config.unknown()).map(str::to_owned).collect())
 }

@@ -20,7 +20,7 @@ const BROKER_START_TIMEOUT: u64 = 600;
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Creates the topics, and waits for that. Topics that exist stay as they are.
-pub(super) fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerError> {
+pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerError> {
     let (mut topics, wrong) = topics(variables);
     for entry in wrong {
         tracing::warn!(target: "minikafka", "KAFKA_CREATE_TOPICS: {entry} is not in the form name:partitions:replicas[:cleanup.policy]");
@@ -44,7 +44,9 @@ pub(super) fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), Conta
     let created = wait::block_on(async {
         loop {
             match ask(host, listener.port, &mut topics).await {
-                Err(e) if Instant::now() < end => tracing::debug!("cannot create the topics yet: {e}"),
+                Err(e) if Instant::now() < end => {
+                    tracing::debug!(target: "minikafka::commands::container::topics", "cannot create the topics yet: {e}")
+                }
                 done => return done,
             }
             tokio::time::sleep(PAUSE).await;
@@ -54,7 +56,7 @@ pub(super) fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), Conta
 }
 
 /// Creates the topics on a thread of its own.
-pub(super) fn create_in_background(config: NodeConfig, variables: Pairs) {
+pub fn create_in_background(config: NodeConfig, variables: Pairs) {
     std::thread::spawn(move || {
         if let Err(e) = create(&config, &variables) {
             tracing::warn!(target: "minikafka", "{e}");

@@ -122,7 +122,7 @@ enum Right {
 }
 
 /// Runs the program.
-pub(crate) fn run(words: Vec<OsString>) -> ExitCode {
+pub fn run(words: Vec<OsString>) -> ExitCode {
     let name =
         words.first().and_then(|word| Path::new(word).file_name()).unwrap_or_default().display().to_string();
     let checked = match Cub::parse_from(words) {
@@ -173,7 +173,7 @@ fn until(limit: Duration, mut check: impl FnMut() -> Checked) -> Checked {
 
 impl Kafka {
     fn wait(self) -> Checked {
-        let file = crate::config::properties::load(self.config.as_deref(), std::iter::empty(), &[]);
+        let file = settings::properties::load(self.config.as_deref(), std::iter::empty(), &[]);
         let mut file = file.map_err(|e| e.to_string())?;
         let in_file = file.remove("bootstrap.servers").filter(|_| self.zookeeper_connect.is_none());
         let list = self.bootstrap_broker_list.or(in_file);
@@ -226,8 +226,7 @@ fn brokers(list: &str) -> Result<usize, String> {
 fn protected_brokers(list: &str, config: &Path) -> Result<usize, String> {
     let list = addresses(list).collect::<Vec<_>>().join(",");
     let words = ["kafka-broker-api-versions", "--bootstrap-server", &list, "--command-config"];
-    let output = crate::process::limits::program()
-        .and_then(|program| Command::new(program).args(words).arg(config).output());
+    let output = crate::program().and_then(|program| Command::new(program).args(words).arg(config).output());
     let output = output.map_err(|e| format!("{}: {e}", words[0]))?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if !output.status.success() {

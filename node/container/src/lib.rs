@@ -1,0 +1,267 @@
+//! A node in a container: the image takes the place of those that people know, and starts from their variables.
+//!
+//! ```text
+//!   configure: environment ─▶ properties      format: new directories, cluster id      then the node itself
+//! ```
+//!
+//! The scripts in `docker/rootfs` call these steps one by one, because test libraries and users edit the scripts between
+//! them. `minikafka container run` does all of them in one process, for an image without a shell.
+
+mod bitnami;
+pub mod client_auth;
+mod data_dir;
+mod family;
+pub mod files;
+pub mod format;
+pub mod health;
+mod java_options;
+pub mod jobs;
+mod secrets;
+pub mod topics;
+pub mod translate;
+mod variables;
+pub mod wait;
+pub mod zookeeper;
+pub mod zookeeper_users;
+
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use metadata::config::ConfigError;
+use metadata::config::listeners::SecurityProtocol;
+use metadata::config::node::NodeConfig;
+use security::jaas;
+use settings::properties::process_environment;
+
+use self::family::Family;
+use self::files::read;
+use self::translate::{Surroundings, Translation, translate};
+use self::variables::Meaning;
+pub use self::variables::Pairs;
+
+/// The address at which every node in a container serves health checks.
+pub const HEALTH_ADDRESS: &str = "unix:/tmp/minikafka-health";
+/// The directory of [`HEALTH_ADDRESS`], which must be writable.
+const HEALTH_DIRECTORY: &str = "/tmp";
+
+/// The socket at which wurstmeister's image asks for its port on the host.
+const ENGINE: &str = "/var/run/docker.sock";
+
+/// Why a step failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ContainerError {
+    /// The node does not start with these properties.
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    /// A system call failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// A file cannot be read or written.
+    #[error("{}: {error}", path.display())]
+    File {
+        /// The path of the file.
+        path: PathBuf,
+        /// What is wrong.
+        error: String,
+    },
+    /// The user has to change something outside of the container.
+    #[error("{0}")]
+    Refused(String),
+}
+
+impl ContainerError {
+    fn file(path: &Path, error: &impl ToString) -> Self {
+        Self::File { path: path.to_owned(), error: error.to_string() }
+    }
+}
+
+/// The variables of the container that count.
+pub struct Environment {
+    /// With the values that files hold, and with the JAAS file in `KAFKA_OPTS`.
+    pub variables: Pairs,
+    /// The names of those that the original of this tag does not read.
+    of_others: Vec<String>,
+    /// A JAAS file that a variable names, and that does not exist.
+    missing_jaas: Option<String>,
+}
+
+impl Environment {
+    /// Reads the environment of this process.
+    pub fn of_process() -> Result<Self, ContainerError> {
+        let variables = process_environment().map(variables::empty_if_blank).collect();
+        let variables = bitnami::in_files(variables, settings::properties::text_of);
+        let mut variables = variables.map_err(ContainerError::Refused)?;
+        let of_others = family::remove_foreign(&mut variables).map_err(ContainerError::Refused)?;
+        let missing_jaas = java_options::settle(&mut variables, files::is_jaas_of_user);
+        Ok(Self { variables, of_others, missing_jaas })
+    }
+
+    /// The effective `KAFKA_OPTS`.
+    pub fn java_options(&self) -> &str {
+        self.variables.get("KAFKA_OPTS").map_or("", String::as_str)
+    }
+}
+
+/// Restarts this process with the effective `KAFKA_OPTS`, unless it already has them.
+pub fn export_java_options(environment: &Environment) -> Result<(), ContainerError> {
+    let options = environment.java_options();
+    if std::env::var("KAFKA_OPTS").unwrap_or_default() != options {
+        // The node reads its options from the environment, as after the script of the image with a shell.
+        let again = |program| {
+            let mut command = Command::new(program);
+            command
+                .args(std::env::args_os().skip(1))
+                .env("KAFKA_OPTS", options)
+                .env_remove("KAFKA_OPTS_FILE");
+            if let Some(missing) = &environment.missing_jaas {
+                // The new process must know of it too: it gives nobody the default password then.
+                command.env("EXTRA_ARGS", format!("{}{missing}", java_options::JAAS_OPTION));
+            }
+            command.exec()
+        };
+        let error = crate::program().map_or_else(|error| error, again);
+        return Err(ContainerError::file(Path::new("minikafka"), &error));
+    }
+    Ok(())
+}
+
+/// Writes the properties. A file that the user has mounted at this place stays as it is.
+pub fn configure(file: &Path, environment: &Environment) -> Result<(), ContainerError> {
+    if files::of_user()?.is_some_and(|path| path == file) {
+        tracing::info!(target: "minikafka", "Using the mounted file {} as it is. Environment variables are ignored", file.display());
+        return Ok(());
+    }
+    let around = surroundings(environment)?;
+    let translation = translated(environment, &around)?;
+    if !translation.of_clients.is_empty() {
+        files::write_for_clients(&translation.of_clients);
+    }
+    files::write(file, &translation.properties, &around.edits)
+}
+
+/// What this container has besides its variables.
+pub fn surroundings(environment: &Environment) -> Result<Surroundings, ContainerError> {
+    let health = HEALTH_ADDRESS.to_owned();
+    let at_build = Surroundings {
+        data_dir: data_dir::DEFAULT.to_owned(),
+        health: health.clone(),
+        ..Surroundings::default()
+    };
+    let packaged = translate(&Pairs::new(), &at_build)?.properties;
+    Ok(Surroundings {
+        // The start reads the file again, and says what is wrong with it. A script may also write it after this step.
+        jaas: jaas::named_file(environment.java_options(), settings::properties::text_of).unwrap_or_default(),
+        lacks_jaas_file: environment.missing_jaas.is_some(),
+        file: files::of_user()?.map(|path| read(&path)).transpose()?,
+        edits: files::edits(&packaged)?,
+        data_dir: data_dir::choose(&data_dir::mounts(), &environment.variables, data_dir::has_data),
+        health,
+    })
+}
+
+/// The properties for this container. Logs what has no effect.
+pub fn translated(environment: &Environment, around: &Surroundings) -> Result<Translation, ContainerError> {
+    if let Some(path) = files::of_user()? {
+        tracing::info!(target: "minikafka", "Reading properties from {} and the environment", path.display());
+    }
+    let set_wins = Family::of_tag(&environment.variables) == Some(Family::Wurstmeister);
+    let evaluated = variables::evaluate(&environment.variables, set_wins, shell);
+    let evaluated = secrets::mounted(evaluated, settings::properties::text_of);
+    let evaluated = evaluated.map_err(ContainerError::Refused)?;
+    let translation = translate_with_mounts(&evaluated, around, settings::properties::text_of)?;
+    let only_names_jaas_file = |value: &str| {
+        security::java_options::split(value).iter().all(|option| option.contains(java_options::JAAS_OPTION))
+    };
+    let named = |wanted: Meaning| {
+        let has_it = |(name, value): &(&String, &String)| {
+            variables::meaning(name, value).as_ref() == Some(&wanted) && !only_names_jaas_file(value)
+        };
+        evaluated.iter().filter(has_it).map(|(name, _)| name.clone()).collect::<Vec<_>>()
+    };
+    for (what, names) in [
+        ("Variables that have no effect here", &translation.without_effect),
+        ("Variables that have no effect here or in the image that this tag replaces", &environment.of_others),
+        ("Variables for Java and its tools, which have no effect here", &named(Meaning::Java)),
+        (
+            "Java logging configuration files, which have no effect here",
+            &data_dir::mounted_log_settings(&data_dir::mounts()),
+        ),
+    ] {
+        if !names.is_empty() {
+            tracing::warn!(target: "minikafka", "{what}: {}", names.join(", "));
+        }
+    }
+    let of_services = named(Meaning::Foreign);
+    if !of_services.is_empty() {
+        tracing::info!(target: "minikafka", "Ignoring service discovery variables, which are not Kafka properties: {}", of_services.join(", "));
+    }
+    if let Some(path) = &environment.missing_jaas {
+        tracing::warn!(target: "minikafka", "The JAAS file {path} does not exist. Only credentials from environment variables and \
+             properties are used");
+    }
+    if environment.java_options().contains("-javaagent") {
+        tracing::warn!(target: "minikafka", "KAFKA_OPTS: -javaagent has no effect. Set KAFKA_METRICS_LISTENER to export Prometheus metrics");
+    }
+    let has_port =
+        ["ADVERTISED_PORT", "LISTENERS", "ADVERTISED_LISTENERS"].map(|name| format!("KAFKA_{name}"));
+    if !has_port.iter().any(|name| evaluated.contains_key(name)) && Path::new(ENGINE).exists() {
+        tracing::warn!(target: "minikafka", "{ENGINE} has no effect. If the host port differs from the container port, set \
+             KAFKA_ADVERTISED_PORT");
+    }
+    for warning in translation.warnings.iter().chain(&translation.advice) {
+        tracing::warn!(target: "minikafka", "{warning}");
+    }
+    Ok(translation)
+}
+
+/// Translates the variables with the files in the places of Bitnami's image. As there, the key stores count only for a node that
+/// uses TLS. They go together with their default for `ssl.client.auth`, so a listener that is added later cannot have TLS without it.
+pub fn translate_with_mounts(
+    own: &Pairs,
+    around: &Surroundings,
+    read: impl Fn(&str) -> io::Result<String>,
+) -> Result<Translation, ContainerError> {
+    let mut variables = bitnami::mounted(own.clone(), read).map_err(ContainerError::Refused)?;
+    let mut with_stores = translate(&variables, around)?;
+    let is_of_stores = |name: &String| name.starts_with("KAFKA_SSL_") && !own.contains_key(name);
+    let is_idle = || {
+        translate::kafka_config(&with_stores.properties)
+            .and_then(NodeConfig::new)
+            .is_ok_and(|config| !uses_tls(&config))
+    };
+    if !variables.keys().any(is_of_stores) || !is_idle() {
+        if variables.keys().any(|name| name == "KAFKA_SSL_CLIENT_AUTH" && is_of_stores(name)) {
+            let warning = "Because keystores are mounted, SSL listeners require client certificates by default. Set \
+                           KAFKA_TLS_CLIENT_AUTH to none, requested or required";
+            with_stores.warnings.push(warning.to_owned());
+        }
+        return Ok(with_stores);
+    }
+    variables.retain(|name, _| !is_of_stores(name));
+    Ok(translate(&variables, around)?)
+}
+
+/// Whether a listener of the node has TLS, or the one at which it reaches the controllers or other brokers.
+fn uses_tls(config: &NodeConfig) -> bool {
+    let of_peers = config.controller_listener_names.iter().chain([&config.inter_broker_listener_name]);
+    let of_peers = of_peers.filter_map(|name| config.protocols.get(name).copied());
+    let mut all = config.listeners.iter().map(|listener| listener.protocol).chain(of_peers);
+    all.any(|protocol| matches!(protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl))
+}
+
+/// The output of a command that a variable holds. The log has its complaints, such as a program that the image lacks.
+fn shell(name: &str, command: &str) -> io::Result<String> {
+    let output = Command::new("bash").args(["-c", command]).output()?;
+    let complaint = String::from_utf8_lossy(&output.stderr);
+    if !output.status.success() || !complaint.is_empty() {
+        tracing::warn!(target: "minikafka", "{name}: {}: {}", output.status, complaint.trim());
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+/// The path of this program. macOS reports the path by which it was started, which can be relative or a link.
+fn program() -> io::Result<PathBuf> {
+    std::env::current_exe()?.canonicalize()
+}
