@@ -14,6 +14,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
+use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
+use coordinator::share::ShareCoordinator;
+use coordinator::transaction::{Order, TransactionConfig, TransactionCoordinator};
 use metadata::MetadataDelta;
 use metadata::authorizer::NodeAuthorizer;
 use metadata::image::MetadataImage;
@@ -37,11 +40,11 @@ use crate::cluster::controller_channel::ControllerChannel;
 use crate::cluster::lifecycle::{Lifecycle, RegistrationError};
 use crate::cluster::producer_ids::ProducerIds;
 use crate::config::{
-    Asker, BrokerConfig, BrokerSettings, ListenerConfig, SettingsSource, group_config, transaction_config,
+    Asker, BrokerConfig, BrokerSettings, ListenerConfig, SettingsSource, group_config, share_state_config,
+    transaction_config,
 };
 use crate::context::Context;
 use crate::fetch_session::FetchSessions;
-use crate::group::{GroupCoordinator, OFFSETS_TOPIC};
 use crate::internal_topic::InternalTopic;
 use crate::internal_topic::load::Loader;
 use crate::limits::client_quotas::ClientQuotas;
@@ -57,13 +60,12 @@ use crate::replica::manager::{ReplicaManager, TaskReceivers, channels};
 use crate::replica::partition::Partition;
 use crate::replica::quota::Throttles;
 use crate::server::BrokerService;
-use crate::share::{self, Persister, ShareCoordinator, SharePartitions, ShareStateConfig};
+use crate::share::{self, Persister, SharePartitions};
 use crate::steered::Front;
 use crate::tasks::{
     applier, cleaner, controller_requests, group_commit, isr_proposals, leader_recovery, log_dir_moves,
     maintenance, marker_sender, replica_fetcher, stalled_dirs,
 };
-use crate::transaction::{Order, TransactionConfig, TransactionCoordinator};
 use crate::verification::TransactionVerifier;
 
 /// How long a stopping broker waits for its tasks to end.
@@ -472,7 +474,7 @@ fn transaction_coordinator(
     if replicas.is_metadata_restored {
         // A transactional id keeps its producer id even if no partition knows it.
         let replicas = replicas.clone();
-        transactions.shared.on_loaded_id.get_or_init(|| Box::new(move |id| replicas.note_producer_id(id)));
+        transactions.on_loaded_id(move |id| replicas.note_producer_id(id));
     }
     (transactions, orders)
 }
@@ -557,7 +559,7 @@ fn shares(
 ) -> (Arc<ShareCoordinator>, Arc<SharePartitions>) {
     let log = Arc::new(InternalTopic::new(SHARE_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let now = settings.load();
-    let states = ShareCoordinator::new(ShareStateConfig::of(&now), log, metadata.clone());
+    let states = ShareCoordinator::new(share_state_config(&now), log, metadata.clone());
     let around = share::Surroundings {
         dead_letter_queues: share::DeadLetterQueues::new(
             me.clone(),

@@ -7,6 +7,9 @@ pub(crate) mod certificates;
 
 use std::sync::Arc;
 
+use coordinator::group::{Assignor, ConsumerSettings, GroupConfig, ShareSettings, StreamsSettings};
+use coordinator::share::ShareStateConfig;
+use coordinator::transaction::TransactionConfig;
 pub(crate) use metadata::config::BrokerConfig as BrokerSettings;
 use metadata::config::authorizer::AuthorizerSettings;
 use metadata::config::response::answer;
@@ -22,9 +25,7 @@ use storage::{AppendOrigin, LogConfig, TopicPartition};
 use uuid::Uuid;
 
 use self::certificates::ListenerStores;
-use crate::group::{Assignor, ConsumerSettings, GroupConfig, ShareSettings, StreamsSettings};
 use crate::limits::connections::Capacity;
-use crate::transaction::TransactionConfig;
 
 /// A listener of the broker.
 #[derive(Clone, Debug)]
@@ -289,6 +290,16 @@ fn log_config(topic: &TopicConfig, broker: &BrokerSettings) -> LogConfig {
 /// The codec with this number. The check of the key ensures that the number is valid.
 pub(crate) fn codec(id: i32) -> Codec {
     u8::try_from(id).ok().and_then(Codec::from_id).unwrap_or_default()
+}
+
+/// The settings for the share coordinator.
+pub(crate) fn share_state_config(broker: &BrokerSettings) -> ShareStateConfig {
+    ShareStateConfig {
+        updates_per_snapshot: broker.share_coordinator_snapshot_update_records_per_snapshot,
+        write_timeout_ms: broker.share_coordinator_write_timeout_ms.into(),
+        partitions: broker.share_coordinator_state_topic_num_partitions,
+        codec: codec(broker.share_coordinator_state_topic_compression_codec),
+    }
 }
 
 /// The settings for the group coordinator. `request_bytes` is the memory for requests in flight.

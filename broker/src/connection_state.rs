@@ -7,12 +7,12 @@ use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use coordinator::dev::Connected;
 use net::{ConnectionInfo, Kept};
 use protocol::{ErrorCode, Principal};
 
 use self::address::Reached;
 pub use self::release::Release;
-use crate::clock::advances::connections::Connected;
 use crate::limits::client_quotas::Muting;
 use crate::limits::decompression::Unpacking;
 use crate::metrics::OpenConnection;

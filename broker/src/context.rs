@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
+use coordinator::group::GroupCoordinator;
+use coordinator::share::ShareCoordinator;
+use coordinator::transaction::TransactionCoordinator;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, NodeAuthorizer, Requester};
 use metadata::tokens::TokenLogins;
@@ -15,7 +18,6 @@ use crate::cluster::producer_ids::ProducerIds;
 use crate::config::{BrokerConfig, BrokerSettings, SettingsSource};
 use crate::connection_state::ConnectionState;
 use crate::fetch_session::FetchSessions;
-use crate::group::GroupCoordinator;
 use crate::internal_topic::load::Loader;
 use crate::limits::client_quotas::ClientQuotas;
 use crate::limits::heavy_requests::Heavy;
@@ -25,8 +27,7 @@ use crate::metadata_source::zookeeper::ZkMetadata;
 use crate::metrics::Metrics;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::quota::Throttles;
-use crate::share::{ShareCoordinator, SharePartitions};
-use crate::transaction::TransactionCoordinator;
+use crate::share::SharePartitions;
 use crate::verification::TransactionVerifier;
 
 /// The parts of a running broker.

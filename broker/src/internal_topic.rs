@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use coordinator::{Appended, Coordinator, Load, Shard, TopicLog};
 use net::Leniency;
 use protocol::ErrorCode;
 use storage::{AppendOrigin, ProducerArgs};
 
 use crate::clock;
-use crate::coordinator::{Appended, Coordinator, Load, Shard, TopicLog};
 use crate::replica::manager::ReplicaManager;
 
 use self::load::Replay;

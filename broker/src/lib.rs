@@ -6,8 +6,8 @@
 //! | `server`, `connection_state` | the requests of the listeners' connections |
 //! | `api`, `context` | one file per Kafka API; `produce` and `fetch` are the hot path |
 //! | `replica`, `fetch_session` | partitions with their logs and ISRs; incremental fetches |
-//! | `coordinator`, `internal_topic` | the runtime that all coordinators share, and their topics |
-//! | [`group`], `share`, `transaction` | the group coordinator, share groups, the transaction coordinator |
+//! | `internal_topic` | writes and loads the topics of the [`coordinator`] crate |
+//! | `share` | delivers records to the members of share groups |
 //! | `verification` | checks that a partition belongs to the producer's transaction |
 //! | `cluster` | registration, heartbeats and other requests to the controller |
 //! | `metadata_source`, `metadata_cache` | where the metadata comes from, and the image that is applied |
@@ -27,9 +27,7 @@ mod cluster;
 pub mod config;
 mod connection_state;
 mod context;
-mod coordinator;
 mod fetch_session;
-pub mod group;
 mod hooks;
 mod internal_topic;
 mod limits;
@@ -43,7 +41,6 @@ mod share;
 pub mod simulation;
 mod steered;
 mod tasks;
-mod transaction;
 mod verification;
 mod wire;
 
@@ -60,6 +57,7 @@ pub use cluster::controller_channel::{
 pub use cluster::lifecycle::RegistrationError;
 pub use config::certificates::{ListenerStores, StoreSources};
 pub use connection_state::ConnectionState;
+pub use coordinator::group;
 pub use hooks::faults::Faults;
 pub use limits::connections::{Capacity, bounds, memory_budget};
 pub use metadata_source::zookeeper::{ControllerNode, ZkMetadata, ZnodeReader, Znodes};

@@ -16,9 +16,9 @@
 //! | Decompression | 1 MiB before a connection yields; more runs on other threads, 8 at a time | `decompression` |
 //! | Requests of 128 KiB or more (except Produce), or with large responses | One at a time, on another thread | `heavy_requests` |
 //! | Duplicate entries in a request | Limited where each one costs a full response | `protocol::guard::repeats` |
-//! | Regular expressions | 32 KiB, 1 MiB compiled, 32 classes such as `\pL`; 2 s in ListTransactions | `pattern` |
-//! | Group member metadata | 1/4 of `queued.max.request.bytes` | `group::member_memory` |
-//! | Streams topology | 100,000 partitions and 10,000 subtopologies | `group::streams::topology` |
+//! | Regular expressions | 32 KiB, 1 MiB compiled, 32 classes such as `\pL`; 2 s in ListTransactions | `coordinator::pattern` |
+//! | Group member metadata | 1/4 of `queued.max.request.bytes` | `coordinator::group::member_memory` |
+//! | Streams topology | 100,000 partitions and 10,000 subtopologies | `coordinator::group::streams::topology` |
 //! | Ids and fetch sessions | Kafka's properties; the memory budget limits the partitions in sessions | `fetch_session` |
 //! | Keystore or truststore | A regular file of up to 8 MiB | `net::tls::small_file` |
 //! | Validation of a new keystore | One at a time, on another thread, with a 10 s timeout | `config::certificates` |
@@ -31,5 +31,4 @@ pub(crate) mod connections;
 pub(crate) mod conversion;
 pub(crate) mod decompression;
 pub(crate) mod heavy_requests;
-pub(crate) mod pattern;
 pub(crate) mod startup_gate;

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use coordinator::group::TopicLookup;
+use coordinator::share::ShareTopics;
 use metadata::image::{BrokerRegistration, MetadataImage};
 use net::Leniency;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use crate::group::TopicLookup;
 use crate::metadata_source::zookeeper::ControllerNode;
 use crate::metadata_source::{LogRules, SourceRules};
 use crate::wire::{LeaderHint, Leaders, NodeEndpoint};
@@ -92,12 +93,6 @@ impl MetadataCache {
             image.topics.by_name(topic).is_none_or(|topic| topic.partition(partition).is_none())
         };
         lacks(&self.coming.load()) && lacks(&self.image.load())
-    }
-
-    /// Whether a topic that has existed is deleted. Without metadata, nothing is.
-    pub(crate) fn is_topic_deleted(&self, id: Uuid) -> bool {
-        let image = self.coming.load();
-        image.provenance.last_offset >= 0 && image.topics.by_id(id).is_none()
     }
 
     /// Publishes an image. The replicas must already follow it.
@@ -240,6 +235,18 @@ impl Leaders for ListenerLeaders<'_> {
     }
 }
 
+impl ShareTopics for MetadataCache {
+    fn has_partition(&self, topic: Uuid, partition: i32) -> bool {
+        self.image().topics.by_id(topic).is_some_and(|topic| topic.partition(partition).is_some())
+    }
+
+    /// Without metadata, no topic is deleted.
+    fn is_topic_deleted(&self, id: Uuid) -> bool {
+        let image = self.coming.load();
+        image.provenance.last_offset >= 0 && image.topics.by_id(id).is_none()
+    }
+}
+
 impl TopicLookup for MetadataCache {
     fn partition_count(&self, topic: &str) -> Option<i32> {
         self.image().topics.by_name(topic).and_then(|t| i32::try_from(t.partitions.len()).ok())
@@ -285,5 +292,15 @@ mod tests {
         cache.announce(without.clone());
         cache.publish(without);
         assert!(cache.is_deleted("t", 0));
+    }
+
+    #[test]
+    fn without_metadata_no_topic_is_deleted() {
+        let cache = MetadataCache::new(1, "cluster", "PLAINTEXT");
+        assert!(!cache.is_topic_deleted(Uuid::from_u128(7)));
+        let mut image = MetadataImage::empty();
+        image.provenance.last_offset = 1;
+        cache.announce(Arc::new(image));
+        assert!(cache.is_topic_deleted(Uuid::from_u128(7)));
     }
 }

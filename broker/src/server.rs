@@ -38,7 +38,7 @@ impl Reception for BrokerService {
     fn open(&self, info: &ConnectionInfo) -> ConnectionState {
         let reached = Reached::of(&self.ctx.config, info);
         let mut connection = ConnectionState::new(info, reached, self.ctx.metrics.connected(&info.listener));
-        connection.connected = self.ctx.groups.shared.connected(info.peer);
+        connection.connected = self.ctx.groups.connected(info.peer);
         connection
     }
 

@@ -17,6 +17,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
+use coordinator::transaction::{Adding, TransactionCoordinator};
+use coordinator::{Reply, partition_for};
 use net::client::{ClientError, ClientLimits, ClientSecurity, Connection};
 use parking_lot::Mutex;
 use protocol::messages::add_partitions_to_txn_request::{
@@ -31,13 +34,9 @@ use tokio::time::Instant;
 
 use crate::clock::{self, millis};
 use crate::config::{Asker, BrokerSettings};
-use crate::coordinator::Reply;
-use crate::coordinator::partition::partition_for;
 use crate::metadata_cache::{MetadataCache, TRANSACTION_STATE_TOPIC};
 use crate::metrics::Verifications;
 use crate::replica::partition::Partition;
-use crate::transaction::state::{Partitions, Producer, TransactionVersion};
-use crate::transaction::{Adding, TransactionCoordinator};
 
 /// The versions for brokers. Earlier versions are for clients.
 const VERSIONS: std::ops::RangeInclusive<i16> = 4..=5;

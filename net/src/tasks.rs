@@ -1,5 +1,8 @@
 //! Starts tasks. All tasks are started here, so that each can be cancelled and waited for.
 
+pub mod changes;
+pub mod lock;
+
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
@@ -12,6 +15,18 @@ use tokio_util::task::TaskTracker;
 
 thread_local! {
     static IS_CONTAINED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs `work` on a thread for blocking calls, and waits for its result. A panic in `work` continues in the caller.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(value) => value,
+        Err(e) => match e.try_into_panic() {
+            Ok(panic) => std::panic::resume_unwind(panic),
+            // The runtime is shutting down, and this task ends with it.
+            Err(_) => std::future::pending().await,
+        },
+    }
 }
 
 /// Marks work whose failure concerns only itself, such as one connection. If it panics, the process continues.

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::task::{self, Poll, Waker};
 
 use bytes::Bytes;
+use coordinator::Reply;
+use coordinator::group::{ClientContext, GroupCoordinator};
 use metadata::authorizer::{Access, Checked, Completion, Requester, Resource};
 use metadata::image::BrokerRegistration;
 use net::{Outbox, RequestOutcome};
@@ -21,7 +23,6 @@ use crate::cluster::controller_channel::{ControllerCall, Origin};
 use crate::connection_state::address::Reached;
 use crate::connection_state::{ConnectionState, Refusal};
 use crate::context::Context;
-use crate::group::{ClientContext, GroupCoordinator, Reply};
 use crate::hooks::results;
 use crate::metrics::error_codes::{self, CodesOf};
 use crate::wire::begin_response;

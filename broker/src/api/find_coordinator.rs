@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use coordinator::partition_for;
+use coordinator::share::ShareKey;
 use metadata::image::MetadataImage;
 use protocol::messages::find_coordinator_response::Coordinator;
 use protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
@@ -12,11 +14,9 @@ use protocol::{ErrorCode, StrBytes};
 
 use crate::api::Client;
 use crate::cluster::auto_topics::AutoTopics;
-use crate::coordinator::partition::partition_for;
 use crate::metadata_cache::{
     GROUP_METADATA_TOPIC, MetadataCache, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC,
 };
-use crate::share::ShareKey;
 
 /// The key types: groups, transactional ids, and partitions of share groups.
 const GROUP: i8 = 0;

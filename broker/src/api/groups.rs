@@ -15,3 +15,5 @@ pub(crate) mod streams_group_describe;
 pub(crate) mod streams_group_heartbeat;
 pub(crate) mod streams_group_topology_description_update;
 pub(crate) mod sync_group;
+#[cfg(test)]
+mod tests;

@@ -6,11 +6,10 @@
 //!
 //! Invariant: a replica notes its end before it takes a record that was sent after an advance.
 
-pub(crate) mod connections;
-
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use coordinator::dev::{DevClock, ExpiredId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use storage::Advances;
@@ -46,14 +45,6 @@ pub struct SavedAges {
     expired_ids: BTreeMap<String, ExpiredId>,
     /// By how much each delegation token has been made to end earlier.
     tokens: BTreeMap<String, i64>,
-}
-
-/// The last producer of a transactional id.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct ExpiredId {
-    pub(crate) producer_id: i64,
-    pub(crate) epoch: i16,
-    pub(crate) timeout_ms: i32,
 }
 
 /// The ends that the replicas of a partition have had.
@@ -96,15 +87,6 @@ impl Ages {
         state.advances = Advances(advances[..].into());
     }
 
-    pub(crate) fn advances(&self) -> Advances {
-        self.state.lock().advances.clone()
-    }
-
-    /// The sum of all advances.
-    pub(crate) fn advanced_ms(&self) -> i64 {
-        self.advances().older_by(i64::MIN)
-    }
-
     /// Notes the last leader epoch and the end of a replica, if it has records. Returns its ages, if there was an advance.
     pub(crate) fn of_log(&self, log: (Uuid, i32), node: i32, end: Option<(i32, i64)>) -> Option<LogAges> {
         let state = &mut *self.state.lock();
@@ -114,30 +96,12 @@ impl Ages {
         Some(LogAges { advances: state.advances.clone(), notes: notes.ages(advanced_ms) })
     }
 
-    /// A transactional id is deleted. `last` is its producer, if that has not really been idle for so long.
-    pub(crate) fn id_expired(&self, id: &str, last: Option<ExpiredId>) {
-        let state = &mut *self.state.lock();
-        let ids = &mut state.saved.expired_ids;
-        match last.filter(|_| !state.expires_producers) {
-            Some(last) => ids.insert(id.to_owned(), last),
-            None => ids.remove(id),
-        };
-    }
-
     pub(crate) fn expire_producers(&self, expires: bool) {
         let mut state = self.state.lock();
         state.expires_producers = expires;
         if expires {
             state.saved.expired_ids.clear();
         }
-    }
-
-    pub(crate) fn expires_producers(&self) -> bool {
-        self.state.lock().expires_producers
-    }
-
-    pub(crate) fn expired_id(&self, id: &str) -> Option<ExpiredId> {
-        self.state.lock().saved.expired_ids.get(id).copied()
     }
 
     /// By how much a token has been made to end earlier.
@@ -149,22 +113,11 @@ impl Ages {
         self.state.lock().saved.tokens.insert(id.to_owned(), by_ms);
     }
 
-    pub(crate) fn holds_sessions(&self) -> bool {
-        self.state.lock().holds_sessions
-    }
-
     pub(crate) fn hold_sessions(&self, holds: bool) {
         let mut state = self.state.lock();
         if std::mem::replace(&mut state.holds_sessions, holds) && !holds {
             state.released = Some(Instant::now());
         }
-    }
-
-    /// How long a member that is late must still stay, at least. After sessions were held, it has `grace_ms` to come back.
-    pub(crate) fn spared_ms(&self, grace_ms: i64) -> Option<i64> {
-        let state = self.state.lock();
-        let passed_ms = if state.holds_sessions { 0 } else { state.released?.elapsed().as_millis() };
-        Some(grace_ms - i64::try_from(passed_ms).ok()?).filter(|left_ms| *left_ms > 0)
     }
 
     pub(crate) fn saved(&self) -> SavedAges {
@@ -175,6 +128,39 @@ impl Ages {
     pub(crate) fn restore(&self, saved: SavedAges) {
         let advances = Advances(saved.advances[..].into());
         *self.state.lock() = State { saved, advances, ..State::default() };
+    }
+}
+
+impl DevClock for Ages {
+    fn advances(&self) -> Advances {
+        self.state.lock().advances.clone()
+    }
+
+    fn id_expired(&self, id: &str, last: Option<ExpiredId>) {
+        let state = &mut *self.state.lock();
+        let ids = &mut state.saved.expired_ids;
+        match last.filter(|_| !state.expires_producers) {
+            Some(last) => ids.insert(id.to_owned(), last),
+            None => ids.remove(id),
+        };
+    }
+
+    fn expires_producers(&self) -> bool {
+        self.state.lock().expires_producers
+    }
+
+    fn expired_id(&self, id: &str) -> Option<ExpiredId> {
+        self.state.lock().saved.expired_ids.get(id).copied()
+    }
+
+    fn holds_sessions(&self) -> bool {
+        self.state.lock().holds_sessions
+    }
+
+    fn spared_ms(&self, grace_ms: i64) -> Option<i64> {
+        let state = self.state.lock();
+        let passed_ms = if state.holds_sessions { 0 } else { state.released?.elapsed().as_millis() };
+        Some(grace_ms - i64::try_from(passed_ms).ok()?).filter(|left_ms| *left_ms > 0)
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use bytes::BytesMut;
+use coordinator::share::ShareKey;
 use metadata::config::ShareGroupConfig;
 use protocol::ErrorCode;
 use protocol::batch::{self, BatchBuilder, RecordData, record_size};
@@ -17,7 +18,6 @@ use protocol::messages::{ProduceRequest, TopicName};
 use storage::AppendOrigin;
 use storage::validate::validate;
 
-use super::ShareKey;
 use super::in_flight::DeadLetters;
 use super::peers::Peers;
 use crate::clock;

@@ -21,11 +21,9 @@
 
 use std::sync::Arc;
 
+use coordinator::share::{PartitionState, Ranges};
 use protocol::ErrorCode;
 use protocol::internal_topics::share_state::StateBatch;
-
-use super::PartitionState;
-use super::ranges::Ranges;
 
 #[cfg(test)]
 mod tests;

@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use coordinator::Timers;
+use coordinator::share::{PartitionState, ShareKey, StateRequest};
 use dashmap::DashMap;
 use metadata::config::{Overrides, ShareGroupConfig, ShareStart, Value};
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
@@ -26,7 +28,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock;
 use crate::config::SettingsSource;
-use crate::coordinator::timers::Timers;
 use crate::metadata_cache::MetadataCache;
 use crate::metrics::{Acknowledged, SharePartitionSnapshot, ShareSnapshot};
 use crate::replica::manager::ReplicaManager;
@@ -36,8 +37,7 @@ use crate::replica::waiters::Waiters;
 use super::in_flight::{ARCHIVING, InFlight, Limits, Lock, Portion, Write};
 use super::sessions::{Member, ShareSessions, TopicPartition};
 use super::{
-    AcknowledgeError, Acknowledgement, AcquiredRange, DeadLetterQueues, FetchedBatch, Outcome,
-    PartitionState, Persister, ShareKey, StateRequest,
+    AcknowledgeError, Acknowledgement, AcquiredRange, DeadLetterQueues, FetchedBatch, Outcome, Persister,
 };
 
 /// If nobody has fetched from a share partition for so long, its group may have been empty.
@@ -134,7 +134,7 @@ impl SharePartitions {
             open: DashMap::new(),
             started: Instant::now(),
             advanced_ms: AtomicI64::new(0),
-            alarms: Mutex::new(Timers::new()),
+            alarms: Mutex::new(Timers::default()),
             alarm_changed: Notify::new(),
             acknowledged: Acknowledged::default(),
         })

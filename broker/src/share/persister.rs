@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use coordinator::partition_for;
+use coordinator::share::{PartitionState, ShareCoordinator, ShareKey, StateRequest};
 use net::client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::TopicName;
@@ -15,11 +17,9 @@ use tokio::time::Instant;
 
 use crate::cluster::auto_topics::AutoTopics;
 use crate::config::{Asker, BrokerSettings};
-use crate::coordinator::partition::partition_for;
 use crate::metadata_cache::{MetadataCache, SHARE_STATE_TOPIC};
 
 use super::peers::Peers;
-use super::{PartitionState, ShareCoordinator, ShareKey, StateRequest};
 
 mod remote;
 

@@ -5,6 +5,8 @@ use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use coordinator::dev::DevClock;
+use coordinator::transaction::Survivors;
 use metadata::authorizer::Requester;
 use net::links::Way;
 use net::process::Process;
@@ -19,12 +21,10 @@ use crate::clock;
 use crate::clock::advances::{Ages, SavedAges};
 use crate::cluster::controller_channel::{Origin, send};
 use crate::context::Context;
-use crate::coordinator::{Coordinator, Cx, Shard};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::tasks::{cleaner, maintenance};
-use crate::transaction::survivors::Survivors;
 
 /// The pause between two looks at work that a job waits for.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -44,9 +44,8 @@ impl ClusterClock {
     /// A broker starts. It has no replica and no group yet.
     pub(crate) fn attach(&self, ctx: &Context) {
         ctx.replicas.ages.get_or_init(|| self.ages.clone());
-        ctx.groups.shared.set_ages(self.ages.clone());
-        ctx.transactions.shared.ages.get_or_init(|| self.ages.clone());
-        ctx.transactions.shared.survivors.get_or_init(|| self.survivors.clone());
+        ctx.groups.set_dev_clock(self.ages.clone());
+        ctx.transactions.set_dev_clock(self.ages.clone(), self.survivors.clone());
         ctx.shares.age_locks(self.ages.advanced_ms());
         self.nodes.lock().insert(ctx.config.node_id, Arc::downgrade(&ctx.replicas));
     }
@@ -154,16 +153,8 @@ impl BrokerService {
             AgeJob::Prepare(limit) => {
                 // Lets the runtime notice connections that were closed just before the call.
                 tokio::time::sleep(PAUSE).await;
-                let all_back = in_each_shard(
-                    &ctx.groups,
-                    |shard, _| (!shard.has_absent_members()).then_some(()),
-                    |_, ()| true,
-                );
-                let ended = in_each_shard(
-                    &ctx.transactions,
-                    |shard, _| Some(shard.ending()),
-                    |shard, ids| shard.has_ended(ids),
-                );
+                let all_back = ctx.groups.members_reconnected();
+                let ended = ctx.transactions.markers_written();
                 let _ = tokio::time::timeout(limit, async { tokio::join!(all_back, ended) }).await;
             }
             AgeJob::Sessions => age_sessions(&ctx, &report).await,
@@ -172,18 +163,12 @@ impl BrokerService {
             }
             AgeJob::Transactions => age_transactions(&ctx, &report).await,
             AgeJob::Offsets => {
-                let expired = in_each_shard(
-                    &ctx.groups,
-                    |shard, cx| {
-                        let (groups, offsets, is_all) = shard.expire(cx);
-                        let mut report = report.lock();
-                        report.groups += groups;
-                        report.offsets += offsets;
-                        is_all.then(|| (groups + offsets > 0).then(|| shard.written_to()))
-                    },
-                    |shard, end| end.is_none_or(|end| shard.has_committed(end)),
-                );
-                expired.await;
+                let count = |groups, offsets| {
+                    let mut report = report.lock();
+                    report.groups += groups;
+                    report.offsets += offsets;
+                };
+                ctx.groups.expire_offsets(count).await;
             }
             AgeJob::Compaction => {
                 let compacted = cancellable(move |cancel| cleaner::clean_due(ctx, cancel)).await;
@@ -235,26 +220,11 @@ async fn cancellable<T: Send + 'static>(work: impl FnOnce(CancellationToken) -> 
 
 async fn age_sessions(ctx: &Context, report: &Report) {
     let is_cut_off = Process::current().is_some_and(|process| process.place().is_cut(Way::Clients));
-    let aged = in_each_shard(
-        &ctx.groups,
-        |shard, cx| {
-            let (before, next_ms) = (shard.written_to(), shard.age_sessions(is_cut_off, cx));
-            report.lock().timeouts_ms.extend(next_ms);
-            Some(Some(shard.written_to()).filter(|end| *end > before))
-        },
-        |shard, end| end.is_none_or(|end| shard.has_committed(end)),
-    );
-    aged.await;
+    ctx.groups.age_sessions(is_cut_off, |next_ms| report.lock().timeouts_ms.push(next_ms)).await;
 }
 
 async fn age_transactions(ctx: &Context, report: &Report) {
-    ctx.transactions.shared.expire_survivors();
-    let ended = in_each_shard(
-        &ctx.transactions,
-        |shard, cx| Some((shard.end_aged(cx)?, shard.next_timeout_ms(cx.now.wall_ms))),
-        |shard, (ids, _)| ids.iter().all(|ids| shard.has_ended(ids)),
-    );
-    for ([aborted, deleted], next_ms) in ended.await {
+    for ([aborted, deleted], next_ms) in ctx.transactions.end_aged().await {
         let mut report = report.lock();
         report.transactions += aborted.len();
         report.transactional_ids += deleted.len();
@@ -303,34 +273,6 @@ fn age_followed_logs(ctx: &Context, report: &Report) {
             std::thread::sleep(PAUSE);
         }
         age_log(replicas, partition);
-    }
-}
-
-/// Begins work in each shard as soon as it can, and waits until all of it `is_done`. If a shard moves, the next coordinator
-/// does the work after its load.
-async fn in_each_shard<S: Shard, T>(
-    coordinator: &Coordinator<S>,
-    begin: impl Fn(&mut S, &mut Cx<'_, S::Response>) -> Option<T>,
-    is_done: impl Fn(&S, &T) -> bool,
-) -> Vec<T> {
-    let (mut left, mut done): (Vec<_>, _) =
-        (coordinator.cells().into_iter().map(|cell| (cell, None)).collect(), Vec::new());
-    loop {
-        left.retain_mut(|(cell, begun)| {
-            let looked = coordinator.with(cell, |shard, cx| {
-                *begun = begun.take().or_else(|| begin(shard, cx));
-                (begun.as_ref().is_some_and(|begun| is_done(shard, begun)), None)
-            });
-            let is_over = matches!(looked, Ok((true, _)) | Err(ErrorCode::NOT_COORDINATOR));
-            done.extend(begun.take_if(|_| is_over));
-            !is_over
-        });
-        if left.is_empty() {
-            return done;
-        }
-        // Work that could not begin may have failed with a warning.
-        let has_begun = left.iter().all(|(_, begun)| begun.is_some());
-        tokio::time::sleep(if has_begun { PAUSE } else { 50 * PAUSE }).await;
     }
 }
 

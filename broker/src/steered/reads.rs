@@ -9,6 +9,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use coordinator::partition_for;
 use metadata::image::resource_type;
 use net::{ConnectionInfo, Outbox, RequestOutcome, Service};
 use protocol::messages::DescribeConfigsRequest;
@@ -21,7 +22,6 @@ pub use self::groups::{SeenGroup, SeenMember};
 pub use self::logs::{LedLog, LogPiece};
 use crate::api;
 use crate::connection_state::ConnectionState;
-use crate::coordinator::partition::partition_for;
 pub use crate::hooks::changes::News;
 use crate::metadata_cache::{self, GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::metrics::OpenConnection;

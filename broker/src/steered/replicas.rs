@@ -44,7 +44,9 @@ impl BrokerService {
     /// The other groups in the partition of `group`. `None` unless this broker has loaded it.
     pub fn groups_beside(&self, group: &str) -> Option<Vec<String>> {
         let groups = &self.ctx.groups;
-        groups.with_id(group, |_, _| ((), None)).ok()?;
+        if !groups.is_loaded(groups.partition_for(group)) {
+            return None;
+        }
         let is_beside = |id: &String| id != group && groups.partition_for(id) == groups.partition_for(group);
         Some(groups.list().ok()?.iter().map(|listed| listed.group_id.to_string()).filter(is_beside).collect())
     }

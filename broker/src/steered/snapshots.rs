@@ -3,7 +3,6 @@
 use protocol::ErrorCode;
 use storage::Log;
 
-use crate::coordinator::{Coordinator, Shard};
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::server::BrokerService;
 
@@ -39,9 +38,9 @@ impl BrokerService {
     pub fn serves_all_it_leads(&self) -> bool {
         let (ctx, image) = (&self.ctx, self.image());
         let serves = |topic: &str, index: i32| match topic {
-            GROUP_METADATA_TOPIC => is_loaded(&ctx.groups, index),
-            TRANSACTION_STATE_TOPIC => is_loaded(&ctx.transactions, index),
-            SHARE_STATE_TOPIC => is_loaded(&ctx.share_states, index),
+            GROUP_METADATA_TOPIC => ctx.groups.is_loaded(index),
+            TRANSACTION_STATE_TOPIC => ctx.transactions.is_loaded(index),
+            SHARE_STATE_TOPIC => ctx.share_states.is_loaded(index),
             _ => match ctx.replicas.by_name(topic, index) {
                 Ok(partition) => partition.try_enter().is_some_and(|state| state.is_leader()),
                 Err(_) => false,
@@ -73,8 +72,4 @@ impl BrokerService {
             }
         }
     }
-}
-
-fn is_loaded<S: Shard>(coordinator: &Coordinator<S>, index: i32) -> bool {
-    coordinator.cell(index).is_some_and(|cell| coordinator.with(&cell, |_, _| ((), None)).is_ok())
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use coordinator::{Coordinator, Shard};
 use metadata::config::{Effect, Layers, Overrides};
 use metadata::delta::MetadataDelta;
 use metadata::image::{ConfigResource, MetadataImage, resource_type};
@@ -11,7 +12,6 @@ use protocol::features::TRANSACTION_VERSION;
 
 use crate::blocking::blocking;
 use crate::context::Context;
-use crate::coordinator::{Coordinator, Shard};
 use crate::internal_topic::ShardLoad;
 use crate::limits::connections;
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};

@@ -11,6 +11,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::transaction::Order;
+use coordinator::transaction::markers::{Markers, Piece, Route};
 use net::client::{ClientError, ClientLimits, Connection};
 use protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
 use tokio::sync::mpsc;
@@ -21,8 +23,6 @@ use tokio_util::sync::CancellationToken;
 use crate::api::transactions::write_txn_markers;
 use crate::clock::millis;
 use crate::context::Context;
-use crate::transaction::Order;
-use crate::transaction::markers::{Markers, Piece, Route};
 
 /// The versions of WriteTxnMarkers that this broker sends. Apache Kafka has version 2 since 4.2.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=2;

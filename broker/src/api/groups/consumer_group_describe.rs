@@ -2,13 +2,13 @@
 //!
 //! For a classic group, the error makes clients send DescribeGroups instead.
 
+use coordinator::group::wire_text;
 use protocol::messages::consumer_group_describe_response::DescribedGroup;
 use protocol::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
 use super::consumer_group_heartbeat;
 use super::describe_groups::{ALL_OPERATIONS, each_newer};
 use crate::context::Context;
-use crate::group::wire_text;
 
 /// Describes consumer groups of the newer protocol.
 pub(crate) fn handle(

@@ -12,6 +12,8 @@
 //! Subscriptions by regular expression are resolved on another thread. They are resolved again after a topic is
 //! created, at most once every 10 s.
 
+use coordinator::Reply;
+use coordinator::group::{Assignor, Refused, wire_text};
 use protocol::ErrorCode;
 use protocol::features::GROUP_VERSION;
 use protocol::id::base64_id;
@@ -19,7 +21,6 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 
 use crate::api::call::Client;
 use crate::context::Context;
-use crate::group::{Assignor, Refused, Reply, wire_text};
 
 /// The epoch of a member that joins.
 const JOINS: i32 = 0;

@@ -3,11 +3,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use coordinator::group::GroupCoordinator;
 use protocol::ErrorCode;
 use protocol::messages::delete_groups_response::DeletableGroupResult;
 use protocol::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
-
-use crate::group::GroupCoordinator;
 
 /// Deletes empty groups and their offsets. `forget` makes the share coordinators forget a share group.
 pub(crate) fn handle<F: Future<Output = Result<(), ErrorCode>> + Send>(

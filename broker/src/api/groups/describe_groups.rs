@@ -3,12 +3,12 @@
 
 use std::hash::Hash;
 
+use coordinator::Reply;
+use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};
 use protocol::ErrorCode;
 use protocol::guard::repeats::Repeats;
 use protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use protocol::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
-
-use crate::group::{self, ClientContext, GroupCoordinator, Reply, wire_text};
 
 /// READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS: all operations on a group that can be allowed.
 pub(crate) const ALL_OPERATIONS: i32 = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11;

@@ -1,9 +1,9 @@
 //! Heartbeat (key 12), versions 0-4: v3 static members (KIP-345).
 
+use coordinator::Reply;
+use coordinator::group::{ClientContext, GroupCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{HeartbeatRequest, HeartbeatResponse};
-
-use crate::group::{ClientContext, GroupCoordinator, Reply};
 
 /// Extends the session of a member, or tells the member to join again.
 pub(crate) fn handle(

@@ -8,12 +8,12 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use coordinator::Reply;
+use coordinator::group::classic::{JoinReply, JoinRequest, Protocol};
+use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::messages::join_group_response::JoinGroupResponseMember;
 use protocol::messages::{JoinGroupRequest, JoinGroupResponse};
 use protocol::{ErrorCode, StrBytes};
-
-use crate::group::classic::{JoinReply, JoinRequest, Protocol};
-use crate::group::{ClientContext, GroupCoordinator, Reply, wire_text};
 
 /// Adds a member to its group.
 pub(crate) fn handle(
@@ -88,67 +88,4 @@ fn response(version: i16, reply: JoinReply) -> JoinGroupResponse {
         .with_skip_assignment(reply.skip_assignment && version >= 9)
         .with_member_id(wire_text(&reply.member_id))
         .with_members(members.collect())
-}
-
-#[cfg(test)]
-mod tests {
-
-    use bytes::BytesMut;
-    use metadata::image::MetadataImage;
-    use protocol::messages::join_group_request::JoinGroupRequestProtocol;
-    use protocol::messages::{GroupId, JoinGroupRequest};
-
-    use super::*;
-    use crate::group::{Appended, GroupConfig, TopicLog, TopicLookup};
-
-    /// A log that commits everything at once, and no topics.
-    struct Nothing;
-
-    impl TopicLog for Nothing {
-        fn append(&self, _: i32, _: i32, _: BytesMut) -> Result<Appended, ErrorCode> {
-            Ok(Appended { base_offset: 0, end_offset: 0, high_watermark: 0 })
-        }
-
-        fn is_stalled(&self, _: i32) -> bool {
-            false
-        }
-    }
-
-    impl TopicLookup for Nothing {
-        fn partition_count(&self, _: &str) -> Option<i32> {
-            None
-        }
-
-        fn metadata(&self) -> Arc<MetadataImage> {
-            Arc::new(MetadataImage::empty())
-        }
-    }
-
-    #[tokio::test]
-    async fn members_with_large_metadata_are_refused_when_memory_is_short() {
-        let config = GroupConfig { member_bytes: 170_000, ..GroupConfig::default() };
-        let groups = GroupCoordinator::new(config, Arc::new(Nothing), Arc::new(Nothing));
-        for partition in 0..50 {
-            let load = groups.begin_load(partition, 0).expect("it leads the partition now");
-            groups.finish_load(load, 0);
-        }
-        let join = |group: usize| {
-            let protocol = JoinGroupRequestProtocol::default()
-                .with_name(StrBytes::from_static_str("range"))
-                .with_metadata(vec![0; 30_000].into());
-            let request = JoinGroupRequest::default()
-                .with_group_id(GroupId(StrBytes::from_string(group.to_string())))
-                .with_session_timeout_ms(10_000)
-                .with_protocol_type(StrBytes::from_static_str("consumer"))
-                .with_protocols(vec![protocol]);
-            let client = ClientContext::local("client");
-            handle(&groups, 3, client, request)
-        };
-        let waiting: Vec<_> = (0..3).map(join).collect();
-        assert!(waiting.iter().all(|reply| matches!(reply, Reply::Later(_))), "the members wait for others");
-        let Reply::Ready(Some(refused)) = join(3) else { panic!("there is no memory for this member") };
-        assert_eq!(refused.error_code, ErrorCode::COORDINATOR_NOT_AVAILABLE.code());
-        (0..50).for_each(|partition| groups.resign(partition, None));
-        assert!(matches!(join(3), Reply::Ready(Some(answer)) if answer.error_code != refused.error_code));
-    }
 }

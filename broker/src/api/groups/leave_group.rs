@@ -1,12 +1,12 @@
 //! LeaveGroup (key 13), versions 0-5: v3 several members in one request, and
 //! static members by instance id alone (KIP-345), v5 reason (not stored).
 
+use coordinator::Reply;
+use coordinator::group::classic::{LeaveRequest, LeaveResult};
+use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::ErrorCode;
 use protocol::messages::leave_group_response::MemberResponse;
 use protocol::messages::{LeaveGroupRequest, LeaveGroupResponse};
-
-use crate::group::classic::{LeaveRequest, LeaveResult};
-use crate::group::{ClientContext, GroupCoordinator, Reply, wire_text};
 
 /// Removes members from their group.
 pub(crate) fn handle(

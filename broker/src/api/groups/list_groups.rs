@@ -1,11 +1,11 @@
 //! ListGroups (key 16), versions 0-5: v4 state and a filter for
 //! states (KIP-518), v5 type and a filter for types (KIP-848).
 
+use coordinator::Reply;
+use coordinator::group::{self, ClientContext, GroupCoordinator, wire_text};
 use protocol::StrBytes;
 use protocol::messages::list_groups_response::ListedGroup;
 use protocol::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
-
-use crate::group::{self, ClientContext, GroupCoordinator, Reply, wire_text};
 
 /// Lists the groups of this coordinator.
 pub(crate) fn handle(

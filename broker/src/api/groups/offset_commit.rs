@@ -4,12 +4,12 @@
 //! time, v6 leader epoch (KIP-320), v7 static members (KIP-345), v9 GROUP_ID_NOT_FOUND and member epochs (KIP-848),
 //! v10 topic ids.
 
+use coordinator::Reply;
+use coordinator::group::{ClientContext, CommitRequest, GroupCoordinator, PartitionCommit};
 use protocol::ErrorCode;
 use protocol::messages::offset_commit_request::OffsetCommitRequestPartition;
 use protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
 use protocol::messages::{OffsetCommitRequest, OffsetCommitResponse};
-
-use crate::group::{ClientContext, CommitRequest, GroupCoordinator, PartitionCommit, Reply};
 
 /// Commits offsets of a group.
 pub(crate) fn handle(

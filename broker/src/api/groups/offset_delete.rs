@@ -1,10 +1,10 @@
 //! OffsetDelete (key 47), version 0 (KIP-496).
 
+use coordinator::Reply;
+use coordinator::group::{ClientContext, GroupCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
 use protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
-
-use crate::group::{ClientContext, GroupCoordinator, Reply};
 
 /// Deletes committed offsets. The group must not be subscribed to their topics.
 pub(crate) fn handle(

@@ -6,6 +6,8 @@
 
 use std::iter::once;
 
+use coordinator::Reply;
+use coordinator::group::{ClientContext, FetchedOffset, FetchedTopics, GroupCoordinator, wire_text};
 use protocol::ErrorCode;
 use protocol::guard::repeats::Repeats;
 use protocol::messages::offset_fetch_response::{
@@ -13,8 +15,6 @@ use protocol::messages::offset_fetch_response::{
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
 use protocol::messages::{OffsetFetchRequest, OffsetFetchResponse, TopicName};
-
-use crate::group::{ClientContext, FetchedOffset, FetchedTopics, GroupCoordinator, Reply, wire_text};
 
 /// Returns the committed offsets of groups.
 pub(crate) fn handle(

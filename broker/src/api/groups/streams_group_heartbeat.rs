@@ -11,6 +11,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use coordinator::group::{IfMissing, InternalTopic, Refused, StreamsBeat, wire_text};
 use metadata::authorizer::{Access, Resource};
 use metadata::config::{Value, group_key};
 use metadata::image::{ConfigResource, resource_type};
@@ -29,7 +30,6 @@ use crate::api::call::Client;
 use crate::clock::millis;
 use crate::cluster::auto_topics::is_valid_name;
 use crate::context::Context;
-use crate::group::{IfMissing, InternalTopic, Refused, StreamsBeat, wire_text};
 use crate::metadata_cache::is_internal;
 
 /// How long a response waits for new topics: at most this time, and a quarter of the heartbeat interval.

@@ -6,11 +6,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use coordinator::Reply;
+use coordinator::group::classic::{SyncReply, SyncRequest};
+use coordinator::group::{ClientContext, GroupCoordinator, wire_text};
 use protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 use protocol::{ErrorCode, StrBytes};
-
-use crate::group::classic::{SyncReply, SyncRequest};
-use crate::group::{ClientContext, GroupCoordinator, Reply, wire_text};
 
 /// Stores the assignment from the leader. Returns to each member its own assignment.
 pub(crate) fn handle(

@@ -6,6 +6,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use coordinator::Reply;
 use net::RequestOutcome;
 use protocol::ErrorCode;
 use protocol::batch::BatchHeader;
@@ -14,7 +15,6 @@ use storage::{TopicPartition, VerificationGuard};
 use super::{PartitionResult, ProducedTopic, Received, find};
 use crate::connection_state::Produced;
 use crate::context::Context;
-use crate::coordinator::Reply;
 use crate::verification::permits::{Asked, Permit, Permits};
 use crate::verification::{OpenTransaction, Protocol};
 

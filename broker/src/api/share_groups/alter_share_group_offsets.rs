@@ -5,6 +5,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use coordinator::group::Partitions;
+use coordinator::share::StateRequest;
 use protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponsePartition, AlterShareGroupOffsetsResponseTopic,
 };
@@ -14,8 +16,6 @@ use uuid::Uuid;
 
 use super::share_group_heartbeat::{ask_all, is_on};
 use crate::context::Context;
-use crate::group::Partitions;
-use crate::share::StateRequest;
 
 /// Sets new start offsets.
 pub(crate) fn handle(

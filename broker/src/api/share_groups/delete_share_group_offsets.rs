@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use coordinator::group::GroupCoordinator;
+use coordinator::share::StateRequest;
 use protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use protocol::messages::{DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse, GroupId};
 use protocol::{ErrorCode, StrBytes};
@@ -10,8 +12,7 @@ use uuid::Uuid;
 
 use super::share_group_heartbeat::{ask_all, is_on};
 use crate::context::Context;
-use crate::group::GroupCoordinator;
-use crate::share::{SharePartitions, StateRequest};
+use crate::share::SharePartitions;
 
 /// Deletes the states of topics.
 pub(crate) fn handle(

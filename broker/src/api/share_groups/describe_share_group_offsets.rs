@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use coordinator::group::GroupCoordinator;
+use coordinator::share::{PartitionState, StateRequest};
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;
 use protocol::messages::share_groups::describe_share_group_offsets::{
@@ -19,9 +21,8 @@ use uuid::Uuid;
 use super::share_group_heartbeat::{ask_all, is_on};
 use crate::api::call::Client;
 use crate::context::Context;
-use crate::group::GroupCoordinator;
 use crate::replica::manager::ReplicaManager;
-use crate::share::{Ends, PartitionState, SharePartitions, StateRequest, TopicPartition};
+use crate::share::{Ends, SharePartitions, TopicPartition};
 
 /// The start offset of a partition that the group has not read yet, and a lag that nobody knows.
 const UNKNOWN: i64 = -1;

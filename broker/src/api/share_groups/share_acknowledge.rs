@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use coordinator::share::ShareKey;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Resource};
 use protocol::ErrorCode;
@@ -17,7 +18,7 @@ use protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use super::share_group_heartbeat::is_on;
 use crate::context::Context;
 use crate::share::{
-    AcknowledgeError, Acknowledgement, ENDS, Member, Outcome, ShareKey, SharePartitions, TopicPartition,
+    AcknowledgeError, Acknowledgement, ENDS, Member, Outcome, SharePartitions, TopicPartition,
 };
 
 /// The length of a UUID in its longest form.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use coordinator::share::ShareKey;
 use metadata::authorizer::{Access, Resource, split_off};
 use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
@@ -33,7 +34,7 @@ use crate::limits::client_quotas::Consumer;
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
 use crate::share::{
-    ENDS, Member, OPENS, Portion, SessionRequest, ShareKey, SharePartition, TopicPartition, Wanted, log_start,
+    ENDS, Member, OPENS, Portion, SessionRequest, SharePartition, TopicPartition, Wanted, log_start,
 };
 use crate::wire::TopicKey;
 

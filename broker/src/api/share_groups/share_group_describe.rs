@@ -1,12 +1,12 @@
 //! ShareGroupDescribe (key 77), version 1 (KIP-932).
 
+use coordinator::group::wire_text;
 use protocol::messages::share_group_describe_response::DescribedGroup;
 use protocol::messages::{GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 
 use super::share_group_heartbeat;
 use crate::api::groups::describe_groups::{ALL_OPERATIONS, each_newer};
 use crate::context::Context;
-use crate::group::wire_text;
 
 /// Describes share groups.
 pub(crate) fn handle(broker: &Context, request: ShareGroupDescribeRequest) -> ShareGroupDescribeResponse {

@@ -8,6 +8,8 @@ use std::future::Future;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use coordinator::group::{Beat, GroupCoordinator, Partitions, Refused, wire_text};
+use coordinator::share::{PartitionState, ShareKey, StateRequest};
 use net::LogPause;
 use protocol::ErrorCode;
 use protocol::features::SHARE_VERSION;
@@ -19,8 +21,7 @@ use uuid::Uuid;
 use crate::api::call::Client;
 use crate::clock::millis;
 use crate::context::Context;
-use crate::group::{Beat, GroupCoordinator, Partitions, Refused, wire_text};
-use crate::share::{PartitionState, ShareKey, SharePartitions, StateRequest};
+use crate::share::SharePartitions;
 
 /// Whether this cluster serves share groups.
 pub(crate) fn is_on(broker: &Context) -> bool {

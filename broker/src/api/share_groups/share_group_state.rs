@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::sync::Arc;
 
+use coordinator::share::{PartitionState, ShareCoordinator, ShareKey, StateRequest};
 use protocol::ErrorCode;
 use protocol::internal_topics::share_state::StateBatch;
 use protocol::messages::share_groups::{read_share_group_state_summary, write_share_group_state};
@@ -16,8 +17,6 @@ use protocol::messages::{
     WriteShareGroupStateResponse, delete_share_group_state_response, initialize_share_group_state_response,
     read_share_group_state_response,
 };
-
-use crate::share::{PartitionState, ShareCoordinator, ShareKey, StateRequest};
 
 /// Passes each partition of a request to the coordinator, and collects the results. `$ask` turns the partition of the
 /// request into a question, and `$fill` writes the state into the result.
@@ -34,7 +33,7 @@ macro_rules! answer_each {
             let key = ShareKey { group: group.clone(), topic, partition: $partition.partition };
             let answer = match $ask {
                 Some(question) => $coordinator.ask(&key, &question),
-                None => crate::coordinator::Reply::ready(Err(ErrorCode::INVALID_REQUEST)),
+                None => coordinator::Reply::ready(Err(ErrorCode::INVALID_REQUEST)),
             };
             (key, answer)
         });

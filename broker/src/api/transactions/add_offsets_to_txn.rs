@@ -1,13 +1,13 @@
 //! AddOffsetsToTxn (key 25), versions 0-4: the offsets of a group become a part of a transaction.
 
+use coordinator::Reply;
+use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
+use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
+use coordinator::transaction::{Adding, TransactionCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use crate::api::transactions::init_producer_id::fenced_for;
-use crate::coordinator::Reply;
-use crate::group::{GroupCoordinator, OFFSETS_TOPIC};
-use crate::transaction::state::{Partitions, Producer, TransactionVersion};
-use crate::transaction::{Adding, TransactionCoordinator};
 
 /// Adds the partition of the group's offsets to the transaction.
 pub(crate) fn handle(

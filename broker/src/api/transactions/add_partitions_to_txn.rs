@@ -4,6 +4,9 @@
 //! first records of a transaction, the leader of a partition asks whether the transaction has this partition
 //! (`verify_only`), or adds it.
 
+use coordinator::Reply;
+use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
+use coordinator::transaction::{Adding, TransactionCoordinator};
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;
 use protocol::messages::add_partitions_to_txn_request::{
@@ -15,9 +18,6 @@ use protocol::messages::add_partitions_to_txn_response::{
 use protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
 use crate::api::transactions::init_producer_id::fenced_for;
-use crate::coordinator::Reply;
-use crate::transaction::state::{Partitions, Producer, TransactionVersion};
-use crate::transaction::{Adding, TransactionCoordinator};
 
 /// Adds partitions to transactions, or verifies that they have them.
 pub(crate) fn handle(

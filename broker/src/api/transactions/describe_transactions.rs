@@ -1,14 +1,13 @@
 //! DescribeTransactions (key 65), version 0 (KIP-664).
 
+use coordinator::transaction::TransactionCoordinator;
+use coordinator::transaction::state::Transaction;
 use protocol::guard::repeats::Repeats;
 use protocol::messages::describe_transactions_response::{TopicData, TransactionState};
 use protocol::messages::{
     DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TopicName, TransactionalId,
 };
 use protocol::{ErrorCode, StrBytes};
-
-use crate::transaction::TransactionCoordinator;
-use crate::transaction::state::Transaction;
 
 /// Describes transactional ids of this coordinator.
 pub(crate) fn handle(

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use coordinator::transaction::state::{End, Outcome, Producer, TransactionVersion};
+use coordinator::transaction::{Answer, TransactionCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
 use crate::api::transactions::init_producer_id::fenced_for;
 use crate::cluster::producer_ids::ProducerIds;
-use crate::transaction::state::{End, Outcome, Producer, TransactionVersion};
-use crate::transaction::{Answer, TransactionCoordinator};
 
 /// Commits or aborts the transaction of a producer.
 pub(crate) async fn handle(

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use coordinator::transaction::state::{Init, Producer};
+use coordinator::transaction::{Answer, TransactionCoordinator};
 use protocol::ErrorCode;
 use protocol::messages::{InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
 use crate::cluster::producer_ids::ProducerIds;
-use crate::transaction::state::{Init, Producer};
-use crate::transaction::{Answer, TransactionCoordinator};
 
 /// Returns a new producer id, or the id and the next epoch of a transactional id.
 pub(crate) async fn handle(

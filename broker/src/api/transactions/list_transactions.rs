@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use coordinator::Pattern;
+use coordinator::transaction::state::State;
+use coordinator::transaction::{Filter, TransactionCoordinator};
 use protocol::messages::list_transactions_response::TransactionState;
 use protocol::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 use protocol::{ErrorCode, StrBytes};
 
 use crate::clock;
-use crate::limits::pattern::Pattern;
-use crate::transaction::state::State;
-use crate::transaction::{Filter, TransactionCoordinator};
 
 /// How long the ids may be matched with a pattern. Other requests with much work wait meanwhile.
 const MATCHING_LIMIT: Duration = Duration::from_secs(2);

@@ -7,6 +7,8 @@
 
 use std::sync::Arc;
 
+use coordinator::group::{CommitRequest, GroupCoordinator, OFFSETS_TOPIC, PartitionCommit};
+use coordinator::{TransactionWriter, write_error};
 use protocol::ErrorCode;
 use protocol::batch::NO_SEQUENCE;
 use protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestPartition;
@@ -17,8 +19,6 @@ use protocol::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 use storage::VerificationGuard;
 
 use crate::context::Context;
-use crate::coordinator::write_error;
-use crate::group::{CommitRequest, GroupCoordinator, OFFSETS_TOPIC, PartitionCommit, TransactionWriter};
 use crate::replica::manager::ReplicaManager;
 use crate::verification::{OpenTransaction, Protocol, TransactionVerifier};
 

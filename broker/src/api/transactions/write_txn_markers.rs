@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::group::{GroupCoordinator, OFFSETS_TOPIC};
+use coordinator::{Reply, TransactionMarker};
 use protocol::ErrorCode;
 use protocol::messages::write_txn_markers::{
     WritableTxnMarker, WritableTxnMarkerPartitionResult, WritableTxnMarkerResult,
@@ -23,8 +25,6 @@ use storage::validate::{ValidateArgs, validate};
 use tokio::time::{Instant, timeout_at};
 
 use crate::clock;
-use crate::coordinator::marker::TransactionMarker;
-use crate::group::{GroupCoordinator, OFFSETS_TOPIC, Reply};
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;

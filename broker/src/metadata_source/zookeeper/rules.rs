@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use coordinator::Reply;
 use metadata::zookeeper::znode::{PartitionStateZnode, TopicZnode};
 use protocol::internal_topics::offsets::OFFSETS_TOPIC;
 use storage::TopicPartition;
 
 use super::{ZnodeReader, Znodes};
-use crate::coordinator::Reply;
 use crate::metadata_source::{Absence, SourceRules};
 
 /// The newest version of an offset's value that Apache Kafka 3.9 writes. It has no topic id.

@@ -1,5 +1,6 @@
 //! The requests to a share coordinator on another broker. Each has one partition.
 
+use coordinator::share::{PartitionState, ShareKey, StateRequest};
 use net::client::{ClientError, Connection};
 use protocol::internal_topics::share_state::StateBatch;
 use protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -12,7 +13,6 @@ use protocol::messages::{
 };
 use protocol::{ErrorCode, Message};
 
-use super::super::{PartitionState, ShareKey, StateRequest};
 use super::Ends;
 
 /// The versions of ListOffsets for this question.

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use coordinator::group::classic::CONSUMER_PROTOCOL_TYPE;
+use coordinator::group::{GroupCoordinator, GroupObserver};
 use protocol::ErrorCode;
 use protocol::guard::{self, Embedded};
 use protocol::messages::ConsumerProtocolAssignment;
 
-use crate::group::classic::CONSUMER_PROTOCOL_TYPE;
-use crate::group::{GroupCoordinator, GroupObserver};
 use crate::server::BrokerService;
 
 /// A group, as its coordinator knows it.
@@ -50,10 +50,7 @@ type Described = Result<SeenGroup, (ErrorCode, Option<String>)>;
 impl BrokerService {
     /// The ids of the groups that this broker coordinates and has loaded.
     pub fn group_ids(&self) -> Vec<String> {
-        let groups = &self.ctx.groups;
-        let cells = groups.cells();
-        let listed = cells.iter().filter_map(|cell| groups.with(cell, |shard, _| (shard.list(), None)).ok());
-        listed.flat_map(|(listed, _)| listed).map(|group| group.group_id.to_string()).collect()
+        self.ctx.groups.loaded_group_ids()
     }
 
     /// A group. `None` if there is none with this id.
@@ -63,8 +60,7 @@ impl BrokerService {
     /// This broker does not coordinate it now, or the group has just changed its kind.
     pub async fn seen_group(&self, id: &str) -> Result<Option<SeenGroup>, ErrorCode> {
         let groups = &*self.ctx.groups;
-        let (kind, subscribed) =
-            groups.with_id(id, |shard, _| ((shard.kind_of(id), shard.subscribed_topics(id)), None))?.0;
+        let (kind, subscribed) = groups.kind_and_topics(id)?;
         let Some(kind) = kind else { return Ok(None) };
         let described = match kind {
             "classic" => classic(groups, id),
@@ -75,7 +71,7 @@ impl BrokerService {
         let mut group = SeenGroup { kind, ..described.map_err(|(error, _)| error)? };
         group.subscribed.extend(subscribed);
         // Read after the assignment, so that it is never that of an older one.
-        group.assigned_at = groups.with_id(id, |shard, _| (shard.assigned_at(id), None))?.0;
+        group.assigned_at = groups.assigned_at(id)?;
         for (topic, offsets) in groups.fetch(id, None, false).await? {
             let offsets = offsets.into_iter().filter(|fetched| fetched.offset >= 0);
             group
@@ -87,7 +83,7 @@ impl BrokerService {
 
     /// Reports all further joins, leaves and rebalances to `observer`. Only the first call has an effect.
     pub fn observe_groups(&self, observer: Arc<dyn GroupObserver>) {
-        self.ctx.groups.shared.set_observer(observer);
+        self.ctx.groups.set_observer(observer);
     }
 
     /// Starts a rebalance.

@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use broker::group::Now;
-use broker::group::classic::{
+use bytes::Bytes;
+use coordinator::Now;
+use coordinator::group::classic::{
     AfterWrite, ClassicGroup, Effect, JoinRequest, LeaveRequest, Settings, SyncRequest, Timer, Token,
 };
-use bytes::Bytes;
 use protocol::ErrorCode;
 
 use crate::source::Source;

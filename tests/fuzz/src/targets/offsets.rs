@@ -7,10 +7,9 @@
 
 use std::sync::Arc;
 
-use broker::group::{
-    Appended, CommitRequest, GroupConfig, GroupCoordinator, PartitionCommit, TopicLog, TopicLookup,
-};
 use bytes::BytesMut;
+use coordinator::group::{CommitRequest, GroupConfig, GroupCoordinator, PartitionCommit, TopicLookup};
+use coordinator::{Appended, TopicLog};
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
 use protocol::ErrorCode;

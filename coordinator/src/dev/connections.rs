@@ -1,0 +1,41 @@
+//! The open connections of a `dev` broker. A clock advance uses them to tell running group members from those that are gone.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
+
+/// The open connections, by the address of the client.
+#[derive(Default)]
+pub(crate) struct Connections(Mutex<HashMap<SocketAddr, Weak<Connected>>>);
+
+/// Exists as long as its connection is open.
+pub struct Connected {
+    all: Arc<Connections>,
+    peer: SocketAddr,
+}
+
+impl Connections {
+    /// Registers a connection until the result is dropped. Connections from one address to several listeners share an entry.
+    pub(crate) fn open(self: &Arc<Self>, peer: SocketAddr) -> Arc<Connected> {
+        let mut open = self.0.lock();
+        let entry = open.entry(peer).or_default();
+        let connected = entry.upgrade().unwrap_or_else(|| Arc::new(Connected { all: self.clone(), peer }));
+        *entry = Arc::downgrade(&connected);
+        connected
+    }
+
+    pub(crate) fn get(&self, peer: SocketAddr) -> Weak<Connected> {
+        self.0.lock().get(&peer).cloned().unwrap_or_default()
+    }
+}
+
+impl Drop for Connected {
+    fn drop(&mut self) {
+        let mut open = self.all.0.lock();
+        if open.get(&self.peer).is_some_and(|entry| entry.strong_count() == 0) {
+            open.remove(&self.peer);
+        }
+    }
+}

@@ -1,0 +1,495 @@
+//! One classic group: the state machine behind JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
+//!
+//! ```text
+//!            join                all joined, or timeout            leader's sync is written
+//!   Empty ────────► Preparing ─────────────────────► Completing ─────────────────────► Stable
+//!     ▲               │   ▲                              │                               │
+//!     └───────────────┘   └──────────── join with new metadata, leave, expiry ───────────┘
+//!       no members
+//! ```
+//!
+//! The code is pure: events carry the time, and the work for the caller comes out as
+//! [`Effect`]s, in the order in which the caller must do it. The behaviour is that of Kafka's
+//! `GroupMetadataManager` and `ClassicGroup` (4.1), with KIP-345 (static members), KIP-394 (a
+//! new member first gets an id), KIP-814 (skip assignment) and KIP-559 (protocol type and name).
+//!
+//! Invariants:
+//! - A parked token gets exactly one response.
+//! - Members wait for a join only in Preparing. There is one exception:
+//!   a static member waits in Stable while its replacement is written.
+//! - Members wait for a sync only in Completing.
+//! - Every member supports at least one protocol that all members support.
+//!
+//! One difference from Kafka: Kafka forgets a parked request when the member leaves during SyncGroup, or repeats the
+//! request on another connection. This code responds to it, because later responses on its connection wait behind it.
+
+mod convert;
+mod join;
+mod session;
+mod sync;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol::ErrorCode;
+
+pub use crate::runtime::Token;
+
+pub(in crate::group) use self::convert::Converted;
+pub use self::join::{JoinMember, JoinReply, JoinRequest};
+pub use self::session::{LeaveRequest, LeaveResult};
+pub use self::sync::{SyncReply, SyncRequest};
+
+use super::{Now, subscription};
+
+/// The protocol type of consumers. The assignments of other types, for example of Kafka Connect, are opaque.
+pub const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
+
+/// The longest join phase of a new member. After that the member
+/// is removed, so that clients that are gone do not accumulate.
+const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1_000;
+
+/// The shortest wait of a join phase in which only static members are left and none
+/// of them has joined. Clients may send a rebalance timeout of 0. Without this
+/// minimum, the timer would then expire again and again until the sessions end.
+const MIN_STATIC_WAIT_MS: i64 = 1_000;
+
+/// The states of a classic group. Clients also see "Dead", for a group that does not exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// The group has no members. It exists for its offsets, or for members that have an id but have not joined yet.
+    Empty,
+    /// The group waits for its members to join.
+    PreparingRebalance,
+    /// The group waits for the leader's assignment, and then for the write of the assignment.
+    CompletingRebalance,
+    /// Every member has its assignment or can get it.
+    Stable,
+}
+
+impl State {
+    /// The name of the state for clients.
+    pub fn name(self) -> &'static str {
+        match self {
+            State::Empty => "Empty",
+            State::PreparingRebalance => "PreparingRebalance",
+            State::CompletingRebalance => "CompletingRebalance",
+            State::Stable => "Stable",
+        }
+    }
+}
+
+/// A timer of one group.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum Timer {
+    /// The session of a member, or of an id that was handed out but has not joined yet.
+    Session(Arc<str>),
+    /// The join phase.
+    Join,
+    /// The wait for every member's SyncGroup.
+    Sync,
+}
+
+/// Work for the caller, in order.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Effect {
+    /// Send the response to a JoinGroup.
+    Join(Token, JoinReply),
+    /// Send the response to a SyncGroup.
+    Sync(Token, SyncReply),
+    /// Append the group's record, then call [`ClassicGroup::written`]. If the append fails, call
+    /// it at once. Otherwise call it when the record is committed, or after the commit timeout.
+    Write(StoredGroup, AfterWrite),
+    /// Call [`ClassicGroup::expired`] at this tick, unless the timer is set again or cancelled before.
+    SetTimer(Timer, i64),
+    /// Cancel the timer.
+    CancelTimer(Timer),
+}
+
+/// The purpose of a write. The caller returns it together with the result.
+#[derive(Clone, Debug, PartialEq)]
+pub enum AfterWrite {
+    /// Nothing depends on the write.
+    Nothing,
+    /// The write stores the leader's assignment for a generation.
+    Assignment {
+        /// The generation of the assignment.
+        generation: i32,
+        /// The assignment of each member, by member id.
+        assignments: HashMap<Arc<str>, Bytes>,
+    },
+    /// The write stores the new member id of a static member that came back while the group was Stable.
+    StaticMember(Box<StaticReplacement>),
+}
+
+/// The data that is needed for the response to a static member's join, or to undo its replacement.
+#[derive(Clone, Debug, PartialEq)]
+pub struct StaticReplacement {
+    token: Token,
+    instance_id: Arc<str>,
+    old_member_id: Arc<str>,
+    new_member_id: Arc<str>,
+    old_leader: Option<Arc<str>>,
+    old_protocols: Vec<Protocol>,
+    old_rebalance_timeout_ms: i32,
+    old_session_timeout_ms: i32,
+    can_skip_assignment: bool,
+}
+
+/// The name of a protocol (assignor) that a member offers, with the member's metadata for it.
+pub type Protocol = (Arc<str>, Bytes);
+
+/// The content of a group's record.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StoredGroup {
+    /// Empty if the group never had members.
+    pub protocol_type: Arc<str>,
+    /// The generation of the members' assignment.
+    pub generation: i32,
+    /// The selected protocol.
+    pub protocol: Option<Arc<str>>,
+    /// The member id of the leader. `None` with members: they have no assignment for all partitions yet.
+    pub leader: Option<Arc<str>>,
+    /// The time when the group entered its state, in milliseconds since 1970. -1 if unknown.
+    pub state_since_ms: i64,
+    /// The members. If there are none, the group is Empty.
+    pub members: Vec<StoredMember>,
+}
+
+/// A member in the group's record.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StoredMember {
+    /// Member id.
+    pub member_id: Arc<str>,
+    /// `group.instance.id` of a static member.
+    pub instance_id: Option<Arc<str>>,
+    /// Client id.
+    pub client_id: Arc<str>,
+    /// The client's host, for example `/10.0.0.1`.
+    pub client_host: Arc<str>,
+    /// -1 in records older than version 1.
+    pub rebalance_timeout_ms: i32,
+    /// The session timeout.
+    pub session_timeout_ms: i32,
+    /// The member's metadata for the group's protocol.
+    pub subscription: Bytes,
+    /// The leader's assignment for this member.
+    pub assignment: Bytes,
+}
+
+/// The settings that affect a group's transitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// `group.initial.rebalance.delay.ms`.
+    pub initial_rebalance_delay_ms: i64,
+    /// `group.max.size`.
+    pub max_size: usize,
+}
+
+/// A member of a classic group.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Member {
+    pub(super) instance_id: Option<Arc<str>>,
+    pub(super) client_id: Arc<str>,
+    pub(super) client_host: Arc<str>,
+    pub(super) rebalance_timeout_ms: i32,
+    pub(super) session_timeout_ms: i32,
+    pub(super) protocols: Vec<Protocol>,
+    pub(super) assignment: Bytes,
+    joining: Option<Token>,
+    syncing: Option<Token>,
+    /// The member has not been in a generation yet. It cannot send heartbeats, so it may expire while it waits to join.
+    is_new: bool,
+}
+
+impl Member {
+    /// The metadata for `protocol`; empty if the member does not offer it.
+    pub(super) fn metadata(&self, protocol: Option<&Arc<str>>) -> Bytes {
+        let offered = self.protocols.iter().find(|(name, _)| Some(name) == protocol);
+        offered.map(|(_, metadata)| metadata.clone()).unwrap_or_default()
+    }
+}
+
+/// One classic group.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ClassicGroup {
+    pub(super) state: State,
+    came_from_empty: bool,
+    pub(super) state_since_ms: Option<i64>,
+    pub(super) generation: i32,
+    pub(super) protocol_type: Option<Arc<str>>,
+    pub(super) protocol: Option<Arc<str>>,
+    leader: Option<Arc<str>>,
+    pub(super) members: BTreeMap<Arc<str>, Member>,
+    static_members: BTreeMap<Arc<str>, Arc<str>>,
+    /// Ids that were handed out with MEMBER_ID_REQUIRED and have not joined yet.
+    pending_joins: BTreeSet<Arc<str>>,
+    /// Members of this generation that have not sent SyncGroup.
+    pending_syncs: BTreeSet<Arc<str>>,
+    /// The number of members that wait for the end of the join phase.
+    joining: usize,
+    /// The number of members that offer each protocol.
+    support: HashMap<Arc<str>, usize>,
+    /// The topics that the members subscribe to. `None` if they are unknown.
+    subscribed: Option<BTreeSet<Arc<str>>>,
+    /// The group was read from a record that has members but no assignment for all partitions.
+    must_rebalance: bool,
+    /// Set during the first rebalance: the current delay, and the time that can still be added to it.
+    initial_delay: Option<(i64, i64)>,
+    new_member_added: bool,
+}
+
+impl ClassicGroup {
+    /// Creates a group without members.
+    pub fn new(now: Now) -> Self {
+        Self {
+            state: State::Empty,
+            came_from_empty: false,
+            state_since_ms: Some(now.wall_ms),
+            generation: 0,
+            protocol_type: None,
+            protocol: None,
+            leader: None,
+            members: BTreeMap::new(),
+            static_members: BTreeMap::new(),
+            pending_joins: BTreeSet::new(),
+            pending_syncs: BTreeSet::new(),
+            joining: 0,
+            support: HashMap::new(),
+            subscribed: None,
+            must_rebalance: false,
+            initial_delay: None,
+            new_member_added: false,
+        }
+    }
+
+    /// Creates the group that `stored` describes. Call [`ClassicGroup::loaded`] when the whole log has been read.
+    pub fn from_stored(stored: StoredGroup) -> Self {
+        let mut group = Self::new(Now::default());
+        group.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
+        group.state_since_ms = (stored.state_since_ms != -1).then_some(stored.state_since_ms);
+        group.generation = stored.generation;
+        group.protocol_type = Some(stored.protocol_type).filter(|name| !name.is_empty());
+        group.protocol = stored.protocol;
+        group.must_rebalance = stored.leader.is_none() && !stored.members.is_empty();
+        group.leader = stored.leader;
+        let offered = group.protocol.clone().unwrap_or_default();
+        for member in stored.members {
+            let rebalance_timeout_ms = match member.rebalance_timeout_ms {
+                -1 => member.session_timeout_ms,
+                timeout => timeout,
+            };
+            let loaded = Member {
+                instance_id: member.instance_id,
+                client_id: member.client_id,
+                client_host: member.client_host,
+                rebalance_timeout_ms,
+                session_timeout_ms: member.session_timeout_ms,
+                protocols: vec![(offered.clone(), member.subscription)],
+                assignment: member.assignment,
+                joining: None,
+                syncing: None,
+                is_new: false,
+            };
+            group.add(member.member_id, loaded);
+        }
+        group.subscribed = group.subscribed_topics();
+        group
+    }
+
+    /// The record for the current state of the group.
+    pub fn stored(&self) -> StoredGroup {
+        self.stored_with(|_, member| member.assignment.clone())
+    }
+
+    fn stored_with(&self, assignment: impl Fn(&Arc<str>, &Member) -> Bytes) -> StoredGroup {
+        let members = self.members.iter().map(|(id, member)| StoredMember {
+            member_id: id.clone(),
+            instance_id: member.instance_id.clone(),
+            client_id: member.client_id.clone(),
+            client_host: member.client_host.clone(),
+            rebalance_timeout_ms: member.rebalance_timeout_ms,
+            session_timeout_ms: member.session_timeout_ms,
+            subscription: member.metadata(self.protocol.as_ref()),
+            assignment: assignment(id, member),
+        });
+        StoredGroup {
+            protocol_type: self.protocol_type.clone().unwrap_or_default(),
+            generation: self.generation,
+            protocol: self.protocol.clone(),
+            leader: self.leader.clone(),
+            state_since_ms: self.state_since_ms.unwrap_or(-1),
+            members: members.collect(),
+        }
+    }
+
+    /// The current state.
+    pub fn state(&self) -> State {
+        self.state
+    }
+
+    /// Whether there are ids that were handed out but have not joined yet.
+    pub fn has_pending_members(&self) -> bool {
+        !self.pending_joins.is_empty()
+    }
+
+    /// Whether this is the id of a member, or one that was handed out.
+    pub(super) fn knows(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id) || self.pending_joins.contains(member_id)
+    }
+
+    /// Whether a SyncGroup brings the assignment that the group waits for.
+    pub(super) fn takes_assignments_of(&self, request: &SyncRequest) -> bool {
+        self.state == State::CompletingRebalance
+            && request.generation == self.generation
+            && self.is_leader(&request.member_id)
+    }
+
+    /// Whether members use the offsets of `topic`. If the subscriptions
+    /// of a consumer group are unreadable, it uses all topics.
+    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+        match &self.subscribed {
+            Some(topics) => topics.contains(topic),
+            None => self.is_consumer_type(),
+        }
+    }
+
+    /// Whether the members use the consumer protocol.
+    pub fn is_consumer_type(&self) -> bool {
+        self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
+    }
+
+    /// Whether the subscribed topics are known.
+    pub(super) fn knows_subscription(&self) -> bool {
+        self.subscribed.is_some()
+    }
+
+    fn is_leader(&self, member_id: &str) -> bool {
+        self.leader.as_deref() == Some(member_id)
+    }
+
+    fn enter(&mut self, state: State, now: Now) {
+        self.came_from_empty = self.state == State::Empty;
+        self.state = state;
+        self.state_since_ms = Some(now.wall_ms);
+    }
+
+    fn add(&mut self, id: Arc<str>, member: Member) {
+        if let Some(instance) = &member.instance_id {
+            self.static_members.insert(instance.clone(), id.clone());
+        }
+        for (name, _) in &member.protocols {
+            *self.support.entry(name.clone()).or_insert(0) += 1;
+        }
+        self.joining += usize::from(member.joining.is_some());
+        if self.leader.is_none() {
+            self.leader = Some(id.clone());
+        }
+        self.pending_joins.remove(&id);
+        self.members.insert(id, member);
+    }
+
+    /// Removes a member or a pending id. Its parked requests get UNKNOWN_MEMBER_ID.
+    fn remove(&mut self, id: &str, out: &mut Vec<Effect>) {
+        self.pending_joins.remove(id);
+        self.pending_syncs.remove(id);
+        let Some((key, mut member)) = self.members.remove_entry(id) else { return };
+        self.forget_support(&member.protocols);
+        if let Some(token) = member.joining.take() {
+            self.joining -= 1;
+            out.push(Effect::Join(token, JoinReply::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID)));
+        }
+        if let Some(token) = member.syncing.take() {
+            out.push(Effect::Sync(token, SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID)));
+        }
+        if let Some(instance) = &member.instance_id {
+            self.static_members.remove(instance);
+        }
+        if self.is_leader(&key) {
+            self.leader = self.members.keys().next().cloned();
+        }
+    }
+
+    fn forget_support(&mut self, protocols: &[Protocol]) {
+        for (name, _) in protocols {
+            if let Some(count) = self.support.get_mut(name) {
+                *count -= 1;
+                if *count == 0 {
+                    self.support.remove(name);
+                }
+            }
+        }
+    }
+
+    fn max_rebalance_timeout_ms(&self) -> i64 {
+        self.members.values().map(|member| i64::from(member.rebalance_timeout_ms)).max().unwrap_or(0).max(0)
+    }
+
+    fn all_joined(&self) -> bool {
+        self.members.len() == self.joining && self.pending_joins.is_empty()
+    }
+
+    /// Checks that `member_id` is a member, and that it is the current member for
+    /// `instance_id`. Otherwise returns UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID.
+    fn check_member(&self, member_id: &str, instance_id: Option<&str>) -> Result<(), ErrorCode> {
+        if let Some(instance) = instance_id {
+            match self.static_members.get(instance) {
+                None => return Err(ErrorCode::UNKNOWN_MEMBER_ID),
+                Some(current) if &**current != member_id => return Err(ErrorCode::FENCED_INSTANCE_ID),
+                Some(_) => {}
+            }
+        }
+        if self.members.contains_key(member_id) { Ok(()) } else { Err(ErrorCode::UNKNOWN_MEMBER_ID) }
+    }
+
+    /// Whether a member with these protocols can join the group.
+    fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
+        if self.state == State::Empty {
+            return !protocol_type.is_empty() && !protocols.is_empty();
+        }
+        self.protocol_type.as_deref() == Some(protocol_type)
+            && protocols
+                .iter()
+                .any(|(name, _)| self.support.get(name).copied().unwrap_or(0) == self.members.len())
+    }
+
+    /// Each member votes for its first protocol that all members support.
+    /// If there is a tie, the first name in alphabetical order wins.
+    fn select_protocol(&self) -> Option<Arc<str>> {
+        let all = self.members.len();
+        let mut votes: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
+        for member in self.members.values() {
+            let vote = member.protocols.iter().find(|(name, _)| self.support.get(name) == Some(&all));
+            if let Some((name, _)) = vote {
+                *votes.entry(name).or_insert(0) += 1;
+            }
+        }
+        let most = votes.values().copied().max()?;
+        votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.clone())
+    }
+
+    fn subscribed_topics(&self) -> Option<BTreeSet<Arc<str>>> {
+        if !self.is_consumer_type() {
+            return None;
+        }
+        let protocol = self.protocol.as_ref();
+        if self.members.is_empty() {
+            return Some(BTreeSet::new());
+        }
+        protocol?;
+        let mut all = BTreeSet::new();
+        for member in self.members.values() {
+            all.append(&mut subscription::topics(&member.metadata(protocol))?);
+        }
+        Some(all)
+    }
+
+    /// Restarts the session timer of a member.
+    fn touch(&self, id: &Arc<str>, member: &Member, now: Now, out: &mut Vec<Effect>) {
+        let deadline = now.ticks_ms + i64::from(member.session_timeout_ms);
+        out.push(Effect::SetTimer(Timer::Session(id.clone()), deadline));
+    }
+}

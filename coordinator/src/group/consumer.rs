@@ -1,0 +1,351 @@
+//! One consumer group of KIP-848: the state machine behind ConsumerGroupHeartbeat.
+//!
+//! The coordinator assigns the partitions. Three numbers tell how far the work is:
+//!
+//! ```text
+//!   group epoch ────────► assignment epoch ────────► member epoch
+//!   rises when members    the group epoch for which  the assignment that the member
+//!   or topics change      partitions were assigned   has reached, with its own heartbeats
+//! ```
+//!
+//! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they
+//! are written, the caller passes them to [`ConsumerGroup::apply`], as it does with those that it finds in the log. So
+//! a new coordinator has the same state as the old one.
+//!
+//! Invariants:
+//! - At any time, at most one member may read a partition.
+//! - No epoch goes back, and none is above the one to its left in the picture.
+//! - A heartbeat that changes nothing writes no record, and does not look at single partitions.
+
+mod assignor;
+mod classic_members;
+mod convert;
+mod follow;
+mod heartbeat;
+mod leave;
+mod member;
+mod partitions;
+mod pattern;
+mod reconcile;
+mod records;
+mod subscriptions;
+mod target;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::OffsetsRecord;
+use uuid::Uuid;
+
+use super::classic::ClassicGroup;
+use super::modern::{Applied, ModernGroup};
+use super::name_counts::NameCounts;
+
+pub use self::assignor::Assignor;
+pub(crate) use self::convert::Upgrade;
+use self::member::{Current, Member, MemberMetadata};
+pub use self::partitions::Partitions;
+pub(crate) use self::pattern::{Matches, look_up};
+use self::subscriptions::Subscriptions;
+pub(crate) use self::subscriptions::hash_of_topics;
+
+/// A consumer group.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ConsumerGroup {
+    id: Arc<str>,
+    epoch: i32,
+    /// The hash of the subscribed topics that belongs to `epoch`.
+    metadata_hash: i64,
+    assignment_epoch: i32,
+    members: BTreeMap<Arc<str>, Member>,
+    /// The member id for each instance id.
+    static_members: HashMap<Arc<str>, Arc<str>>,
+    /// The partitions that each member should have.
+    targets: HashMap<Arc<str>, Partitions>,
+    /// The member that may still read each partition.
+    holders: HashMap<(Uuid, i32), Arc<str>>,
+    /// The number of members that name each topic.
+    topics: NameCounts,
+    /// The number of members with each pattern.
+    patterns: NameCounts,
+    matches: BTreeMap<Arc<str>, Matches>,
+    /// The log has a record that only brokers before 4.1 need. The next change deletes it.
+    has_old_metadata: bool,
+    noted: Noted,
+}
+
+/// What a group remembers without a record. A new coordinator finds it out again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Noted {
+    /// When this coordinator has last assigned for the group.
+    assigned_ms: Option<i64>,
+    /// The offset of the metadata in which the group has last looked at its topics.
+    checked_at: Option<i64>,
+    /// Somebody is looking up the topics for the patterns.
+    is_looking_up: bool,
+}
+
+pub(crate) type View<'a> = super::modern::View<'a, Settings>;
+
+/// The settings of one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// The shortest time between two assignments (KIP-1263).
+    pub assignment_interval_ms: i32,
+    /// `group.consumer.max.size`.
+    pub max_size: usize,
+    /// The first of `group.consumer.assignors`. Members may ask for another one.
+    pub assignor: Assignor,
+    /// `consumer.session.timeout.ms` of the group, or that of the broker.
+    pub session_timeout_ms: i32,
+    /// `consumer.heartbeat.interval.ms` of the group, or that of the broker.
+    pub heartbeat_interval_ms: i32,
+    /// `group.consumer.regex.refresh.interval.ms`.
+    pub pattern_refresh_ms: i32,
+    /// Whether a classic group with members may become a consumer group (`group.consumer.migration.policy`).
+    pub may_upgrade: bool,
+    /// Whether a consumer group may become a classic group again.
+    pub may_downgrade: bool,
+    /// `group.max.size`.
+    pub classic_max_size: usize,
+}
+
+/// What must follow from an event: write the records, apply them, and then do the rest.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Change<T> {
+    pub(crate) records: Vec<OffsetsRecord>,
+    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) noted: Noted,
+    /// Look up the topics for these patterns, and pass them to [`ConsumerGroup::looked_up`].
+    pub(crate) look_up: BTreeSet<Arc<str>>,
+    /// The group is a classic one from now on.
+    pub(crate) classic: Option<Box<ClassicGroup>>,
+    pub(crate) answer: T,
+}
+
+/// Sets or stops a timer of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Alarm {
+    pub(crate) member: Arc<str>,
+    pub(crate) timer: MemberTimer,
+    pub(crate) when: When,
+}
+
+/// When a timer fires, in ms from now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum When {
+    In(i32),
+    /// If the timer is running, it goes on.
+    InUnlessSet(i32),
+    Never,
+}
+
+/// A timer of one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum MemberTimer {
+    /// The member has been silent for too long.
+    Session,
+    /// The member has not given up its partitions in time.
+    Rebalance,
+    /// A classic member has not joined again in time.
+    Join,
+    /// A classic member has not fetched its assignment in time.
+    Sync,
+}
+
+/// Why a request is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused {
+    /// The error code.
+    pub error: ErrorCode,
+    /// The reason. Empty if the code says everything.
+    pub message: String,
+}
+
+impl<T> Change<T> {
+    /// Replaces the response.
+    pub(crate) fn map<U>(self, answer: impl FnOnce(T) -> U) -> Change<U> {
+        let Self { records, alarms, noted, look_up, classic, answer: before } = self;
+        Change { records, alarms, noted, look_up, classic, answer: answer(before) }
+    }
+}
+
+impl From<ErrorCode> for Refused {
+    fn from(error: ErrorCode) -> Self {
+        Self { error, message: String::new() }
+    }
+}
+
+impl Refused {
+    pub(crate) fn new(error: ErrorCode, message: impl Into<String>) -> Self {
+        Self { error, message: message.into() }
+    }
+}
+
+impl ModernGroup for ConsumerGroup {
+    type Noted = Noted;
+
+    fn new(id: Arc<str>) -> Self {
+        Self {
+            id,
+            epoch: 0,
+            metadata_hash: 0,
+            assignment_epoch: 0,
+            members: BTreeMap::new(),
+            static_members: HashMap::new(),
+            targets: HashMap::new(),
+            holders: HashMap::new(),
+            topics: NameCounts::default(),
+            patterns: NameCounts::default(),
+            matches: BTreeMap::new(),
+            has_old_metadata: false,
+            noted: Noted::default(),
+        }
+    }
+
+    fn id_in(record: &OffsetsRecord) -> Option<&str> {
+        Some(match record {
+            OffsetsRecord::ConsumerGroup(key, _) => &key.group_id,
+            OffsetsRecord::ConsumerGroupPartitions(key, _) => &key.group_id,
+            OffsetsRecord::ConsumerGroupMember(key, _) => &key.group_id,
+            OffsetsRecord::ConsumerGroupTarget(key, _) => &key.group_id,
+            OffsetsRecord::ConsumerGroupTargetMember(key, _) => &key.group_id,
+            OffsetsRecord::ConsumerGroupCurrentMember(key, _) => &key.group_id,
+            OffsetsRecord::ConsumerGroupRegularExpression(key, _) => &key.group_id,
+            _ => return None,
+        })
+    }
+
+    fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
+        let present = self.members.iter().filter(|(_, member)| member.current.epoch != member::AWAY);
+        present.map(|(id, member)| (id.clone(), member.metadata.client_id.clone()))
+    }
+
+    fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    fn next_epoch_record(&self) -> OffsetsRecord {
+        self.epoch_record(self.epoch + 1, self.metadata_hash)
+    }
+
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
+    }
+
+    fn apply(&mut self, record: OffsetsRecord) -> Applied {
+        match record {
+            OffsetsRecord::ConsumerGroup(_, Some(value)) => {
+                (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+            }
+            OffsetsRecord::ConsumerGroup(_, None) => return Applied::IsGone,
+            OffsetsRecord::ConsumerGroupPartitions(_, value) => self.has_old_metadata = value.is_some(),
+            OffsetsRecord::ConsumerGroupMember(key, Some(value)) => {
+                self.set_metadata(&key.member_id, MemberMetadata::from_record(value));
+            }
+            OffsetsRecord::ConsumerGroupMember(key, None) => self.remove_member(&key.member_id),
+            OffsetsRecord::ConsumerGroupTarget(_, value) => {
+                self.assignment_epoch = value.map_or(0, |value| value.assignment_epoch);
+            }
+            OffsetsRecord::ConsumerGroupTargetMember(key, Some(value)) => {
+                self.targets.insert(key.member_id.into(), Partitions::from_record(&value.topic_partitions));
+            }
+            OffsetsRecord::ConsumerGroupTargetMember(key, None) => drop(self.targets.remove(&*key.member_id)),
+            OffsetsRecord::ConsumerGroupCurrentMember(key, Some(value)) => {
+                self.set_current(&key.member_id, Current::from_record(&value));
+            }
+            OffsetsRecord::ConsumerGroupCurrentMember(key, None)
+                if self.members.contains_key(&*key.member_id) =>
+            {
+                self.set_current(&key.member_id, Current::left());
+            }
+            OffsetsRecord::ConsumerGroupRegularExpression(key, Some(value)) => {
+                self.matches.insert(key.regular_expression.into(), Matches::from_record(value));
+            }
+            OffsetsRecord::ConsumerGroupRegularExpression(key, None) => {
+                self.matches.remove(&*key.regular_expression);
+            }
+            _ => {}
+        }
+        Applied::Exists
+    }
+
+    fn note(&mut self, noted: Noted) -> bool {
+        self.noted = noted;
+        false
+    }
+
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool {
+        topics.iter().any(|topic| self.is_subscribed_to(topic))
+    }
+
+    fn tombstones(&self) -> Vec<OffsetsRecord> {
+        self.tombstone_records()
+    }
+}
+
+impl ConsumerGroup {
+    /// The change that only answers.
+    fn unchanged<T>(&self, answer: T) -> Change<T> {
+        Change {
+            records: Vec::new(),
+            alarms: Vec::new(),
+            noted: self.noted,
+            look_up: BTreeSet::new(),
+            classic: None,
+            answer,
+        }
+    }
+
+    /// The id as the maps hold it, so that its copies share the memory.
+    fn key_of(&self, member_id: &str) -> Arc<str> {
+        self.members.get_key_value(member_id).map_or_else(|| member_id.into(), |(id, _)| id.clone())
+    }
+
+    fn set_metadata(&mut self, member_id: &str, metadata: MemberMetadata) {
+        let id = self.key_of(member_id);
+        let instance = metadata.instance_id.clone();
+        self.topics.add(&metadata.topics);
+        self.patterns.add(metadata.pattern());
+        let before = std::mem::replace(&mut self.members.entry(id.clone()).or_default().metadata, metadata);
+        self.forget_metadata(member_id, &before);
+        self.static_members.extend(instance.map(|instance| (instance, id)));
+    }
+
+    fn forget_metadata(&mut self, member_id: &str, metadata: &MemberMetadata) {
+        self.topics.remove(&metadata.topics);
+        self.patterns.remove(metadata.pattern());
+        if let Some(instance) = &metadata.instance_id
+            && self.static_members.get(instance).is_some_and(|id| **id == *member_id)
+        {
+            self.static_members.remove(instance);
+        }
+    }
+
+    fn set_current(&mut self, member_id: &str, current: Current) {
+        let id = self.key_of(member_id);
+        // A partition changes its holder in one step if a static member comes back under a new id.
+        let held: Vec<_> = current.held().map(|partition| (partition, id.clone())).collect();
+        let before = std::mem::replace(&mut self.members.entry(id.clone()).or_default().current, current);
+        self.release(&id, &before);
+        self.holders.extend(held);
+    }
+
+    fn release(&mut self, member_id: &str, before: &Current) {
+        for partition in before.held() {
+            if self.holders.get(&partition).is_some_and(|holder| **holder == *member_id) {
+                self.holders.remove(&partition);
+            }
+        }
+    }
+
+    fn remove_member(&mut self, member_id: &str) {
+        let Some(member) = self.members.remove(member_id) else { return };
+        self.release(member_id, &member.current);
+        self.forget_metadata(member_id, &member.metadata);
+    }
+}

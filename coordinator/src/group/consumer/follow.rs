@@ -1,0 +1,209 @@
+//! What follows when a member tells something: perhaps a new epoch of the
+//! group, perhaps a new assignment, and the member's next step towards it.
+
+use std::borrow::Cow;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::OffsetsRecord;
+
+use super::leave::stop_timers;
+use super::member::{Current, Member, MemberMetadata, Reconciliation};
+use super::reconcile::{self, Target};
+use super::target::Joined;
+use super::{
+    Alarm, Change, ConsumerGroup, Matches, MemberTimer, Partitions, Refused, Subscriptions, View, When,
+};
+use crate::pattern::Pattern;
+
+/// The shortest time between two look-ups of the topics for the patterns.
+const LOOK_UP_PAUSE_MS: i64 = 10_000;
+
+/// The member that sent a request, as the group has it.
+pub(super) struct Sender<'a> {
+    pub(super) id: Arc<str>,
+    pub(super) member: Cow<'a, Member>,
+    /// The id under which the static member was known before.
+    pub(super) replaces: Option<&'a Arc<str>>,
+}
+
+impl ConsumerGroup {
+    /// Brings the group and the member forward. `records` has what must be written before.
+    #[expect(clippy::ptr_arg, reason = "owned metadata has changed, borrowed metadata has not")]
+    pub(super) fn follow<'a>(
+        &self,
+        sender: &'a Sender<'_>,
+        metadata: &Cow<'_, MemberMetadata>,
+        owned: Option<&Partitions>,
+        view: &View<'_>,
+        mut records: Vec<OffsetsRecord>,
+    ) -> Result<Change<Cow<'a, Current>>, Refused> {
+        let before = &sender.member.metadata;
+        if let Cow::Owned(metadata) = metadata {
+            records.push(self.member_record(&sender.id, Some(metadata)));
+        }
+        let (has_new_pattern, look_up) = self.check_patterns(before, metadata, view, &mut records)?;
+        let joined = Joined { id: &sender.id, metadata, replaces: sender.replaces };
+        let has_new_assignor = before.assignor != metadata.assignor && self.changes_assignor(joined, view);
+        let has_changed =
+            self.epoch == 0 || before.topics != metadata.topics || has_new_pattern || has_new_assignor;
+        let subscriptions = LazyCell::new(|| {
+            let gone = [joined.id].into_iter().chain(joined.replaces.filter(|old| *old != joined.id));
+            Subscriptions::of(self, gone, Some(joined.metadata), &self.matches)
+        });
+        let (mut epoch, mut noted) = (self.epoch, self.noted);
+        if has_changed || noted.checked_at.is_none_or(|at| at < view.topics_changed) {
+            let hash = subscriptions.hash(view.metadata);
+            if has_changed || hash != self.metadata_hash {
+                epoch += 1;
+                records.push(self.epoch_record(epoch, hash));
+            }
+            if self.has_old_metadata {
+                records.push(self.old_metadata_tombstone());
+            }
+            noted.checked_at = Some(view.metadata.provenance.last_offset);
+        }
+        let nothing = Partitions::default();
+        let assigns = epoch > self.assignment_epoch
+            && view.may_assign(noted.assigned_ms, view.settings.assignment_interval_ms);
+        let partitions = if assigns {
+            noted.assigned_ms = Some(view.now.ticks_ms);
+            Cow::Owned(self.assign(epoch, joined, subscriptions.kind(), view, &mut records))
+        } else {
+            Cow::Borrowed(self.target_of(&sender.id, sender.replaces).unwrap_or(&nothing))
+        };
+        let target =
+            Target { epoch: if assigns { epoch } else { self.assignment_epoch }, partitions: &partitions };
+        let (answer, mut alarms) = self.reconcile(sender, metadata, target, owned, view, &mut records)?;
+        alarms.push(Alarm {
+            member: sender.id.clone(),
+            timer: MemberTimer::Session,
+            when: When::In(metadata.session_timeout_ms(view.settings)),
+        });
+        alarms.extend(sender.replaces.filter(|old| **old != sender.id).into_iter().flat_map(stop_timers));
+        Ok(Change { records, alarms, noted, look_up, classic: None, answer })
+    }
+
+    /// Takes the next step of the member towards the target.
+    fn reconcile<'a>(
+        &self,
+        sender: &'a Sender<'_>,
+        metadata: &MemberMetadata,
+        target: Target<'_>,
+        owned: Option<&Partitions>,
+        view: &View<'_>,
+        records: &mut Vec<OffsetsRecord>,
+    ) -> Result<(Cow<'a, Current>, Vec<Alarm>), Refused> {
+        let Member { metadata: old, current: before } = &*sender.member;
+        let has_resubscribed = old.topics != metadata.topics || old.pattern != metadata.pattern;
+        if !has_resubscribed && before.has_reached(target.epoch) {
+            return Ok((Cow::Borrowed(before), Vec::new()));
+        }
+        // The target may be older than the subscription. A pattern has no topics until it is resolved.
+        let topics: HashSet<_> = self.topics_of(metadata, &view.metadata.topics).iter().copied().collect();
+        let (partitions, _) = target.partitions.split(|topic, _| topics.contains(&topic));
+        let target = Target { epoch: target.epoch, partitions: &partitions };
+        let is_held = |topic, partition| self.holders.contains_key(&(topic, partition));
+        let mut next =
+            reconcile::next(before, target, owned, is_held).map_err(|reconcile::UnknownState| {
+                let message = "The member is in a state that this broker does not know. It must join again.";
+                Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message)
+            })?;
+        if has_resubscribed {
+            next = reconcile::revoke_unsubscribed(next, &topics, owned);
+        }
+        if next == *before {
+            return Ok((Cow::Borrowed(before), Vec::new()));
+        }
+        records.push(self.current_record(&sender.id, Some(&next)));
+        let when = match next.state {
+            // A classic member must join again in time.
+            Reconciliation::Unrevoked if metadata.classic.is_none() => {
+                When::In(metadata.rebalance_timeout_ms)
+            }
+            _ => When::Never,
+        };
+        let alarm = Alarm { member: sender.id.clone(), timer: MemberTimer::Rebalance, when };
+        Ok((Cow::Owned(next), vec![alarm]))
+    }
+
+    /// Looks at the member's pattern. Returns whether the group has a new epoch because of it, and the
+    /// patterns whose topics must be looked up. That takes time, and the heartbeat does not wait for it.
+    fn check_patterns(
+        &self,
+        before: &MemberMetadata,
+        now: &MemberMetadata,
+        view: &View<'_>,
+        records: &mut Vec<OffsetsRecord>,
+    ) -> Result<(bool, BTreeSet<Arc<str>>), Refused> {
+        let (old, new) = (before.pattern(), now.pattern());
+        let users = |pattern: &Arc<str>| self.patterns.get(pattern).copied().unwrap_or(0);
+        let (mut has_changed, mut is_unknown) = (false, false);
+        let dropped = old.filter(|old| Some(*old) != new && users(old) == 1);
+        if let Some(dropped) = dropped {
+            records.push(self.pattern_record(dropped, None));
+        }
+        if old != new {
+            is_unknown = new.is_some_and(|new| users(new) == 0);
+            has_changed = new.is_none_or(|new| self.matches.contains_key(new));
+        }
+        if let Some(new) = new.filter(|_| is_unknown) {
+            Pattern::compile(new).map_err(|error| {
+                let message = format!("The regular expression `{new}` for topics is invalid: {error}");
+                Refused::new(ErrorCode::INVALID_REGULAR_EXPRESSION, message)
+            })?;
+        }
+        let has_patterns = is_unknown || !self.patterns.is_empty();
+        if !has_patterns || self.noted.is_looking_up {
+            return Ok((has_changed, BTreeSet::new()));
+        }
+        let last = self.matches.values().next();
+        let since_ms = last.map_or(i64::MAX, |last| view.now.wall_ms.saturating_sub(last.at_ms));
+        if since_ms <= LOOK_UP_PAUSE_MS {
+            return Ok((has_changed, BTreeSet::new()));
+        }
+        let kept = self.patterns.keys().filter(|pattern| Some(*pattern) != dropped);
+        let patterns: BTreeSet<Arc<str>> = kept.chain(new).cloned().collect();
+        let is_due = is_unknown
+            || patterns.len() != self.matches.len()
+            || last.map_or(0, |last| last.metadata_offset) < view.topics_created
+            || since_ms > i64::from(view.settings.pattern_refresh_ms);
+        Ok((has_changed, if is_due { patterns } else { BTreeSet::new() }))
+    }
+
+    /// Whether a member with this pattern, which has no topics, should still have partitions of the pattern that it had before.
+    fn has_older_targets(&self, pattern: &Arc<str>, view: &View<'_>) -> bool {
+        let mut users = self.members.iter().filter(|(_, member)| member.metadata.pattern() == Some(pattern));
+        users.any(|(id, member)| {
+            let targets = self.targets.get(id).into_iter().flat_map(Partitions::topics);
+            let mut topics = targets.filter_map(|(topic, _)| view.metadata.topics.by_id(topic));
+            topics.any(|topic| !member.metadata.topics.contains(topic.name.as_str()))
+        })
+    }
+
+    /// The topics for the patterns are known. They may be the same as before.
+    pub(crate) fn looked_up(&self, found: BTreeMap<Arc<str>, Matches>, view: &View<'_>) -> Change<()> {
+        let mut change = self.unchanged(());
+        change.noted.is_looking_up = false;
+        let mut matches = self.matches.clone();
+        let mut has_changed = false;
+        for (pattern, found) in found.into_iter().filter(|(pattern, _)| self.patterns.contains_key(pattern)) {
+            let found = Matches { at_ms: view.now.wall_ms, ..found };
+            let topics = self.matches.get(&pattern).map(|matches| &matches.topics);
+            has_changed |= match topics {
+                Some(topics) => *topics != found.topics,
+                None => !found.topics.is_empty() || self.has_older_targets(&pattern, view),
+            };
+            change.records.push(self.pattern_record(&pattern, Some(&found)));
+            matches.insert(pattern, found);
+        }
+        let hash = Subscriptions::of(self, [], None, &matches).hash(view.metadata);
+        if has_changed || hash != self.metadata_hash {
+            change.records.push(self.epoch_record(self.epoch + 1, hash));
+            change.noted.checked_at = Some(view.metadata.provenance.last_offset);
+        }
+        change
+    }
+}

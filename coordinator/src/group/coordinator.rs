@@ -1,0 +1,378 @@
+//! The methods of the group coordinator, for the API handlers. The rules are in the
+//! [`shard`](super::shard), and the runtime is that of all coordinators ([`crate::runtime`]).
+
+mod shares;
+mod streams;
+#[cfg(test)]
+mod tests;
+mod topics;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use metadata::authorizer::{Access, Resource};
+use net::tasks::blocking;
+use protocol::ErrorCode;
+use protocol::acl::Operation;
+use protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
+use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+
+use crate::runtime::marker::TransactionMarker;
+use crate::runtime::{Called, Coordinator, Reply, Token, TopicLog, receive, write_error};
+
+use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest};
+use super::cluster_view::ClusterView;
+use super::consumer::{Refused, look_up};
+use super::member_memory::MemberMemory;
+use super::observer::ChangeCause;
+use super::shard::{
+    CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, GroupCounts,
+    ListedGroup, Shard, ShardResponse, Wait,
+};
+use super::{ClientContext, GroupConfig, Groups, TopicLookup};
+
+/// The pause before a shard whose lock was not free is asked again.
+const BUSY_PAUSE: Duration = Duration::from_millis(500);
+
+/// The coordinator of every group whose partition of `__consumer_offsets` this broker leads.
+pub type GroupCoordinator = Coordinator<Shard>;
+
+impl GroupCoordinator {
+    /// Creates a coordinator that leads no partition yet. Its timers need the task [`Coordinator::run`].
+    pub fn new(config: GroupConfig, log: Arc<dyn TopicLog>, topics: Arc<dyn TopicLookup>) -> Arc<Self> {
+        let (partitions, codec) = (config.offsets_partitions, config.offsets_codec);
+        let member_memory = MemberMemory::new(config.member_bytes);
+        let cluster = Arc::new(ClusterView::new(topics));
+        Self::start(Groups { config: Arc::new(config), member_memory, cluster }, log, partitions, codec)
+    }
+
+    /// The settings.
+    pub fn config(&self) -> &GroupConfig {
+        &self.shared.config
+    }
+
+    /// The topics that exist.
+    pub fn topics(&self) -> &dyn TopicLookup {
+        &*self.shared.cluster.topics
+    }
+}
+
+/// Methods for the API handlers.
+impl GroupCoordinator {
+    /// JoinGroup. The caller has checked the group id and the session timeout.
+    pub fn join(
+        &self,
+        group_id: &str,
+        client: ClientContext<'_>,
+        request: JoinRequest,
+        reason: Option<&str>,
+    ) -> Reply<JoinReply> {
+        let member_id = request.member_id.clone();
+        let parked = self.parked(group_id, |shard, token, cx| {
+            shard.observed(group_id, ChangeCause::Join(reason), |shard| {
+                shard.charge_and_join((group_id, client), request, token, cx)
+            })
+        });
+        parked.map(move |answer| match answer {
+            ShardResponse::Join(reply) => reply,
+            other => JoinReply::error(member_id, other.error()),
+        })
+    }
+
+    /// SyncGroup.
+    pub fn sync(&self, group_id: &str, client: ClientContext<'_>, request: SyncRequest) -> Reply<SyncReply> {
+        let parked = self.parked(group_id, |shard, token, cx| {
+            shard.observed(group_id, ChangeCause::AssignmentWrite, |shard| {
+                shard.charge_and_sync((group_id, client), request, token, cx)
+            })
+        });
+        parked.map(|answer| match answer {
+            ShardResponse::Sync(reply) => reply,
+            other => SyncReply::error(other.error()),
+        })
+    }
+
+    /// Heartbeat. A heartbeat during the load of the group succeeds.
+    pub fn heartbeat(
+        &self,
+        group_id: &str,
+        member_id: &str,
+        instance_id: Option<&str>,
+        generation: i32,
+    ) -> ErrorCode {
+        let beat = self.with_id(group_id, |shard, cx| {
+            (shard.heartbeat(group_id, member_id, instance_id, generation, cx), None)
+        });
+        match beat {
+            Ok((error, _)) => error,
+            Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) => ErrorCode::NONE,
+            Err(error) => error,
+        }
+    }
+
+    /// LeaveGroup, with one result per member.
+    pub fn leave(
+        &self,
+        group_id: &str,
+        members: Vec<LeaveRequest>,
+        reason: Option<&str>,
+    ) -> Result<Vec<LeaveResult>, ErrorCode> {
+        let cause = ChangeCause::Leave(reason);
+        let left = self.with_id(group_id, |shard, cx| {
+            (shard.observed(group_id, cause, |shard| shard.leave(group_id, members, cx)), None)
+        });
+        Ok(left?.0)
+    }
+
+    /// Ends the sessions of members. The response comes when the log has committed that.
+    pub fn end_sessions(&self, group_id: &str, member_ids: &[String]) -> Reply<Result<(), ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            let wait = shard.observed(group_id, ChangeCause::ControlApi, |shard| {
+                shard.end_sessions(group_id, member_ids, token, cx)
+            });
+            parks(Ok(((), wait)), token)
+        }))
+    }
+
+    /// Starts a rebalance for the control API.
+    pub fn rebalance(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            let started = shard
+                .observed(group_id, ChangeCause::ControlApi, |shard| shard.rebalance(group_id, token, cx));
+            parks(started.map(|wait| ((), wait)), token)
+        }))
+    }
+
+    /// ConsumerGroupHeartbeat. The caller has checked the form of the request. A pattern matches only topics that the client
+    /// may see.
+    pub fn consumer_heartbeat(
+        self: &Arc<Self>,
+        (client, access): (ClientContext<'_>, &Access),
+        request: &ConsumerGroupHeartbeatRequest,
+    ) -> Reply<Result<ConsumerGroupHeartbeatResponse, Refused>> {
+        let (this, id, access) = (self.clone(), request.group_id.clone(), access.clone());
+        self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
+            let (beat, wait) = shard.consumer_heartbeat(request, client, token, cx)?;
+            if !beat.look_up.is_empty() {
+                this.look_up(&id, beat.look_up, access);
+            }
+            Ok((beat.response, wait))
+        })
+    }
+
+    /// Looks up the topics for the patterns of a group. With many topics this takes time, so nobody waits for it.
+    fn look_up(self: &Arc<Self>, group_id: &str, patterns: BTreeSet<Arc<str>>, access: Access) {
+        let (this, id) = (self.clone(), group_id.to_owned());
+        let metadata = self.shared.cluster.topics.metadata();
+        tokio::spawn(async move {
+            let sees = move |topic: &str| access.may_also(Operation::Describe, Resource::topic(topic));
+            let found = blocking(move || look_up(&patterns, &metadata, sees)).await;
+            // The group starts no other look-up until it has this result, so a busy shard is asked again. If this broker is
+            // no longer the coordinator, another one looks them up.
+            let tell = |shard: &mut Shard, cx: &mut Cx<'_>| {
+                shard.observed(&id, ChangeCause::Subscription, |shard| {
+                    shard.looked_up(&id, found.clone(), cx)
+                });
+                ((), None)
+            };
+            while this.with_id(&id, tell).err() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
+                tokio::time::sleep(BUSY_PAUSE).await;
+            }
+        });
+    }
+
+    /// Whether this sender may read the offsets of a group. Only members of KIP-848 send their ids.
+    pub fn check_fetch(&self, group_id: &str, member_id: &str, epoch: i32) -> Result<(), ErrorCode> {
+        self.with_id(group_id, |shard, _| (shard.check_fetch(group_id, Some(member_id), epoch), None))?.0
+    }
+
+    /// OffsetCommit, all partitions or none. The response comes when the log has committed the offsets.
+    pub fn commit(&self, group_id: &str, request: CommitRequest<'_>) -> Reply<Result<(), ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            parks(shard.commit(group_id, request, token, cx).map(|wait| ((), wait)), token)
+        }))
+    }
+
+    /// Ends a transaction in a partition of `__consumer_offsets`. The response comes when the log has committed the marker.
+    /// The offsets of a committed transaction are visible then.
+    pub fn end_transaction(&self, partition: i32, marker: TransactionMarker) -> Reply<Result<(), ErrorCode>> {
+        let Some(cell) = self.cell(partition) else { return Reply::ready(Err(ErrorCode::NOT_COORDINATOR)) };
+        let token = self.token();
+        self.written(self.with(&cell, |shard, cx| {
+            parks(shard.end_transaction(marker, token, cx).map(|wait| ((), wait)), token)
+        }))
+    }
+
+    /// OffsetFetch of one group. With `topics` `None`, it returns all committed offsets of the group.
+    ///
+    /// It shows only offsets that the log has committed. With `require_stable` it also waits for
+    /// the group's own writes that are in progress, but not longer than the writer itself waits.
+    pub fn fetch(
+        &self,
+        group_id: &str,
+        topics: Option<&[(&str, &[i32])]>,
+        require_stable: bool,
+    ) -> Reply<Result<FetchedTopics, ErrorCode>> {
+        let token = self.token();
+        let called = self.with_id(group_id, |shard, cx| {
+            let asked = FetchRequest { group_id, topics, is_stable: require_stable };
+            let (fetched, wait) = shard.fetch(asked, token, cx.now);
+            (fetched, (wait == Wait::Yes).then_some(token))
+        });
+        let (fetched, receiver) = match called {
+            Err(error) => return Reply::ready(Err(error)),
+            Ok((fetched, None)) => return Reply::ready(Ok(fetched.in_time)),
+            Ok((fetched, receiver)) => (fetched, receiver),
+        };
+        receive(receiver).map(move |answer| match answer {
+            ShardResponse::Done(Ok(())) => Ok(fetched.in_time),
+            ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)) => {
+                fetched.late.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+            }
+            other => Err(other.error()),
+        })
+    }
+
+    /// OffsetDelete, with one error code per partition.
+    pub fn delete_offsets(
+        &self,
+        group_id: &str,
+        partitions: &[(&str, i32)],
+    ) -> Reply<Result<Vec<ErrorCode>, ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            parks(shard.delete_offsets(group_id, partitions, token, cx), token)
+        }))
+    }
+
+    /// DeleteGroups, for one group.
+    pub fn delete_group(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            parks(shard.delete_group(group_id, token, cx).map(|wait| ((), wait)), token)
+        }))
+    }
+
+    /// DescribeGroups, for one group. If no classic group has this
+    /// id, it returns GROUP_ID_NOT_FOUND with Kafka's message.
+    pub fn describe(&self, group_id: &str) -> Result<DescribedGroup, (ErrorCode, Option<String>)> {
+        self.describe_kind(group_id, CLASSIC, |shard| shard.describe(group_id))
+    }
+
+    /// ConsumerGroupDescribe, for one group. If no consumer group has
+    /// this id, it returns GROUP_ID_NOT_FOUND with Kafka's message.
+    pub fn describe_consumer(
+        &self,
+        group_id: &str,
+    ) -> Result<DescribedConsumerGroup, (ErrorCode, Option<String>)> {
+        self.describe_kind(group_id, CONSUMER, |shard| shard.describe_consumer(group_id))
+    }
+
+    /// The number of groups in the shards that are loaded, for the metrics.
+    pub fn counts(&self) -> GroupCounts {
+        let mut counts = GroupCounts::new();
+        for cell in self.cells() {
+            // A shard that is not available adds nothing.
+            let _ = self.with(&cell, |shard, _| (shard.count(&mut counts), None));
+        }
+        counts
+    }
+
+    /// All groups of this broker. Returns COORDINATOR_LOAD_IN_PROGRESS while a partition is being loaded.
+    pub fn list(&self) -> Result<Vec<ListedGroup>, ErrorCode> {
+        let mut groups = Vec::new();
+        for cell in self.cells() {
+            match self.with(&cell, |shard, _| (shard.list(), None)) {
+                Ok((mut listed, _)) => groups.append(&mut listed),
+                Err(ErrorCode::NOT_COORDINATOR) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        groups.sort_unstable_by(|a, b| a.group_id.cmp(&b.group_id));
+        Ok(groups)
+    }
+}
+
+impl GroupCoordinator {
+    /// A heartbeat of a newer protocol. The response comes when the records of the group are committed.
+    fn member_heartbeat<T: Send + 'static>(
+        &self,
+        group_id: &str,
+        member_epoch: i32,
+        beat: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), Refused>,
+    ) -> Reply<Result<T, Refused>> {
+        let token = self.token();
+        let cause = ChangeCause::of_heartbeat(member_epoch);
+        let called = self.with_id(group_id, |shard, cx| {
+            match shard.observed(group_id, cause, |shard| beat(shard, token, cx)) {
+                Ok((answer, wait)) => (Ok(answer), (wait == Wait::Yes).then_some(token)),
+                Err(refused) => (Err(refused), None),
+            }
+        });
+        match called {
+            Err(error) => Reply::ready(Err(error.into())),
+            Ok((Err(refused), _)) => Reply::ready(Err(refused)),
+            Ok((Ok(answer), None)) => Reply::ready(Ok(answer)),
+            Ok((Ok(answer), receiver)) => receive(receiver).map(move |done| match done {
+                ShardResponse::Done(Ok(())) => Ok(answer),
+                other => Err(write_error(other.error()).into()),
+            }),
+        }
+    }
+
+    /// Describes a group of this kind. If there is none, it returns GROUP_ID_NOT_FOUND with Kafka's message.
+    fn describe_kind<T>(
+        &self,
+        group_id: &str,
+        kind: &str,
+        describe: impl FnOnce(&Shard) -> Option<T>,
+    ) -> Result<T, (ErrorCode, Option<String>)> {
+        let described = self.with_id(group_id, |shard, _| {
+            (describe(shard).ok_or_else(|| shard.why_missing(group_id, kind)), None)
+        });
+        match described {
+            Ok((group, _)) => group.map_err(|message| (ErrorCode::GROUP_ID_NOT_FOUND, Some(message))),
+            Err(error) => Err((error, None)),
+        }
+    }
+
+    /// The result of a call that may have to wait for the high watermark.
+    fn written<T: Send + 'static>(
+        &self,
+        called: Result<Called<Shard, Result<T, ErrorCode>>, ErrorCode>,
+    ) -> Reply<Result<T, ErrorCode>> {
+        match called {
+            Err(error) => Reply::ready(Err(error)),
+            Ok((Err(error), _)) => Reply::ready(Err(write_error(error))),
+            Ok((Ok(value), None)) => Reply::ready(Ok(value)),
+            Ok((Ok(value), receiver)) => receive(receiver).map(move |answer| match answer {
+                ShardResponse::Done(Ok(())) => Ok(value),
+                other => Err(write_error(other.error())),
+            }),
+        }
+    }
+}
+
+impl ShardResponse {
+    /// The error code for a response of an unexpected kind.
+    fn error(&self) -> ErrorCode {
+        match self {
+            ShardResponse::Done(Err(error)) => *error,
+            ShardResponse::Done(Ok(())) | ShardResponse::Join(_) | ShardResponse::Sync(_) => {
+                ErrorCode::UNKNOWN_SERVER_ERROR
+            }
+        }
+    }
+}
+
+/// Splits a shard's result into the value and the token of the parked request.
+fn parks<T>(result: Result<(T, Wait), ErrorCode>, token: Token) -> (Result<T, ErrorCode>, Option<Token>) {
+    match result {
+        Ok((value, wait)) => (Ok(value), (wait == Wait::Yes).then_some(token)),
+        Err(error) => (Err(error), None),
+    }
+}

@@ -1,0 +1,110 @@
+//! The methods of the group coordinator for share groups.
+
+use std::collections::BTreeSet;
+
+use protocol::ErrorCode;
+use protocol::messages::ShareGroupHeartbeatRequest;
+use protocol::messages::share_group_describe_response::DescribedGroup;
+use uuid::Uuid;
+
+use crate::runtime::Reply;
+
+use super::super::consumer::Refused;
+use super::super::shard::SHARE;
+use super::super::share::{Beat, Change, ShareGroup, View};
+use super::super::{ClientContext, Partitions};
+use super::{GroupCoordinator, parks};
+
+impl GroupCoordinator {
+    /// ShareGroupHeartbeat. The caller has checked the form of the request.
+    pub fn share_heartbeat(
+        &self,
+        client: ClientContext<'_>,
+        request: &ShareGroupHeartbeatRequest,
+    ) -> Reply<Result<Beat, Refused>> {
+        self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
+            shard.share_heartbeat(request, client, token, cx)
+        })
+    }
+
+    /// The share coordinator has begun to keep the state of these partitions, or it could not.
+    pub fn share_states_begun(
+        &self,
+        group_id: &str,
+        partitions: &Partitions,
+        is_done: bool,
+    ) -> Reply<Result<(), ErrorCode>> {
+        self.change_share_group(group_id, |group, view| Ok(group.initialized(partitions, is_done, view)))
+    }
+
+    /// The start offsets of partitions of an empty group will change. A group that does not exist is created, as in
+    /// Apache Kafka 4.2. Returns the epoch of the group.
+    pub fn alter_share_offsets(
+        &self,
+        group_id: &str,
+        partitions: &Partitions,
+    ) -> Reply<Result<i32, ErrorCode>> {
+        let alter = |group: &ShareGroup, view: &View<'_>| {
+            check_empty(group)?;
+            let Change { records, noted, answer: () } = group.alter_offsets(partitions, view);
+            Ok(Change { records, noted, answer: group.epoch() })
+        };
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            let created = shard.create_share_group(group_id, cx);
+            parks(created.and_then(|()| shard.change_share_group(group_id, alter, token, cx)), token)
+        }))
+    }
+
+    /// The states of an empty group will be deleted, for some topics or for all. Returns the partitions that have one.
+    pub fn delete_share_states(
+        &self,
+        group_id: &str,
+        topics: Option<&BTreeSet<Uuid>>,
+    ) -> Reply<Result<Partitions, ErrorCode>> {
+        self.change_share_group(group_id, |group, view| {
+            check_empty(group)?;
+            Ok(group.delete_states(topics, view))
+        })
+    }
+
+    /// The states of these topics are deleted.
+    pub fn share_states_deleted(
+        &self,
+        group_id: &str,
+        topics: &BTreeSet<Uuid>,
+    ) -> Reply<Result<(), ErrorCode>> {
+        self.change_share_group(group_id, |group, view| Ok(group.states_deleted(topics, view)))
+    }
+
+    fn change_share_group<T: Send + 'static>(
+        &self,
+        group_id: &str,
+        change: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, ErrorCode>,
+    ) -> Reply<Result<T, ErrorCode>> {
+        let token = self.token();
+        self.written(self.with_id(group_id, |shard, cx| {
+            parks(shard.change_share_group(group_id, change, token, cx), token)
+        }))
+    }
+
+    /// ShareGroupDescribe, for one group. If no share group has
+    /// this id, it returns GROUP_ID_NOT_FOUND with Kafka's message.
+    pub fn describe_share(&self, group_id: &str) -> Result<DescribedGroup, (ErrorCode, Option<String>)> {
+        self.describe_kind(group_id, SHARE, |shard| shard.describe_share(group_id))
+    }
+
+    /// Whether a share group has this id.
+    pub fn is_share_group(&self, group_id: &str) -> bool {
+        self.with_id(group_id, |shard, _| (shard.is_share_group(group_id), None)).is_ok_and(|(is, _)| is)
+    }
+
+    /// The partitions that a share group reads. None if no share group has this id.
+    pub fn share_partitions(&self, group_id: &str) -> Result<Partitions, ErrorCode> {
+        Ok(self.with_id(group_id, |shard, _| (shard.share_partitions(group_id), None))?.0)
+    }
+}
+
+fn check_empty(group: &ShareGroup) -> Result<(), ErrorCode> {
+    if group.is_empty() { Ok(()) } else { Err(ErrorCode::NON_EMPTY_GROUP) }
+}

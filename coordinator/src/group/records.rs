@@ -1,0 +1,140 @@
+//! Converts between the state of the coordinator and the records in `__consumer_offsets`.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::{
+    GroupMember, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue, OffsetsRecord,
+};
+
+use crate::runtime::Entry;
+
+use super::classic::{StoredGroup, StoredMember};
+use super::offsets::CommittedOffset;
+
+/// The oldest version of an offset's value that has the id of its topic.
+pub(super) const VERSION_WITH_TOPIC_ID: i16 = 4;
+
+/// Adds the records of a committed offset, in versions up to `newest`.
+///
+/// No version has both a time of expiry and a topic id. So such an offset gets two records: the first has the id, and the
+/// second is the one that counts for every reader, and that compaction keeps.
+pub(super) fn offset(
+    (group, topic, partition): (&str, &str, i32),
+    committed: &CommittedOffset,
+    newest: i16,
+    entries: &mut Vec<Entry>,
+) -> Result<(), ErrorCode> {
+    let mut add = |expire_ms: Option<i64>| {
+        let value = OffsetCommitValue {
+            offset: committed.offset,
+            leader_epoch: committed.leader_epoch,
+            metadata: committed.metadata.to_string(),
+            commit_timestamp: committed.commit_ms,
+            expire_timestamp: expire_ms.unwrap_or(-1),
+            topic_id: committed.topic_id,
+        };
+        let record = OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), Some(value));
+        entry_in(record.value_version().min(newest), &record).map(|entry| entries.push(entry))
+    };
+    if committed.expire_ms.is_some() && newest >= VERSION_WITH_TOPIC_ID && !committed.topic_id.is_nil() {
+        add(None)?;
+    }
+    add(committed.expire_ms)
+}
+
+/// The tombstone of a committed offset.
+pub(super) fn offset_tombstone(group: &str, topic: &str, partition: i32) -> Result<Entry, ErrorCode> {
+    entry(&OffsetsRecord::OffsetCommit(offset_key(group, topic, partition), None))
+}
+
+/// The record of a group with its members and their assignments.
+pub(super) fn group(group: &str, stored: StoredGroup) -> Result<Entry, ErrorCode> {
+    let member = |member: StoredMember| GroupMember {
+        member_id: member.member_id.to_string(),
+        group_instance_id: member.instance_id.map(|id| id.to_string()),
+        client_id: member.client_id.to_string(),
+        client_host: member.client_host.to_string(),
+        rebalance_timeout: member.rebalance_timeout_ms,
+        session_timeout: member.session_timeout_ms,
+        subscription: member.subscription,
+        assignment: member.assignment,
+    };
+    let value = GroupMetadataValue {
+        protocol_type: stored.protocol_type.to_string(),
+        generation: stored.generation,
+        protocol: stored.protocol.map(|name| name.to_string()),
+        leader: stored.leader.map(|id| id.to_string()),
+        current_state_timestamp: stored.state_since_ms,
+        members: stored.members.into_iter().map(member).collect(),
+    };
+    entry(&OffsetsRecord::Group(GroupMetadataKey { group: group.to_owned() }, Some(value)))
+}
+
+/// The tombstone of a group.
+pub(super) fn group_tombstone(group: &str) -> Result<Entry, ErrorCode> {
+    entry(&OffsetsRecord::Group(GroupMetadataKey { group: group.to_owned() }, None))
+}
+
+/// Reads the committed offset from its record. `before` is the offset that it replaces, which may be the first of its
+/// two records ([`offset`]).
+pub(super) fn read_offset(
+    value: OffsetCommitValue,
+    record_offset: i64,
+    before: Option<&CommittedOffset>,
+) -> CommittedOffset {
+    let first = before.filter(|before| {
+        value.topic_id.is_nil()
+            && (before.record_offset + 1, before.offset, before.commit_ms)
+                == (record_offset, value.offset, value.commit_timestamp)
+    });
+    CommittedOffset {
+        offset: value.offset,
+        leader_epoch: value.leader_epoch,
+        metadata: value.metadata.into(),
+        commit_ms: value.commit_timestamp,
+        expire_ms: (value.expire_timestamp != -1).then_some(value.expire_timestamp),
+        record_offset,
+        topic_id: first.map_or(value.topic_id, |first| first.topic_id),
+    }
+}
+
+/// Reads the group from its record.
+pub(super) fn read_group(value: GroupMetadataValue) -> StoredGroup {
+    let member = |member: GroupMember| StoredMember {
+        member_id: member.member_id.into(),
+        instance_id: member.group_instance_id.map(Arc::from),
+        client_id: member.client_id.into(),
+        client_host: member.client_host.into(),
+        rebalance_timeout_ms: member.rebalance_timeout,
+        session_timeout_ms: member.session_timeout,
+        subscription: member.subscription,
+        assignment: member.assignment,
+    };
+    StoredGroup {
+        protocol_type: value.protocol_type.into(),
+        generation: value.generation,
+        protocol: value.protocol.map(Arc::from),
+        leader: value.leader.map(Arc::from),
+        state_since_ms: value.current_state_timestamp,
+        members: value.members.into_iter().map(member).collect(),
+    }
+}
+
+fn offset_key(group: &str, topic: &str, partition: i32) -> OffsetCommitKey {
+    OffsetCommitKey { group: group.to_owned(), topic: topic.to_owned(), partition }
+}
+
+/// Encodes a record. INVALID_REQUEST if a string is too long: newer requests allow longer strings than the records.
+pub(super) fn entry(record: &OffsetsRecord) -> Result<Entry, ErrorCode> {
+    entry_in(record.value_version(), record)
+}
+
+fn entry_in(version: i16, record: &OffsetsRecord) -> Result<Entry, ErrorCode> {
+    let mut key = BytesMut::new();
+    let mut value = BytesMut::new();
+    let encoded = record.encode_key(&mut key).and_then(|()| record.encode_value(version, &mut value));
+    encoded.map_err(|_| ErrorCode::INVALID_REQUEST)?;
+    Ok(Entry { key: key.freeze(), value: (!record.is_tombstone()).then(|| value.freeze()) })
+}

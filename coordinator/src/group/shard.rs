@@ -1,0 +1,512 @@
+//! The groups and offsets of one partition of `__consumer_offsets`.
+//!
+//! The code is pure except for the log: time is an argument, a [`Token`]
+//! stands for a parked request, and responses come out through [`Cx`].
+//!
+//! Invariants:
+//! - The state in memory matches the log's records up to `end_offset`.
+//! - A response that depends on a record leaves only when `high_watermark`
+//!   has passed the record, or with an error after the commit timeout.
+//! - A read never waits for another group.
+//! - A group exists if it has offsets.
+
+mod classic_groups;
+mod clock_advances;
+mod commits;
+mod consumers;
+mod expiry;
+mod members;
+mod memory;
+mod modern;
+mod observed;
+mod shares;
+mod streams;
+#[cfg(test)]
+pub(super) mod tests;
+mod topic_ids;
+mod transactions;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::OffsetsRecord;
+use protocol::wire::DecodeError;
+
+use classic_groups::ClassicGroups;
+pub(super) use commits::FetchRequest;
+pub use commits::{CommitRequest, FetchedOffset, FetchedTopics, PartitionCommit};
+use memory::Charges;
+use modern::ModernGroups;
+pub(super) use modern::{CLASSIC, CONSUMER, SHARE, STREAMS};
+use observed::AssignedAt;
+pub use view::{DescribedGroup, DescribedMember, GroupCounts, ListedGroup};
+
+use crate::runtime::timers::Timers;
+use crate::runtime::{
+    self, Appended, DeletedTopics, Entry, Now, StoredRecord, Token, TransactionalBatch, write_error,
+};
+
+use super::classic::{AfterWrite, ClassicGroup, Effect, JoinReply, Settings, SyncReply, Timer};
+use super::cluster_view::ClusterView;
+use super::consumer::{ConsumerGroup, MemberTimer};
+use super::member_memory::MemberMemory;
+use super::modern::ModernGroup;
+use super::observer::ChangeCause;
+use super::offsets::Offsets;
+use super::share::ShareGroup;
+use super::streams::StreamsGroup;
+use super::uncommitted::{Uncommitted, Written};
+use super::{GroupConfig, Groups, records};
+use topic_ids::WithoutId;
+use transactions::Ending;
+
+/// The response to a parked request.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ShardResponse {
+    Join(JoinReply),
+    Sync(SyncReply),
+    /// The records that the request depends on are committed, or the write failed or
+    /// took too long. The error is that of the append, before [`write_error`] maps it.
+    Done(Result<(), ErrorCode>),
+}
+
+impl From<ErrorCode> for ShardResponse {
+    fn from(error: ErrorCode) -> Self {
+        Self::Done(Err(error))
+    }
+}
+
+/// The context of one call to a shard.
+pub(super) type Cx<'a> = runtime::Cx<'a, ShardResponse>;
+
+/// Whether the response to a token comes later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Wait {
+    No,
+    Yes,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum ShardTimer {
+    Group(Arc<str>, Timer),
+    /// A timer of a member of a newer protocol: the group, and the member.
+    Member(Arc<str>, Arc<str>, MemberTimer),
+    /// The deadline for something that waits for the high watermark.
+    Deferred(DeferredId),
+    /// The next search for expired offsets.
+    Retention,
+}
+
+/// The awaited high watermark, and a unique number.
+type DeferredId = (i64, u64);
+
+/// Work that waits for the high watermark.
+#[derive(Debug)]
+enum Deferred {
+    Group(Arc<str>, AfterWrite),
+    Answer(Token),
+    Response(Token, Box<ShardResponse>),
+}
+
+/// The groups and offsets of one partition. See the module's documentation.
+pub struct Shard {
+    config: Arc<GroupConfig>,
+    cluster: Arc<ClusterView>,
+    groups: ClassicGroups,
+    consumers: ModernGroups<ConsumerGroup>,
+    shares: ModernGroups<ShareGroup>,
+    streams: ModernGroups<StreamsGroup>,
+    charges: Charges,
+    presence: clock_advances::Presence,
+    assigned_at: AssignedAt,
+    offsets: Offsets,
+    /// The topics whose offsets may be those of a deleted topic. `None` means all, as after the load.
+    in_doubt: Option<BTreeSet<Arc<str>>>,
+    without_id: WithoutId,
+    /// The changes in `offsets` that can still be lost.
+    uncommitted: Uncommitted,
+    /// Transactions whose markers are written and not committed yet.
+    ending: VecDeque<Ending>,
+    timers: Timers<ShardTimer>,
+    deferred: BTreeMap<DeferredId, Deferred>,
+    next_deferred: u64,
+    end_offset: i64,
+    high_watermark: i64,
+    /// The end of the log when it was read. The shard does not know which of these records
+    /// the previous leader had committed, until the high watermark has passed this offset.
+    loaded_end: i64,
+}
+
+impl runtime::Shard for Shard {
+    type Shared = Groups;
+    type Response = ShardResponse;
+    const BASE_SEQUENCE: i32 = 0;
+
+    fn new(shared: &Groups) -> Self {
+        Self::with_config(shared.config.clone(), shared.cluster.clone(), shared.member_memory.clone())
+    }
+
+    fn replay(&mut self, record: StoredRecord<'_>) -> Result<(), DecodeError> {
+        let StoredRecord { key, value, offset: record_offset, producer_id } = record;
+        match OffsetsRecord::decode(key, value)? {
+            OffsetsRecord::OffsetCommit(key, Some(value)) => {
+                let group_id = self.existing_or_simple(&key.group);
+                let before = self.offsets.get(&group_id, &key.topic, key.partition);
+                let offset = records::read_offset(value, record_offset, before);
+                match producer_id {
+                    None => drop(self.offsets.commit(&group_id, &key.topic, key.partition, offset)),
+                    Some(id) => self.offsets.commit_pending(id, &group_id, &key.topic, key.partition, offset),
+                }
+            }
+            OffsetsRecord::OffsetCommit(key, None) => {
+                self.offsets.remove(&key.group, &key.topic, key.partition);
+            }
+            other => self.apply(other),
+        }
+        Ok(())
+    }
+
+    fn replay_marker(&mut self, producer_id: i64, commit: bool) {
+        self.offsets.end_transaction(producer_id, commit, i64::MAX);
+    }
+
+    fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_>) {
+        (self.end_offset, self.loaded_end) = (end_offset, end_offset);
+        self.high_watermark = high_watermark;
+        let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
+        for id in ids {
+            self.with_group(&id, cx, |group, now, settings, out| group.loaded(now, settings, out));
+        }
+        self.consumers_loaded(cx.now);
+        self.shares_loaded(cx.now);
+        self.streams_loaded(cx.now);
+        self.assignments_loaded();
+        self.expire_aged_soon(cx);
+        self.arm_retention(cx.now);
+    }
+
+    fn note_deleted(&mut self, topics: &DeletedTopics) {
+        if let Some(in_doubt) = &mut self.in_doubt {
+            in_doubt.extend(topics.names.iter().filter(|name| self.offsets.has_topic(name)).cloned());
+        }
+    }
+
+    fn drop_deleted_topics(&mut self, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        self.drop_lost_offsets(cx)?;
+        self.write_topic_ids(cx)
+    }
+
+    fn shrink(&mut self) -> bool {
+        self.timers.shrink();
+        self.charges.shrink();
+        self.groups.shrink()
+            | self.consumers.shrink()
+            | self.shares.shrink()
+            | self.streams.shrink()
+            | self.offsets.shrink()
+    }
+
+    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, ShardResponse)>) {
+        for mut group in self.groups.into_groups() {
+            let mut out = Vec::new();
+            group.unload(error, &mut out);
+            for effect in out {
+                match effect {
+                    Effect::Join(token, reply) => answers.push((token, ShardResponse::Join(reply))),
+                    Effect::Sync(token, reply) => answers.push((token, ShardResponse::Sync(reply))),
+                    Effect::Write(..) | Effect::SetTimer(..) | Effect::CancelTimer(_) => {}
+                }
+            }
+        }
+        for deferred in self.deferred.into_values() {
+            if let Deferred::Answer(token) | Deferred::Response(token, _) = deferred {
+                answers.push((token, ShardResponse::Done(Err(error))));
+            }
+        }
+    }
+
+    fn next_timer_ms(&mut self) -> Option<i64> {
+        self.timers.next_ms()
+    }
+
+    fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_>) {
+        self.high_watermark = self.high_watermark.max(high_watermark);
+        // The removal of a member takes long in a large group, and many sessions may end together. The runtime comes back
+        // for the other timers, and requests get the lock in between.
+        let mut has_removed = false;
+        loop {
+            self.uncommitted.forget_below(self.high_watermark);
+            self.end_transactions();
+            if let Some(first) = self.deferred.first_entry()
+                && first.key().0 <= self.high_watermark
+            {
+                let (id, deferred) = first.remove_entry();
+                self.timers.cancel(&ShardTimer::Deferred(id));
+                self.complete(deferred, Ok(()), cx);
+            } else if !has_removed && let Some(timer) = self.timers.pop_due(cx.now.ticks_ms) {
+                if let Some(spared_ms) = self.spared_ms(&timer) {
+                    self.timers.set(timer, cx.now.ticks_ms + spared_ms);
+                    continue;
+                }
+                has_removed = matches!(timer, ShardTimer::Member(..));
+                self.fire(timer, cx);
+            } else {
+                return;
+            }
+        }
+    }
+}
+
+impl Shard {
+    pub(super) fn with_config(
+        config: Arc<GroupConfig>,
+        cluster: Arc<ClusterView>,
+        memory: Arc<MemberMemory>,
+    ) -> Self {
+        Self {
+            config,
+            presence: clock_advances::Presence::new(&cluster),
+            cluster,
+            groups: ClassicGroups::default(),
+            consumers: ModernGroups::default(),
+            shares: ModernGroups::default(),
+            streams: ModernGroups::default(),
+            charges: Charges::new(memory),
+            assigned_at: AssignedAt::default(),
+            offsets: Offsets::default(),
+            in_doubt: None,
+            without_id: WithoutId::new(),
+            uncommitted: Uncommitted::default(),
+            ending: VecDeque::new(),
+            timers: Timers::default(),
+            deferred: BTreeMap::new(),
+            next_deferred: 0,
+            end_offset: 0,
+            high_watermark: 0,
+            loaded_end: 0,
+        }
+    }
+
+    /// Applies a record of a group that is in the log.
+    fn apply(&mut self, record: OffsetsRecord) {
+        match record {
+            OffsetsRecord::Group(key, Some(value)) => {
+                let group = ClassicGroup::from_stored(records::read_group(value));
+                self.groups.insert(key.group.into(), group);
+            }
+            OffsetsRecord::Group(key, None) => drop(self.groups.remove(key.group.as_str())),
+            other => {
+                let created = if ShareGroup::id_in(&other).is_some() {
+                    self.shares.apply(other)
+                } else if StreamsGroup::id_in(&other).is_some() {
+                    self.streams.apply(other)
+                } else {
+                    self.consumers.apply(other)
+                };
+                // The group was known for its offsets.
+                if let Some(id) = created {
+                    self.groups.remove(&id);
+                }
+            }
+        }
+    }
+
+    fn fire(&mut self, timer: ShardTimer, cx: &mut Cx<'_>) {
+        match timer {
+            ShardTimer::Group(id, timer) => {
+                let cause = match timer {
+                    Timer::Session(_) => ChangeCause::SessionTimeout,
+                    Timer::Join | Timer::Sync => ChangeCause::RebalanceTimeout,
+                };
+                self.observed(&id, cause, |shard| {
+                    shard.with_group(&id, cx, |group, now, settings, out| {
+                        group.expired(timer.clone(), now, settings, out)
+                    })
+                });
+                if let Timer::Session(member) = timer {
+                    self.release(&id, &member);
+                }
+            }
+            ShardTimer::Member(id, member, timer) => {
+                let cause = match timer {
+                    MemberTimer::Session => ChangeCause::SessionTimeout,
+                    _ => ChangeCause::RebalanceTimeout,
+                };
+                self.observed(&id, cause, |shard| shard.member_expired(&id, &member, timer, cx));
+            }
+            ShardTimer::Deferred(id) => {
+                if let Some(deferred) = self.deferred.remove(&id) {
+                    self.complete(deferred, Err(ErrorCode::REQUEST_TIMED_OUT), cx);
+                }
+            }
+            ShardTimer::Retention => {
+                self.expire(cx);
+                self.arm_retention(cx.now);
+            }
+        }
+    }
+
+    fn complete(&mut self, deferred: Deferred, outcome: Result<(), ErrorCode>, cx: &mut Cx<'_>) {
+        match deferred {
+            Deferred::Answer(token) => cx.answers.push((token, ShardResponse::Done(outcome))),
+            Deferred::Response(token, response) => {
+                let response = outcome.map_or_else(ShardResponse::from, |()| *response);
+                cx.answers.push((token, response));
+            }
+            Deferred::Group(id, after) => {
+                let outcome = outcome.map_err(write_error);
+                self.observed(&id, ChangeCause::AssignmentWrite, |shard| {
+                    shard.with_group(&id, cx, |group, now, settings, out| {
+                        group.written(after, outcome, now, settings, out);
+                    })
+                });
+            }
+        }
+    }
+
+    /// Passes an event to a group and runs its effects. The group may no longer exist.
+    fn with_group<R>(
+        &mut self,
+        id: &Arc<str>,
+        cx: &mut Cx<'_>,
+        event: impl FnOnce(&mut ClassicGroup, Now, &Settings, &mut Vec<Effect>) -> R,
+    ) -> Option<R> {
+        let settings = self.settings();
+        let mut effects = Vec::new();
+        let (before, result) =
+            self.groups.change(id, |group| (group.state(), event(group, cx.now, &settings, &mut effects)))?;
+        if !effects.is_empty() {
+            self.run(id, effects, cx);
+        }
+        if let Some(group) = self.groups.get(id).filter(|group| group.state() != before) {
+            let (from, to) = (before.name(), group.state().name());
+            tracing::debug!(
+                target: "minikafka_broker::group::shard",
+                group = &**id,
+                from,
+                to,
+                generation = group.generation,
+                members = group.members.len()
+            );
+        }
+        Some(result)
+    }
+
+    fn run(&mut self, id: &Arc<str>, effects: Vec<Effect>, cx: &mut Cx<'_>) {
+        let mut queue = VecDeque::from(effects);
+        while let Some(effect) = queue.pop_front() {
+            match effect {
+                Effect::Join(token, reply) => cx.answers.push((token, ShardResponse::Join(reply))),
+                Effect::Sync(token, reply) => cx.answers.push((token, ShardResponse::Sync(reply))),
+                Effect::SetTimer(timer, at) => self.timers.set(ShardTimer::Group(id.clone(), timer), at),
+                Effect::CancelTimer(timer) => {
+                    if let Timer::Session(member) = &timer {
+                        self.release(id, member);
+                    }
+                    self.timers.cancel(&ShardTimer::Group(id.clone(), timer));
+                }
+                Effect::Write(stored, after) => {
+                    let appended = records::group(id, stored).and_then(|entry| self.append(&[entry], cx));
+                    let outcome = match appended {
+                        Ok(appended) if appended.end_offset > self.high_watermark => {
+                            let written = self.written(cx.now);
+                            self.defer(Deferred::Group(id.clone(), after), written);
+                            continue;
+                        }
+                        Ok(_) => Ok(()),
+                        Err(error) => Err(write_error(error)),
+                    };
+                    let settings = self.settings();
+                    let mut more = Vec::new();
+                    self.groups
+                        .change(id, |group| group.written(after, outcome, cx.now, &settings, &mut more));
+                    queue.extend(more);
+                }
+            }
+        }
+    }
+
+    fn append(&mut self, entries: &[Entry], cx: &Cx<'_>) -> Result<Appended, ErrorCode> {
+        let appended = cx.append(entries)?;
+        self.note_append(appended);
+        Ok(appended)
+    }
+
+    fn append_transactional(
+        &mut self,
+        batch: TransactionalBatch<'_>,
+        cx: &Cx<'_>,
+    ) -> Result<Appended, ErrorCode> {
+        let appended = cx.log.append_transactional(cx.leader_epoch, batch, cx.now)?;
+        self.note_append(appended);
+        Ok(appended)
+    }
+
+    fn note_append(&mut self, appended: Appended) {
+        self.end_offset = appended.end_offset;
+        self.high_watermark = self.high_watermark.max(appended.high_watermark);
+    }
+
+    /// Parks `what` until the write is committed, or until its deadline.
+    fn defer(&mut self, what: Deferred, written: Written) {
+        let id = (written.end_offset, self.next_deferred);
+        self.next_deferred += 1;
+        self.timers.set(ShardTimer::Deferred(id), written.deadline_ms);
+        self.deferred.insert(id, what);
+    }
+
+    /// The last write, made at `now`.
+    fn written(&self, now: Now) -> Written {
+        Written { end_offset: self.end_offset, deadline_ms: now.ticks_ms + self.config.commit_timeout_ms }
+    }
+
+    /// Sends [`ShardResponse::Done`] to `token` when the last write is committed. `Wait::No` if it is committed already.
+    fn wait_committed(&mut self, token: Token, cx: &Cx<'_>) -> Wait {
+        if self.end_offset <= self.high_watermark {
+            return Wait::No;
+        }
+        let written = self.written(cx.now);
+        self.defer(Deferred::Answer(token), written);
+        Wait::Yes
+    }
+
+    fn settings(&self) -> Settings {
+        Settings {
+            initial_rebalance_delay_ms: i64::from(self.config.initial_rebalance_delay_ms),
+            max_size: self.config.max_size,
+        }
+    }
+
+    /// The id of a group as the maps hold it. If the group does not
+    /// exist, this creates a simple group, which has only offsets.
+    fn existing_or_simple(&mut self, group_id: &str) -> Arc<str> {
+        if let Some((id, _)) = self.groups.get_key_value(group_id) {
+            return id.clone();
+        }
+        if let Some((id, _)) = self.consumers.get_key_value(group_id) {
+            return id.clone();
+        }
+        if let Some((id, _)) = self.shares.get_key_value(group_id) {
+            return id.clone();
+        }
+        if let Some((id, _)) = self.streams.get_key_value(group_id) {
+            return id.clone();
+        }
+        let id: Arc<str> = group_id.into();
+        self.groups.insert(id.clone(), ClassicGroup::new(Now::default()));
+        id
+    }
+
+    /// Starts the retention timer. An idle shard without groups has no timer at all.
+    fn arm_retention(&mut self, now: Now) {
+        let idle = self.groups.is_empty()
+            && self.consumers.is_empty()
+            && self.streams.is_empty()
+            && self.offsets.is_empty();
+        if !idle && !self.timers.is_set(&ShardTimer::Retention) {
+            self.timers.set(ShardTimer::Retention, now.ticks_ms + self.config.retention_check_interval_ms);
+        }
+    }
+}

@@ -1,0 +1,443 @@
+//! Commit, fetch and deletion of offsets, and deletion of whole groups.
+
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use uuid::Uuid;
+
+use super::super::classic::{State, Token};
+use super::super::offsets::{CommittedOffset, GroupOffsets};
+use super::super::streams::Committer;
+use super::super::uncommitted::{Change, Written};
+use super::super::{Now, records};
+use super::{Cx, Deferred, Shard, Wait};
+use crate::runtime::{TransactionWriter, TransactionalBatch};
+
+/// An OffsetCommit request.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CommitRequest<'a> {
+    /// Empty for a client outside of a group.
+    pub member_id: &'a str,
+    /// `group.instance.id` of a static member.
+    pub instance_id: Option<&'a str>,
+    /// Negative for a client outside of a group.
+    pub generation: i32,
+    /// The error for a member of an unknown group: GROUP_ID_NOT_FOUND from version 9, ILLEGAL_GENERATION before.
+    pub unknown_group: ErrorCode,
+    /// How long to keep the offsets, if the client sets it (versions 2 to 4).
+    pub retention_ms: Option<i64>,
+    /// Set if the offsets belong to a transaction. They are then visible when it is committed.
+    pub transaction: Option<TransactionWriter>,
+    /// The offsets to commit. Their topics exist, and their metadata is short enough.
+    pub offsets: Vec<PartitionCommit<'a>>,
+}
+
+/// The offset to commit for one partition.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PartitionCommit<'a> {
+    /// The topic.
+    pub topic: &'a str,
+    /// The partition.
+    pub partition: i32,
+    /// The offset of the next record to read.
+    pub offset: i64,
+    /// The leader epoch of the last record that was read. -1 if unknown.
+    pub leader_epoch: i32,
+    /// Free text from the client.
+    pub metadata: &'a str,
+}
+
+/// One partition in an OffsetFetch response. The offset is -1 if nothing is committed.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FetchedOffset {
+    /// The partition.
+    pub partition: i32,
+    /// The offset of the next record to read.
+    pub offset: i64,
+    /// The leader epoch of the last record that was read. -1 if unknown.
+    pub leader_epoch: i32,
+    /// Free text from the client.
+    pub metadata: Box<str>,
+    /// UNSTABLE_OFFSET_COMMIT or NONE.
+    pub error: ErrorCode,
+}
+
+/// The topics of one group's fetch with their partitions. They have the
+/// order of the request, or are sorted by name if the request asks for all.
+pub type FetchedTopics = Vec<(Arc<str>, Vec<FetchedOffset>)>;
+
+/// An OffsetFetch request for one group.
+#[derive(Clone, Copy)]
+pub(in crate::group) struct FetchRequest<'a> {
+    pub(in crate::group) group_id: &'a str,
+    /// Topics with their partitions. `None` means all committed offsets of the group.
+    pub(in crate::group) topics: Option<&'a [(&'a str, &'a [i32])]>,
+    /// Whether the fetch waits for offsets that are being written.
+    pub(in crate::group) is_stable: bool,
+}
+
+/// The two possible results of a fetch that waits.
+pub(in crate::group) struct Fetched {
+    /// The result if the awaited writes are committed in time.
+    pub(in crate::group) in_time: FetchedTopics,
+    /// The result otherwise. `None` if the shard does not know which offsets are committed.
+    pub(in crate::group) late: Option<FetchedTopics>,
+}
+
+impl CommitRequest<'_> {
+    /// Whether the request has version 9 or later, which has member epochs. Only it has this error.
+    fn speaks_of_epochs(&self) -> bool {
+        self.unknown_group == ErrorCode::GROUP_ID_NOT_FOUND
+    }
+
+    fn is_anonymous(&self) -> bool {
+        self.generation == -1 && self.member_id.is_empty() && self.instance_id.is_none()
+    }
+}
+
+impl FetchedOffset {
+    fn of(partition: i32, committed: &CommittedOffset) -> Self {
+        Self {
+            partition,
+            offset: committed.offset,
+            leader_epoch: committed.leader_epoch,
+            metadata: committed.metadata.clone(),
+            error: ErrorCode::NONE,
+        }
+    }
+
+    fn nothing(partition: i32, error: ErrorCode) -> Self {
+        Self { partition, offset: -1, leader_epoch: -1, metadata: "".into(), error }
+    }
+}
+
+/// The largest number of tombstones in one batch. The batches are independent of each other.
+pub(super) const TOMBSTONES_PER_BATCH: usize = 1_000;
+
+impl Shard {
+    /// Commits offsets, all or none. Errors are those of the append, before [`super::write_error`] maps them.
+    pub(in crate::group) fn commit(
+        &mut self,
+        group_id: &str,
+        request: CommitRequest<'_>,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<Wait, ErrorCode> {
+        self.check_committer(group_id, &request, cx)?;
+        let mut committed = Vec::with_capacity(request.offsets.len());
+        let image = self.cluster.topics.metadata();
+        for of_topic in request.offsets.chunk_by(|a, b| a.topic == b.topic) {
+            let topic_id = match image.topics.by_name(of_topic[0].topic) {
+                Some(topic) => topic.id,
+                // The topic was deleted while the request waited. So are its offsets.
+                None if image.provenance.last_offset >= 0 => continue,
+                None => Uuid::nil(),
+            };
+            let expire_ms = request.retention_ms.map(|retention| cx.now.wall_ms.saturating_add(retention));
+            for &PartitionCommit { topic, partition, offset, leader_epoch, metadata } in of_topic {
+                let metadata = metadata.into();
+                let value = CommittedOffset {
+                    offset,
+                    leader_epoch,
+                    metadata,
+                    commit_ms: cx.now.wall_ms,
+                    expire_ms,
+                    record_offset: 0,
+                    topic_id,
+                };
+                committed.push((topic, partition, value));
+            }
+        }
+        if committed.is_empty() {
+            return Ok(Wait::No);
+        }
+        let newest = self.cluster.rules.offset_version();
+        let mut append =
+            |version| self.append_offsets(group_id, &mut committed, version, request.transaction, cx);
+        match append(newest) {
+            // The second records of these offsets must not make a commit fail.
+            Err(ErrorCode::MESSAGE_TOO_LARGE) if request.retention_ms.is_some() => {
+                append(newest.min(records::VERSION_WITH_TOPIC_ID - 1))?
+            }
+            appended => appended?,
+        }
+        let id = self.existing_or_simple(group_id);
+        for (topic, partition, value) in committed {
+            match request.transaction {
+                None => self.change(&id, (topic, partition), Some(value), cx.now),
+                Some(by) => self.offsets.commit_pending(by.producer_id, &id, topic, partition, value),
+            }
+        }
+        self.arm_retention(cx.now);
+        Ok(self.wait_committed(token, cx))
+    }
+
+    /// Writes offsets in one batch, and sets their places in the log.
+    fn append_offsets(
+        &mut self,
+        group_id: &str,
+        offsets: &mut [(&str, i32, CommittedOffset)],
+        newest_version: i16,
+        transaction: Option<TransactionWriter>,
+        cx: &Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let mut entries = Vec::with_capacity(offsets.len());
+        for (topic, partition, value) in offsets.iter_mut() {
+            records::offset((group_id, topic, *partition), value, newest_version, &mut entries)?;
+            value.record_offset = entries.len() as i64 - 1;
+        }
+        let appended = match transaction {
+            None => self.append(&entries, cx)?,
+            Some(writer) => self.append_transactional(TransactionalBatch::Records(writer, &entries), cx)?,
+        };
+        offsets.iter_mut().for_each(|(_, _, value)| value.record_offset += appended.base_offset);
+        Ok(())
+    }
+
+    /// Checks whether the sender may commit. For a classic member, a commit counts as a heartbeat.
+    fn check_committer(
+        &mut self,
+        group_id: &str,
+        request: &CommitRequest<'_>,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let is_transactional = request.transaction.is_some();
+        if let Some((id, group)) = self.groups.get_key_value(group_id) {
+            let (member, instance) = (request.member_id, request.instance_id);
+            group.check_commit(member, instance, request.generation, is_transactional)?;
+            if !is_transactional {
+                let id = id.clone();
+                self.with_group(&id, cx, |group, now, _, out| group.committed(member, now, out));
+            }
+        } else if let Some(served) = self.consumers.get(group_id) {
+            // A transactional producer need not name a member.
+            if !is_transactional || !request.is_anonymous() {
+                let knows_epochs = is_transactional || request.speaks_of_epochs();
+                let partitions = request.offsets.iter().map(|commit| {
+                    let topic =
+                        self.cluster.topics.metadata().topics.by_name(commit.topic).map(|topic| topic.id);
+                    (topic.unwrap_or_default(), commit.partition)
+                });
+                served.group.check_commit(request.member_id, request.generation, knows_epochs, partitions)?;
+            }
+        } else if self.shares.contains_key(group_id) {
+            // The leaders of the partitions keep the offsets of share groups.
+            return Err(ErrorCode::GROUP_ID_NOT_FOUND);
+        } else if let Some(served) = self.streams.get(group_id) {
+            if !is_transactional || !request.is_anonymous() {
+                let knows_epochs = is_transactional || request.speaks_of_epochs();
+                let by = Committer { member_id: request.member_id, epoch: request.generation, knows_epochs };
+                let partitions = request.offsets.iter().map(|commit| (commit.topic, commit.partition));
+                served.group.check_commit(by, partitions)?;
+            }
+        } else if request.generation >= 0 {
+            return Err(request.unknown_group);
+        }
+        Ok(())
+    }
+
+    /// Stores or removes a committed offset. While the write can
+    /// still be lost, the shard also remembers the previous value.
+    fn change(
+        &mut self,
+        group: &Arc<str>,
+        (topic, partition): (&str, i32),
+        to: Option<CommittedOffset>,
+        now: Now,
+    ) {
+        let before = match to {
+            Some(offset) => self.offsets.commit(group, topic, partition, offset),
+            None => self.offsets.remove(group, topic, partition),
+        };
+        if self.end_offset > self.high_watermark {
+            let change = Change { topic: topic.into(), partition, before, written: self.written(now) };
+            self.uncommitted.note(group, change);
+        }
+    }
+
+    /// The offsets of a group that the log has committed.
+    ///
+    /// A fetch of stable offsets waits for the group's own writes, as long as their writers also wait: the client
+    /// may be about to take over partitions from the writer. No fetch waits for the writes of other groups.
+    pub(in crate::group) fn fetch(
+        &mut self,
+        asked: FetchRequest<'_>,
+        token: Token,
+        now: Now,
+    ) -> (Fetched, Wait) {
+        let last = self.uncommitted.last_of(asked.group_id);
+        let latest = self.offsets.group(asked.group_id);
+        let committed = last.map(|_| self.uncommitted.taken_back(asked.group_id, latest));
+        let shown = |offsets: Option<&GroupOffsets>| self.shown(asked, offsets);
+        let awaited = last.filter(|written| asked.is_stable && written.deadline_ms > now.ticks_ms);
+        let fetched = match (&committed, awaited) {
+            (None, _) => Fetched { in_time: shown(latest), late: None },
+            (Some(committed), None) => Fetched { in_time: shown(Some(committed)), late: None },
+            (Some(committed), Some(_)) => {
+                Fetched { in_time: shown(latest), late: Some(shown(Some(committed))) }
+            }
+        };
+        if self.loaded_end > self.high_watermark {
+            let end_offset = awaited.map_or(self.loaded_end, |written| written.end_offset);
+            let deadline_ms = now.ticks_ms + self.config.commit_timeout_ms;
+            self.defer(Deferred::Answer(token), Written { end_offset, deadline_ms });
+            return (Fetched { late: None, ..fetched }, Wait::Yes);
+        }
+        let Some(written) = awaited else { return (fetched, Wait::No) };
+        self.defer(Deferred::Answer(token), written);
+        (fetched, Wait::Yes)
+    }
+
+    /// An offset of a deleted topic is not shown, even if its tombstone is not written or not committed yet.
+    fn shown(&self, asked: FetchRequest<'_>, offsets: Option<&GroupOffsets>) -> FetchedTopics {
+        let FetchRequest { group_id, topics, is_stable } = asked;
+        let topics_now = self.cluster.known.read();
+        let one = |topic: &str, partition: i32, committed: Option<&CommittedOffset>| {
+            if is_stable && self.offsets.has_pending(group_id, topic, partition) {
+                return FetchedOffset::nothing(partition, ErrorCode::UNSTABLE_OFFSET_COMMIT);
+            }
+            committed.map_or_else(
+                || FetchedOffset::nothing(partition, ErrorCode::NONE),
+                |committed| FetchedOffset::of(partition, committed),
+            )
+        };
+        let Some(topics) = topics else {
+            let all = offsets.into_iter().flatten().map(|(topic, partitions)| {
+                let named = topics_now.named(topic);
+                let kept = partitions.iter().filter(|(_, committed)| !named.has_lost(committed));
+                let fetched = kept.map(|(partition, committed)| one(topic, *partition, Some(committed)));
+                (topic.clone(), fetched.collect::<Vec<_>>())
+            });
+            return all.filter(|(_, fetched)| !fetched.is_empty()).collect();
+        };
+        let asked = topics.iter().map(|(topic, partitions)| {
+            let known = offsets.and_then(|offsets| offsets.get(*topic));
+            let named = topics_now.named(topic);
+            let kept = |partition| known?.get(partition).filter(|committed| !named.has_lost(committed));
+            let fetched = partitions.iter().map(|partition| one(topic, *partition, kept(partition)));
+            (Arc::from(*topic), fetched.collect())
+        });
+        asked.collect()
+    }
+
+    /// Deletes committed offsets, with one error code per partition. An error
+    /// of the whole request is not yet mapped by [`super::write_error`].
+    pub(in crate::group) fn delete_offsets(
+        &mut self,
+        group_id: &str,
+        partitions: &[(&str, i32)],
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<(Vec<ErrorCode>, Wait), ErrorCode> {
+        let group = self.groups.get(group_id);
+        match group {
+            Some(group) if group.state() != State::Empty && !group.is_consumer_type() => {
+                return Err(ErrorCode::NON_EMPTY_GROUP);
+            }
+            None if !self.is_newer(group_id) => return Err(ErrorCode::GROUP_ID_NOT_FOUND),
+            _ => {}
+        }
+        let code = |(topic, _): &(&str, i32)| match self.uses(group_id, topic) {
+            true => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+            false => ErrorCode::NONE,
+        };
+        let codes: Vec<ErrorCode> = partitions.iter().map(code).collect();
+        let known = self.offsets.partitions(group_id);
+        let mut gone: Vec<(Arc<str>, i32)> = Vec::new();
+        for (&(topic, partition), _) in
+            partitions.iter().zip(&codes).filter(|(_, code)| **code == ErrorCode::NONE)
+        {
+            let key = (Arc::from(topic), partition);
+            if known.contains(&key) {
+                gone.push(key);
+            }
+        }
+        self.tombstone_offsets(group_id, &gone, cx)?;
+        // The wait also covers an earlier deletion of the same offsets.
+        let Some(last) = self.uncommitted.last_of(group_id) else { return Ok((codes, Wait::No)) };
+        let deadline_ms = cx.now.ticks_ms + self.config.commit_timeout_ms;
+        self.defer(Deferred::Answer(token), Written { deadline_ms, ..last });
+        Ok((codes, Wait::Yes))
+    }
+
+    /// Writes and applies tombstones for offsets of a group.
+    pub(super) fn tombstone_offsets(
+        &mut self,
+        group_id: &str,
+        partitions: &[(Arc<str>, i32)],
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let key = |(topic, partition): &(Arc<str>, i32)| (Arc::from(group_id), topic.clone(), *partition);
+        self.tombstone(&partitions.iter().map(key).collect::<Vec<_>>(), cx)
+    }
+
+    /// Writes and applies tombstones for offsets, by group, topic and partition. Many groups share a batch.
+    pub(super) fn tombstone(
+        &mut self,
+        keys: &[(Arc<str>, Arc<str>, i32)],
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let (mut left, mut most) = (keys, TOMBSTONES_PER_BATCH);
+        while !left.is_empty() {
+            let entries: Result<Vec<_>, _> = left
+                .iter()
+                .take(most)
+                .map(|(group, topic, partition)| records::offset_tombstone(group, topic, *partition))
+                .collect();
+            let (appended, count) = cx.append_first(&entries?)?;
+            self.note_append(appended);
+            let (chunk, rest) = left.split_at(count);
+            (left, most) = (rest, count);
+            for (group, topic, partition) in chunk {
+                self.change(group, (topic, *partition), None, cx.now);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes a group and its offsets. Errors are not yet mapped by [`super::write_error`].
+    pub(in crate::group) fn delete_group(
+        &mut self,
+        group_id: &str,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<Wait, ErrorCode> {
+        let has_members = self.groups.get(group_id).is_some_and(|group| group.state() != State::Empty);
+        let has_sharers = self.shares.get(group_id).is_some_and(|served| !served.group.is_empty());
+        let is_running = self.streams.get(group_id).is_some_and(|served| !served.group.is_empty());
+        if has_members || has_sharers || is_running || self.is_consumer_group(group_id) {
+            return Err(ErrorCode::NON_EMPTY_GROUP);
+        }
+        if !self.is_known(group_id) {
+            return Err(ErrorCode::GROUP_ID_NOT_FOUND);
+        }
+        let offsets: Vec<_> = self.offsets.partitions(group_id).into_iter().collect();
+        self.tombstone_offsets(group_id, &offsets, cx)?;
+        self.tombstone_group(group_id, cx)?;
+        Ok(self.wait_committed(token, cx))
+    }
+
+    /// Writes and applies the tombstone of a group. The group must have no offsets.
+    pub(super) fn tombstone_group(&mut self, group_id: &str, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
+        let mut entries = self.consumers.tombstones(group_id)?;
+        entries.append(&mut self.shares.tombstones(group_id)?);
+        entries.append(&mut self.streams.tombstones(group_id)?);
+        if entries.is_empty() {
+            entries.push(records::group_tombstone(group_id)?);
+        }
+        self.append(&entries, cx)?;
+        self.streams.remove(group_id);
+        self.consumers.remove(group_id);
+        self.shares.remove(group_id);
+        self.groups.remove(group_id);
+        self.release_group(group_id);
+        Ok(())
+    }
+
+    /// Whether members of the group need the offsets of a topic.
+    pub(super) fn uses(&self, group_id: &str, topic: &str) -> bool {
+        self.groups.get(group_id).is_some_and(|group| group.is_subscribed_to(topic))
+            || self.consumers.get(group_id).is_some_and(|served| served.group.is_subscribed_to(topic))
+            || self.streams.get(group_id).is_some_and(|served| served.group.is_subscribed_to(topic))
+    }
+}

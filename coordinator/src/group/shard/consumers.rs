@@ -1,0 +1,335 @@
+//! Consumer groups of KIP-848: the shard writes what their state machine wants, and then applies it.
+//!
+//! A classic group becomes a consumer group when the first member of the newer protocol joins, and changes back when
+//! the last one leaves. The records of such a change are one batch, so the group is never of both kinds, or of none.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::{GroupMetadataKey, OffsetsRecord};
+use protocol::messages::consumer_group_describe_response::DescribedGroup;
+use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+
+use crate::runtime::{Now, Token, write_error};
+
+use super::super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
+use super::super::cluster_view::Surroundings;
+use super::super::consumer::{Change, ConsumerGroup, Matches, MemberTimer, Refused, Settings, Upgrade, View};
+use super::super::{ClientContext, classic, records};
+use super::memory::RecordSizes;
+use super::modern::CONSUMER;
+use super::{Cx, Deferred, Shard, ShardResponse, ShardTimer, Wait};
+
+/// The response to a heartbeat, and the patterns whose topics must be looked up.
+pub(in crate::group) struct Beat {
+    pub(in crate::group) response: ConsumerGroupHeartbeatResponse,
+    pub(in crate::group) look_up: BTreeSet<Arc<str>>,
+}
+
+impl Shard {
+    /// ConsumerGroupHeartbeat.
+    pub(in crate::group) fn consumer_heartbeat(
+        &mut self,
+        request: &ConsumerGroupHeartbeatRequest,
+        client: ClientContext<'_>,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<(Beat, Wait), Refused> {
+        let around = self.surroundings(&request.group_id, cx.now);
+        let view = around.view();
+        let (id, first, change) = match self.consumers.get_key_value(request.group_id.as_str()) {
+            Some((id, served)) => (id.clone(), Vec::new(), served.group.heartbeat(request, client, &view)?),
+            None => {
+                let id: Arc<str> = request.group_id.as_str().into();
+                let Upgrade { group, records, alarms } = self.begin(&id, request.member_epoch == 0, &view)?;
+                let mut change = group.heartbeat(request, client, &view)?;
+                change.alarms.splice(0..0, alarms);
+                (id, records, change)
+            }
+        };
+        let look_up = change.look_up.clone();
+        let (sender, told) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
+        let response = self.charged(sender, told, cx.now, |shard| shard.carry_out(&id, first, change, cx))?;
+        let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
+        Ok((Beat { response, look_up }, wait))
+    }
+
+    /// The group for a member that joins: a new one, or one that was a classic group before.
+    fn begin(&self, id: &Arc<str>, joins: bool, view: &View<'_>) -> Result<Upgrade, Refused> {
+        if !joins || self.is_newer(id) {
+            return Err(self.no_group(id, CONSUMER));
+        }
+        let classic = self.groups.get(id);
+        let mut begun = match classic.filter(|classic| !classic.members.is_empty()) {
+            Some(classic) => ConsumerGroup::from_classic(id.clone(), classic, view)?,
+            None => ConsumerGroup::empty(id.clone()),
+        };
+        if classic.is_some() {
+            let tombstone = OffsetsRecord::Group(GroupMetadataKey { group: id.to_string() }, None);
+            begun.records.insert(0, tombstone);
+        }
+        Ok(begun)
+    }
+
+    /// The topics for the patterns of a group are known.
+    pub(in crate::group) fn looked_up(
+        &mut self,
+        group_id: &str,
+        found: BTreeMap<Arc<str>, Matches>,
+        cx: &mut Cx<'_>,
+    ) {
+        let around = self.surroundings(group_id, cx.now);
+        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
+        let (id, change) = (id.clone(), served.group.looked_up(found, &around.view()));
+        let noted = change.noted;
+        if let Err(error) = self.carry_out(&id, Vec::new(), change, cx) {
+            tracing::warn!(
+                target: "minikafka_broker::group::shard::consumers",
+                group = group_id,
+                error = error.name(),
+                "cannot write the topics that match a subscription pattern"
+            );
+            // The next heartbeat looks them up again.
+            self.consumers.note(&id, noted);
+        }
+    }
+
+    /// Removes a member that was late. Returns whether it was still there.
+    pub(super) fn remove_consumer(
+        &mut self,
+        id: &Arc<str>,
+        member_id: &Arc<str>,
+        timer: MemberTimer,
+        cx: &mut Cx<'_>,
+    ) -> Result<bool, ErrorCode> {
+        let around = self.surroundings(id, cx.now);
+        let group = self.consumers.get(id).map(|served| &served.group);
+        let Some(change) = group.and_then(|group| group.expired(member_id, timer, &around.view())) else {
+            return Ok(false);
+        };
+        self.carry_out(id, Vec::new(), change, cx).map(|()| true)
+    }
+
+    /// Writes the records of a change, applies them, and does what else follows. If the write fails, nothing changes.
+    fn carry_out<T>(
+        &mut self,
+        id: &Arc<str>,
+        mut first: Vec<OffsetsRecord>,
+        change: Change<T>,
+        cx: &mut Cx<'_>,
+    ) -> Result<T, ErrorCode> {
+        let Change { mut records, alarms, noted, look_up: _, classic, answer } = change;
+        first.append(&mut records);
+        let has_written = !first.is_empty();
+        if has_written {
+            let entries: Result<Vec<_>, _> = first.iter().map(records::entry).collect();
+            let mut entries = entries?;
+            if let Some(classic) = &classic {
+                entries.push(records::group(id, classic.stored_converted())?);
+            }
+            self.append(&entries, cx).map_err(write_error)?;
+            self.end_classic(id, cx);
+            first.into_iter().for_each(|record| self.apply(record));
+            self.arm_retention(cx.now);
+        }
+        if has_written {
+            self.consumers.written(id, self.end_offset);
+        }
+        self.consumers.note(id, noted);
+        // The members of a group that changes its kind keep their memory: they are in the classic group before their timers stop.
+        let is_classic = classic.map(|classic| self.groups.insert(id.clone(), *classic)).is_some();
+        self.set_alarms(id, alarms, cx.now);
+        if is_classic {
+            self.with_group(id, cx, |group, now, settings, out| group.loaded(now, settings, out));
+        }
+        Ok(answer)
+    }
+
+    /// A classic group becomes a consumer group. Its members join again.
+    fn end_classic(&mut self, id: &Arc<str>, cx: &mut Cx<'_>) {
+        let Some(mut group) = self.groups.remove(id) else { return };
+        let mut effects = Vec::new();
+        group.unload(ErrorCode::REBALANCE_IN_PROGRESS, &mut effects);
+        self.run(id, effects, cx);
+        let sessions = group.members.keys().cloned().map(Timer::Session);
+        for timer in sessions.chain([Timer::Join, Timer::Sync]) {
+            self.timers.cancel(&ShardTimer::Group(id.clone(), timer));
+        }
+    }
+
+    /// The log has been read. Each member has the time of one session to send a heartbeat.
+    pub(super) fn consumers_loaded(&mut self, now: Now) {
+        let ids: Vec<Arc<str>> = self.consumers.keys().cloned().collect();
+        for id in ids {
+            let settings = self.surroundings(&id, now).settings;
+            let alarms = self.consumers.get(&id).map(|served| served.group.loaded(&settings));
+            self.set_alarms(&id, alarms.unwrap_or_default(), now);
+        }
+    }
+
+    fn surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+        let seen = self.consumers.look(group_id, &self.cluster);
+        Surroundings { settings: seen.settings(group_id, self.config.consumer), seen, now }
+    }
+}
+
+/// Requests of the classic protocol to a consumer group.
+impl Shard {
+    /// Whether a consumer group with members has this id.
+    pub(super) fn is_consumer_group(&self, group_id: &str) -> bool {
+        self.consumers.get(group_id).is_some_and(|served| !served.group.is_empty())
+    }
+
+    /// JoinGroup.
+    pub(super) fn join_consumers(
+        &mut self,
+        group_id: &str,
+        request: JoinRequest,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) {
+        let around = self.surroundings(group_id, cx.now);
+        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
+        let (id, group) = (id.clone(), &served.group);
+        if around.settings.may_downgrade && group.is_last_replaced_by(&request) {
+            match self.downgrade(&id, &request, &around.view(), cx) {
+                Ok(()) if self.is_consumer_group(group_id) => self.join(group_id, request, token, cx),
+                Ok(()) => {
+                    // The member is already counted, so it also fits into a group that is full.
+                    self.with_group(&id, cx, |group, now, settings, out| {
+                        group.join(
+                            request,
+                            token,
+                            now,
+                            &classic::Settings { max_size: usize::MAX, ..*settings },
+                            out,
+                        );
+                    });
+                }
+                Err(error) => {
+                    cx.answers.push((token, ShardResponse::Join(JoinReply::error("".into(), error))))
+                }
+            }
+            return;
+        }
+        match group.classic_join(&request, &around.view()) {
+            Ok(change) => self.answer_later(&id, Ok(change.map(ShardResponse::Join)), token, cx),
+            // As in Apache Kafka, a refusal has no member id.
+            Err(refused) => {
+                cx.answers.push((token, ShardResponse::Join(JoinReply::error("".into(), refused.error))))
+            }
+        }
+    }
+
+    /// The last member of the newer protocol comes back as a classic one. It takes its own place under a passing id, and the
+    /// group becomes a classic one. There it joins like any static member that has restarted, and so learns that it leads: only
+    /// a leader looks for new partitions. In Apache Kafka, no member of such a group knows that it leads.
+    fn downgrade(
+        &mut self,
+        id: &Arc<str>,
+        request: &JoinRequest,
+        view: &View<'_>,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        let passing =
+            JoinRequest { new_member_id: format!("{}-0", request.new_member_id).into(), ..request.clone() };
+        let Some(served) = self.consumers.get(id) else { return Ok(()) };
+        let joined = served.group.classic_join(&passing, view).map_err(|refused| refused.error)?;
+        self.carry_out(id, Vec::new(), joined, cx)?;
+        let change =
+            self.consumers.get(id).and_then(|served| served.group.led_by(&passing.new_member_id, view));
+        change.map_or(Ok(()), |change| self.carry_out(id, Vec::new(), change, cx))
+    }
+
+    /// SyncGroup.
+    pub(super) fn sync_consumers(
+        &mut self,
+        group_id: &str,
+        request: &SyncRequest,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) {
+        let around = self.surroundings(group_id, cx.now);
+        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
+        let (id, synced) = (id.clone(), served.group.classic_sync(request, &around.view()));
+        self.answer_later(&id, synced.map(|change| change.map(ShardResponse::Sync)), token, cx);
+    }
+
+    /// Carries out a change. The response leaves when the records of the group are committed.
+    fn answer_later(
+        &mut self,
+        id: &Arc<str>,
+        change: Result<Change<ShardResponse>, Refused>,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) {
+        let done = change
+            .map_err(|refused| refused.error)
+            .and_then(|change| self.carry_out(id, Vec::new(), change, cx));
+        let end_offset = self.consumers.end_offset(id).unwrap_or(0);
+        match done {
+            Ok(answer) if end_offset > self.high_watermark => {
+                let written = super::Written { end_offset, ..self.written(cx.now) };
+                self.defer(Deferred::Response(token, Box::new(answer)), written);
+            }
+            Ok(answer) => cx.answers.push((token, answer)),
+            Err(error) => cx.answers.push((token, ShardResponse::Done(Err(error)))),
+        }
+    }
+
+    /// Heartbeat.
+    pub(super) fn beat_consumers(
+        &mut self,
+        group_id: &str,
+        member_id: &str,
+        instance_id: Option<&str>,
+        generation: i32,
+        cx: &mut Cx<'_>,
+    ) -> ErrorCode {
+        let Some((id, served)) = self.consumers.get_key_value(group_id) else {
+            return ErrorCode::UNKNOWN_MEMBER_ID;
+        };
+        let (id, beat) = (id.clone(), served.group.classic_heartbeat(member_id, instance_id, generation));
+        let beat = beat.map_err(|refused| refused.error);
+        beat.and_then(|change| self.carry_out(&id, Vec::new(), change, cx)).unwrap_or_else(|error| error)
+    }
+
+    /// LeaveGroup, with one result for each member.
+    pub(super) fn leave_consumers(
+        &mut self,
+        group_id: &str,
+        requests: Vec<LeaveRequest>,
+        cx: &mut Cx<'_>,
+    ) -> Vec<LeaveResult> {
+        let around = self.surroundings(group_id, cx.now);
+        let Some((id, served)) = self.consumers.get_key_value(group_id) else { return Vec::new() };
+        let (id, change) = (id.clone(), served.group.classic_leave(requests, &around.view()));
+        let results = change.answer.clone();
+        self.carry_out(&id, Vec::new(), change, cx).unwrap_or_else(|error| {
+            results.into_iter().map(|result| LeaveResult { error, ..result }).collect()
+        })
+    }
+}
+
+/// What administrators and consumers ask.
+impl Shard {
+    /// The group for ConsumerGroupDescribe. `None` if no consumer group has this id.
+    pub(in crate::group) fn describe_consumer(&self, group_id: &str) -> Option<DescribedGroup> {
+        let served = self.consumers.get(group_id)?;
+        Some(served.group.describe(self.config.consumer.assignor, &self.cluster.look().metadata.topics))
+    }
+
+    /// Whether this sender may read the offsets of a group.
+    pub(in crate::group) fn check_fetch(
+        &self,
+        group_id: &str,
+        member_id: Option<&str>,
+        epoch: i32,
+    ) -> Result<(), ErrorCode> {
+        if let Some(served) = self.streams.get(group_id) {
+            return served.group.check_fetch(member_id, epoch);
+        }
+        self.consumers.get(group_id).map_or(Ok(()), |served| served.group.check_fetch(member_id, epoch))
+    }
+}

@@ -1,0 +1,165 @@
+//! JoinGroup, SyncGroup, Heartbeat and LeaveGroup. This module
+//! finds or creates the group, and passes the request to it.
+
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+
+use crate::runtime::write_error;
+
+use super::super::classic::{
+    ClassicGroup, JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest, Token,
+};
+use super::super::consumer::MemberTimer;
+use super::super::records;
+use super::{Cx, Shard, ShardResponse, Wait};
+
+impl Shard {
+    /// JoinGroup. The response to `token` comes through `cx`, now or later.
+    pub(in crate::group) fn join(
+        &mut self,
+        group_id: &str,
+        request: JoinRequest,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) {
+        if self.is_consumer_group(group_id) {
+            return self.join_consumers(group_id, request, token, cx);
+        }
+        let id = match self.groups.get_key_value(group_id) {
+            Some((id, _)) => id.clone(),
+            None => match self.create(group_id, &request, cx) {
+                Ok(id) => id,
+                Err(error) => {
+                    cx.answers.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
+                    return;
+                }
+            },
+        };
+        self.with_group(&id, cx, |group, now, settings, out| group.join(request, token, now, settings, out));
+    }
+
+    /// Writes and creates an empty group. After a fail-over, the new coordinator
+    /// then knows the group of the member id that this join hands out.
+    fn create(
+        &mut self,
+        group_id: &str,
+        request: &JoinRequest,
+        cx: &mut Cx<'_>,
+    ) -> Result<Arc<str>, ErrorCode> {
+        let is_running = self.streams.get(group_id).is_some_and(|served| !served.group.is_empty());
+        if is_running || self.shares.contains_key(group_id) {
+            return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        }
+        if !request.member_id.is_empty() {
+            return Err(ErrorCode::UNKNOWN_MEMBER_ID);
+        }
+        if !ClassicGroup::accepts_first(&request.protocol_type, &request.protocols) {
+            return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
+        }
+        let group = ClassicGroup::new(cx.now);
+        // An empty consumer group or streams group becomes a classic one.
+        let mut entries = self.consumers.tombstones(group_id)?;
+        entries.append(&mut self.streams.tombstones(group_id)?);
+        entries.push(records::group(group_id, group.stored())?);
+        self.append(&entries, cx).map_err(write_error)?;
+        let id: Arc<str> = group_id.into();
+        self.consumers.remove(group_id);
+        self.streams.remove(group_id);
+        self.groups.insert(id.clone(), group);
+        self.arm_retention(cx.now);
+        Ok(id)
+    }
+
+    /// SyncGroup. The response to `token` comes through `cx`, now or later.
+    pub(in crate::group) fn sync(
+        &mut self,
+        group_id: &str,
+        request: SyncRequest,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) {
+        if self.is_consumer_group(group_id) {
+            return self.sync_consumers(group_id, &request, token, cx);
+        }
+        match self.groups.get_key_value(group_id) {
+            Some((id, _)) => {
+                let id = id.clone();
+                self.with_group(&id, cx, |group, now, _, out| group.sync(request, token, now, out));
+            }
+            None => {
+                let reply = SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID);
+                cx.answers.push((token, ShardResponse::Sync(reply)));
+            }
+        }
+    }
+
+    /// Heartbeat.
+    pub(in crate::group) fn heartbeat(
+        &mut self,
+        group_id: &str,
+        member_id: &str,
+        instance_id: Option<&str>,
+        generation: i32,
+        cx: &mut Cx<'_>,
+    ) -> ErrorCode {
+        if self.is_consumer_group(group_id) {
+            return self.beat_consumers(group_id, member_id, instance_id, generation, cx);
+        }
+        let Some((id, _)) = self.groups.get_key_value(group_id) else { return ErrorCode::UNKNOWN_MEMBER_ID };
+        let id = id.clone();
+        let error = self.with_group(&id, cx, |group, now, _, out| {
+            group.heartbeat(member_id, instance_id, generation, now, out)
+        });
+        error.unwrap_or(ErrorCode::UNKNOWN_MEMBER_ID)
+    }
+
+    /// Removes members of any kind of group, as if their sessions had ended.
+    pub(in crate::group) fn end_sessions(
+        &mut self,
+        group_id: &str,
+        member_ids: &[String],
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Wait {
+        for member_id in member_ids.iter().map(|id| Arc::from(id.as_str())) {
+            // The removal of a member can turn a consumer group into a classic one.
+            if self.is_newer(group_id) {
+                self.member_expired(&group_id.into(), &member_id, MemberTimer::Session, cx);
+            } else {
+                // The timer itself would spare a member that waits for a rebalance.
+                self.leave(group_id, vec![LeaveRequest { member_id, instance_id: None }], cx);
+            }
+        }
+        self.wait_committed(token, cx)
+    }
+
+    /// Removes members, with one result each.
+    pub(in crate::group) fn leave(
+        &mut self,
+        group_id: &str,
+        requests: Vec<LeaveRequest>,
+        cx: &mut Cx<'_>,
+    ) -> Vec<LeaveResult> {
+        if self.is_consumer_group(group_id) {
+            return self.leave_consumers(group_id, requests, cx);
+        }
+        match self.groups.get_key_value(group_id) {
+            Some((id, _)) => {
+                let id = id.clone();
+                let leave = |group: &mut ClassicGroup, now, settings: &_, out: &mut _| {
+                    group.leave(requests, now, settings, out)
+                };
+                self.with_group(&id, cx, leave).unwrap_or_default()
+            }
+            None => {
+                let unknown = |LeaveRequest { member_id, instance_id }| LeaveResult {
+                    member_id,
+                    instance_id,
+                    error: ErrorCode::UNKNOWN_MEMBER_ID,
+                };
+                requests.into_iter().map(unknown).collect()
+            }
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! The groups of one newer protocol in a shard, and what they all need: their writes, and timers.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::OffsetsRecord;
+
+use crate::runtime::{Entry, Now, Token, shrink, write_error};
+
+use super::super::cluster_view::{ClusterView, Seen};
+use super::super::consumer::{Alarm, MemberTimer, Refused, When};
+use super::super::records;
+use super::super::topic_changes::Followed;
+use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
+use crate::group::modern::{Applied, ModernGroup};
+
+/// The kinds of groups, as ListGroups names them.
+pub(in crate::group) const CLASSIC: &str = "classic";
+pub(in crate::group) const CONSUMER: &str = "consumer";
+pub(in crate::group) const SHARE: &str = "share";
+pub(in crate::group) const STREAMS: &str = "streams";
+
+/// When a member could not be removed because the write has failed, the shard tries again after this time.
+const RETRY_MS: i64 = 500;
+
+/// A group, and what the shard keeps for it.
+pub(in crate::group) struct Served<G> {
+    pub(in crate::group) group: G,
+    /// The end of the last write of this group.
+    end_offset: i64,
+    followed: Followed,
+    /// The state under which the group is counted.
+    counted_as: Option<&'static str>,
+}
+
+/// All groups of one protocol, by their ids.
+pub(in crate::group) struct ModernGroups<G> {
+    groups: HashMap<Arc<str>, Served<G>>,
+    /// The number of groups in each state, without those in `uncounted`.
+    counts: BTreeMap<&'static str, u64>,
+    /// The groups that have changed since they were counted. The state of a group depends on all its members, so it is found
+    /// out only when somebody asks.
+    uncounted: BTreeSet<Arc<str>>,
+}
+
+impl<G> Default for ModernGroups<G> {
+    fn default() -> Self {
+        Self { groups: HashMap::new(), counts: BTreeMap::new(), uncounted: BTreeSet::new() }
+    }
+}
+
+impl<G> Deref for ModernGroups<G> {
+    type Target = HashMap<Arc<str>, Served<G>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.groups
+    }
+}
+
+impl<G: ModernGroup> ModernGroups<G> {
+    /// Applies a record that is in the log. Returns the id of the group if the record has created it.
+    pub(super) fn apply(&mut self, record: OffsetsRecord) -> Option<Arc<str>> {
+        let group_id = G::id_in(&record)?;
+        let (id, created) = match self.groups.get_key_value(group_id) {
+            Some((id, _)) => (id.clone(), None),
+            None if record.is_tombstone() => return None,
+            None => {
+                let id: Arc<str> = group_id.into();
+                let (group, followed) = (G::new(id.clone()), Followed::default());
+                self.groups.insert(id.clone(), Served { group, end_offset: 0, followed, counted_as: None });
+                self.uncounted.insert(id.clone());
+                (id.clone(), Some(id))
+            }
+        };
+        self.uncount(&id);
+        if self.groups.get_mut(&id)?.group.apply(record) == Applied::IsGone {
+            self.remove(&id);
+        }
+        created
+    }
+
+    /// Lets a group keep what a change has found out without a record.
+    pub(super) fn note(&mut self, id: &Arc<str>, noted: G::Noted) {
+        if self.groups.get_mut(id).is_some_and(|served| served.group.note(noted)) {
+            self.uncount(id);
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: &str) {
+        if let Some(state) = self.groups.remove(id).and_then(|served| served.counted_as) {
+            self.counts.entry(state).and_modify(|count| *count -= 1);
+        }
+        self.uncounted.remove(id);
+    }
+
+    fn uncount(&mut self, id: &Arc<str>) {
+        if let Some(state) = self.groups.get_mut(id).and_then(|served| served.counted_as.take()) {
+            self.counts.entry(state).and_modify(|count| *count -= 1);
+            self.uncounted.insert(id.clone());
+        }
+    }
+
+    /// The number of groups in each state. It looks only at those that have changed since the last call.
+    pub(super) fn counts(
+        &mut self,
+        mut state_of: impl FnMut(&G) -> &'static str,
+    ) -> Vec<(&'static str, u64)> {
+        for id in std::mem::take(&mut self.uncounted) {
+            let Some(served) = self.groups.get_mut(&id) else { continue };
+            let state = served.counted_as.insert(state_of(&served.group));
+            *self.counts.entry(state).or_default() += 1;
+        }
+        self.counts.iter().map(|(state, count)| (*state, *count)).collect()
+    }
+
+    /// The cluster as one group sees it: changes of other groups' topics are no news.
+    pub(super) fn look(&mut self, id: &str, cluster: &ClusterView) -> Seen {
+        match self.groups.get_mut(id) {
+            Some(Served { group, followed, .. }) => {
+                cluster.look_for(followed, |topics| group.depends_on(topics))
+            }
+            None => cluster.look(),
+        }
+    }
+
+    /// Frees the room of groups that have gone. Returns whether most have.
+    pub(super) fn shrink(&mut self) -> bool {
+        shrink(&mut self.groups)
+    }
+
+    /// The group has written up to this offset.
+    pub(super) fn written(&mut self, id: &str, end_offset: i64) {
+        if let Some(served) = self.groups.get_mut(id) {
+            served.end_offset = end_offset;
+        }
+    }
+
+    /// The end of the last write of a group. `None` if the group does not exist.
+    pub(super) fn end_offset(&self, id: &str) -> Option<i64> {
+        self.groups.get(id).map(|served| served.end_offset)
+    }
+
+    /// The records that delete a group. None if no group of this kind has the id.
+    pub(super) fn tombstones(&self, id: &str) -> Result<Vec<Entry>, ErrorCode> {
+        let tombstones = self.groups.get(id).into_iter().flat_map(|served| served.group.tombstones());
+        tombstones.map(|record| records::entry(&record)).collect()
+    }
+}
+
+impl Shard {
+    /// Writes the records of a change as one batch, and applies them. If the write fails, nothing changes. Returns the end of the
+    /// write. `None` if there is nothing to write.
+    pub(super) fn write(
+        &mut self,
+        records: Vec<OffsetsRecord>,
+        cx: &mut Cx<'_>,
+    ) -> Result<Option<i64>, ErrorCode> {
+        if records.is_empty() {
+            return Ok(None);
+        }
+        let entries: Result<Vec<_>, _> = records.iter().map(records::entry).collect();
+        self.append(&entries?, cx).map_err(write_error)?;
+        records.into_iter().for_each(|record| self.apply(record));
+        self.arm_retention(cx.now);
+        Ok(Some(self.end_offset))
+    }
+
+    /// Parks a request until its group's writes up to `end_offset` are committed.
+    pub(super) fn wait_for_write(&mut self, end_offset: Option<i64>, token: Token, now: Now) -> Wait {
+        let end_offset = end_offset.unwrap_or(self.end_offset);
+        if end_offset <= self.high_watermark {
+            return Wait::No;
+        }
+        let written = Written { end_offset, ..self.written(now) };
+        self.defer(Deferred::Answer(token), written);
+        Wait::Yes
+    }
+
+    /// Sets and stops timers of members.
+    pub(super) fn set_alarms(&mut self, id: &Arc<str>, alarms: Vec<Alarm>, now: Now) {
+        for Alarm { member, timer, when } in alarms {
+            if (timer, when) == (MemberTimer::Session, When::Never) {
+                self.release(id, &member);
+            }
+            let timer = ShardTimer::Member(id.clone(), member, timer);
+            match when {
+                When::InUnlessSet(_) if self.timers.is_set(&timer) => {}
+                When::In(ms) | When::InUnlessSet(ms) => self.timers.set(timer, now.ticks_ms + i64::from(ms)),
+                When::Never => self.timers.cancel(&timer),
+            }
+        }
+    }
+
+    /// A timer of a member has fired: the member was late.
+    pub(super) fn member_expired(
+        &mut self,
+        id: &Arc<str>,
+        member_id: &Arc<str>,
+        timer: MemberTimer,
+        cx: &mut Cx<'_>,
+    ) {
+        let removed = if self.shares.contains_key(id) {
+            self.remove_sharer(id, member_id, cx)
+        } else if self.streams.contains_key(id) {
+            self.remove_streams_member(id, member_id, cx)
+        } else {
+            self.remove_consumer(id, member_id, timer, cx)
+        };
+        self.release(id, member_id);
+        match removed {
+            Ok(false) => {}
+            Ok(true) => {
+                tracing::info!(
+                    target: "minikafka_broker::group::shard::modern",
+                    group = &**id,
+                    member = &**member_id,
+                    ?timer,
+                    "removing a member because it was late: its session or rebalance timeout expired"
+                );
+            }
+            Err(error) => {
+                tracing::warn!(target: "minikafka_broker::group::shard::modern", group = &**id, error = error.name(), "cannot remove a member yet");
+                let timer = ShardTimer::Member(id.clone(), member_id.clone(), timer);
+                self.timers.set(timer, cx.now.ticks_ms + RETRY_MS);
+            }
+        }
+    }
+
+    /// The error for a member of a group that does not exist, or is not of this kind.
+    pub(super) fn no_group(&self, group_id: &str, kind: &str) -> Refused {
+        Refused::new(ErrorCode::GROUP_ID_NOT_FOUND, self.why_missing(group_id, kind))
+    }
+
+    /// Why no group of this kind has the id.
+    pub(in crate::group) fn why_missing(&self, group_id: &str, kind: &str) -> String {
+        if self.is_known(group_id) {
+            return format!("Group {group_id} is not a {kind} group.");
+        }
+        let group = if kind == STREAMS { "Streams group" } else { "Group" };
+        format!("{group} {group_id} not found.")
+    }
+}

@@ -1,0 +1,147 @@
+//! What the control API needs of a shard: reports of membership changes, and rebalances on request.
+//!
+//! Changes are found by comparing a group before and after a request or timer, so the state machines know nothing of the
+//! observer. Without an observer, a call costs one load. With one, an ordinary heartbeat does not visit the members.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+
+use super::super::classic::State;
+use super::super::observer::{ChangeCause, GroupChange, GroupObserver};
+use super::{Cx, Shard, Wait};
+use crate::group::modern::ModernGroup;
+use crate::runtime::{Coordinator, Token};
+
+/// When assignments last changed, as positions in the request log.
+#[derive(Default)]
+pub(super) struct AssignedAt {
+    /// Has only groups with members.
+    groups: HashMap<String, u64>,
+    /// Applies to the groups that have not changed since the shard was loaded.
+    loaded: u64,
+}
+
+/// The parts of a group that are compared.
+#[derive(Default, PartialEq)]
+struct Membership {
+    /// The client id of each member id.
+    members: BTreeMap<Arc<str>, Arc<str>>,
+    /// The generation, or the group epoch.
+    epoch: i32,
+    classic_state: Option<State>,
+}
+
+impl Membership {
+    fn of_modern(group: &impl ModernGroup, limit: usize) -> Self {
+        Self { members: group.clients().take(limit).collect(), epoch: group.epoch(), classic_state: None }
+    }
+
+    fn is_preparing(&self) -> bool {
+        self.classic_state == Some(State::PreparingRebalance)
+    }
+
+    fn changes_to<'a>(&'a self, after: &'a Self) -> Vec<GroupChange<'a>> {
+        let left = self.members.iter().filter(|(id, _)| !after.members.contains_key(*id));
+        let joined = after.members.iter().filter(|(id, _)| !self.members.contains_key(*id));
+        let has_started = !self.is_preparing() && (after.is_preparing() || after.epoch != self.epoch);
+        left.map(|(member, client)| GroupChange::Left { member, client })
+            .chain(joined.map(|(member, client)| GroupChange::Joined { member, client }))
+            .chain((has_started && !after.members.is_empty()).then_some(GroupChange::Rebalance))
+            .collect()
+    }
+}
+
+/// Queries of the control API.
+impl Coordinator<Shard> {
+    /// Reports all further joins, leaves and rebalances to `observer`. Only the first call has an effect.
+    pub fn set_observer(&self, observer: Arc<dyn GroupObserver>) {
+        self.shared.cluster.observer.get_or_init(|| observer);
+    }
+
+    /// The ids of the groups in the shards that are loaded.
+    pub fn loaded_group_ids(&self) -> Vec<String> {
+        let cells = self.cells();
+        let listed = cells.iter().filter_map(|cell| self.with(cell, |shard, _| (shard.list(), None)).ok());
+        listed.flat_map(|(listed, _)| listed).map(|group| group.group_id.to_string()).collect()
+    }
+
+    /// The type of a group, if it exists, and the topics that its consumers subscribe to.
+    pub fn kind_and_topics(&self, id: &str) -> Result<(Option<&'static str>, Vec<String>), ErrorCode> {
+        Ok(self.with_id(id, |shard, _| ((shard.kind_of(id), shard.subscribed_topics(id)), None))?.0)
+    }
+
+    /// The sequence number of the first request that arrived after the last change of a group.
+    pub fn assigned_at(&self, id: &str) -> Result<u64, ErrorCode> {
+        Ok(self.with_id(id, |shard, _| (shard.assigned_at(id), None))?.0)
+    }
+}
+
+impl Shard {
+    /// Runs `event`, and reports what it has done to a group.
+    pub(in crate::group) fn observed<R>(
+        &mut self,
+        id: &str,
+        cause: ChangeCause<'_>,
+        event: impl FnOnce(&mut Self) -> R,
+    ) -> R {
+        let before = self.cluster.observer.get().map(|_| (self.membership(id, cause), self.end_offset));
+        let result = event(self);
+        let Some((before, end_offset)) = before else { return result };
+        let after = self.membership(id, cause);
+        let has_changed = after != before || end_offset != self.end_offset;
+        if let Some(observer) = self.cluster.observer.get().filter(|_| has_changed) {
+            if after.members.is_empty() {
+                self.assigned_at.groups.remove(id);
+            } else {
+                self.assigned_at.groups.insert(id.to_owned(), observer.next_request());
+            }
+            observer.changed(id, &before.changes_to(&after), cause);
+        }
+        result
+    }
+
+    fn membership(&self, id: &str, cause: ChangeCause<'_>) -> Membership {
+        // A subscription adds and removes nobody, so it only matters whether there is a member.
+        let limit = if cause == ChangeCause::Subscription { 1 } else { usize::MAX };
+        if let Some(group) = self.groups.get(id) {
+            let members = group.members.iter().map(|(id, member)| (id.clone(), member.client_id.clone()));
+            let members = members.take(limit).collect();
+            return Membership { members, epoch: group.generation, classic_state: Some(group.state()) };
+        }
+        (self.consumers.get(id).map(|served| Membership::of_modern(&served.group, limit)))
+            .or_else(|| self.shares.get(id).map(|served| Membership::of_modern(&served.group, limit)))
+            .or_else(|| self.streams.get(id).map(|served| Membership::of_modern(&served.group, limit)))
+            .unwrap_or_default()
+    }
+
+    /// The previous coordinator may have changed any assignment until now.
+    pub(super) fn assignments_loaded(&mut self) {
+        self.assigned_at.loaded = self.cluster.observer.get().map_or(0, |observer| observer.next_request());
+    }
+
+    /// The sequence number of the first request that arrived after the last change of a group.
+    pub(crate) fn assigned_at(&self, id: &str) -> u64 {
+        self.assigned_at.groups.get(id).copied().unwrap_or(self.assigned_at.loaded)
+    }
+
+    /// Makes the members of a classic group rejoin, or bumps the epoch of any other group.
+    pub(in crate::group) fn rebalance(
+        &mut self,
+        id: &str,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<Wait, ErrorCode> {
+        self.with_group(&id.into(), cx, |group, now, settings, out| {
+            if matches!(group.state(), State::Stable | State::CompletingRebalance) {
+                group.prepare_rebalance(now, settings, out);
+            }
+        });
+        let record = (self.consumers.get(id).map(|served| served.group.next_epoch_record()))
+            .or_else(|| self.shares.get(id).map(|served| served.group.next_epoch_record()))
+            .or_else(|| self.streams.get(id).map(|served| served.group.next_epoch_record()));
+        self.write(record.into_iter().collect(), cx)?;
+        Ok(self.wait_committed(token, cx))
+    }
+}

@@ -1,0 +1,145 @@
+//! Share groups: the shard writes what their state machine wants, and then applies it.
+
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::messages::ShareGroupHeartbeatRequest;
+use protocol::messages::share_group_describe_response::DescribedGroup;
+
+use crate::runtime::{Now, Token};
+
+use super::super::cluster_view::Surroundings;
+use super::super::consumer::{Alarm, MemberTimer, Refused, When};
+use super::super::share::{Beat, Change, Settings, ShareGroup, View};
+use super::super::{ClientContext, Partitions};
+use super::memory::RecordSizes;
+use super::modern::SHARE;
+use super::{Cx, Shard, Wait};
+use crate::group::modern::ModernGroup;
+
+impl Shard {
+    /// ShareGroupHeartbeat.
+    pub(in crate::group) fn share_heartbeat(
+        &mut self,
+        request: &ShareGroupHeartbeatRequest,
+        client: ClientContext<'_>,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<(Beat, Wait), Refused> {
+        let around = self.share_surroundings(&request.group_id, cx.now);
+        let (id, change) = match self.shares.get_key_value(request.group_id.as_str()) {
+            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &around.view())?),
+            None => {
+                let id: Arc<str> = request.group_id.as_str().into();
+                if self.is_known(&id) || request.member_epoch != 0 {
+                    return Err(self.no_group(&id, SHARE));
+                }
+                let change = ShareGroup::new(id.clone()).heartbeat(request, client, &around.view())?;
+                (id, change)
+            }
+        };
+        let (member, told) = (request.member_id.as_str(), RecordSizes::of(&change.records));
+        let beat = self
+            .charged((&id, member, client), told, cx.now, |shard| shard.carry_out_share(&id, change, cx))?;
+        let when = match beat.response.member_epoch {
+            0.. => When::In(around.settings.session_timeout_ms),
+            _ => When::Never,
+        };
+        let session = Alarm { member: member.into(), timer: MemberTimer::Session, when };
+        self.set_alarms(&id, vec![session], cx.now);
+        Ok((beat, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
+    }
+
+    /// Creates a share group without members, unless a group of any kind has the id.
+    pub(in crate::group) fn create_share_group(
+        &mut self,
+        group_id: &str,
+        cx: &mut Cx<'_>,
+    ) -> Result<(), ErrorCode> {
+        if !self.is_known(group_id)
+            && let Some(end_offset) = self.write(vec![ShareGroup::new(group_id.into()).first_record()], cx)?
+        {
+            self.shares.written(group_id, end_offset);
+        }
+        Ok(())
+    }
+
+    /// Makes another change of a share group. The response waits until it is committed.
+    pub(in crate::group) fn change_share_group<T>(
+        &mut self,
+        group_id: &str,
+        change: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, ErrorCode>,
+        token: Token,
+        cx: &mut Cx<'_>,
+    ) -> Result<(T, Wait), ErrorCode> {
+        let around = self.share_surroundings(group_id, cx.now);
+        let served = self.shares.get_key_value(group_id).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
+        let (id, change) = (served.0.clone(), change(&served.1.group, &around.view())?);
+        let answer = self.carry_out_share(&id, change, cx)?;
+        Ok((answer, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
+    }
+
+    /// Removes a member that has been silent for too long. Returns whether it was still there.
+    pub(super) fn remove_sharer(
+        &mut self,
+        id: &Arc<str>,
+        member_id: &str,
+        cx: &mut Cx<'_>,
+    ) -> Result<bool, ErrorCode> {
+        let around = self.share_surroundings(id, cx.now);
+        let group = self.shares.get(id).map(|served| &served.group);
+        let Some(change) = group.and_then(|group| group.expired(member_id, &around.view())) else {
+            return Ok(false);
+        };
+        self.carry_out_share(id, change, cx).map(|()| true)
+    }
+
+    /// Writes the records of a change, and applies them. If the write fails, nothing changes.
+    fn carry_out_share<T>(
+        &mut self,
+        id: &Arc<str>,
+        change: Change<T>,
+        cx: &mut Cx<'_>,
+    ) -> Result<T, ErrorCode> {
+        let Change { records, noted, answer } = change;
+        if let Some(end_offset) = self.write(records, cx)? {
+            self.shares.written(id, end_offset);
+        }
+        self.shares.note(id, noted);
+        Ok(answer)
+    }
+
+    /// The log has been read. Each member has the time of one session to send a heartbeat.
+    pub(super) fn shares_loaded(&mut self, now: Now) {
+        let ids: Vec<Arc<str>> = self.shares.keys().cloned().collect();
+        for id in ids {
+            let settings = self.share_surroundings(&id, now).settings;
+            let alarms = self.shares.get(&id).map(|served| served.group.loaded(&settings));
+            self.set_alarms(&id, alarms.unwrap_or_default(), now);
+        }
+    }
+
+    fn share_surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+        let seen = self.shares.look(group_id, &self.cluster);
+        Surroundings { settings: seen.share_settings(group_id, self.config.share), seen, now }
+    }
+}
+
+/// What administrators ask.
+impl Shard {
+    /// The group for ShareGroupDescribe. `None` if no share group has this id.
+    pub(in crate::group) fn describe_share(&self, group_id: &str) -> Option<DescribedGroup> {
+        Some(self.shares.get(group_id)?.group.describe(&self.cluster.look().metadata.topics))
+    }
+
+    /// The partitions that a share group reads. None if no share group has this id.
+    pub(in crate::group) fn share_partitions(&self, group_id: &str) -> Partitions {
+        let group = self.shares.get(group_id).map(|served| &served.group);
+        group.map(|group| group.states().initialized().clone()).unwrap_or_default()
+    }
+
+    /// Whether a share group has this id.
+    pub(in crate::group) fn is_share_group(&self, group_id: &str) -> bool {
+        self.shares.contains_key(group_id)
+    }
+}

@@ -1,0 +1,410 @@
+//! The offsets of deleted topics: with both kinds of sources of metadata, with and without a coordinator at the time of the deletion.
+
+use arc_swap::ArcSwap;
+use metadata::delta::MetadataDelta;
+use metadata::loader::Loader;
+use protocol::records::{Record, RemoveTopicRecord, TopicRecord};
+use storage::TopicPartition;
+use uuid::Uuid;
+
+use super::*;
+use crate::group::OFFSETS_TOPIC;
+use crate::runtime::marker::TransactionMarker;
+use crate::runtime::{Reply, TransactionWriter};
+use crate::source_rules::{Absence, LogRules, SourceRules};
+
+/// A source whose images may lack topics, and whose offsets have no topic id. The tests answer in its place.
+struct Told;
+
+impl SourceRules for Told {
+    fn offset_version(&self) -> i16 {
+        3
+    }
+
+    fn absence(&self) -> Absence {
+        Absence::Unconfirmed
+    }
+
+    fn deleted(&self, _: Vec<Arc<str>>) -> Reply<Vec<Arc<str>>> {
+        unreachable!("a shard does not wait")
+    }
+
+    fn confirms_isr(&self, _: &TopicPartition, _: Vec<i32>) -> Reply<bool> {
+        unreachable!("a shard does not wait")
+    }
+}
+
+/// Topics that come and go.
+struct Changing {
+    image: ArcSwap<MetadataImage>,
+    is_told: bool,
+}
+
+impl TopicLookup for Changing {
+    fn partition_count(&self, _: &str) -> Option<i32> {
+        None
+    }
+
+    fn metadata(&self) -> Arc<MetadataImage> {
+        self.image.load_full()
+    }
+
+    fn rules(&self) -> Arc<dyn SourceRules> {
+        if self.is_told { Arc::new(Told) } else { Arc::new(LogRules) }
+    }
+}
+
+/// A shard and its cluster.
+struct Broker {
+    world: World,
+    topics: Arc<Changing>,
+    /// How far the controller's clock is ahead.
+    skew_ms: i64,
+    /// The deleted topics that the shard has not heard of.
+    untold: Vec<Arc<str>>,
+}
+
+impl Broker {
+    /// A broker with the topics `t` and `u`.
+    fn new(is_told: bool, skew_ms: i64) -> Self {
+        let topics = Arc::new(Changing { image: ArcSwap::default(), is_told });
+        let mut world = World::new();
+        world.shard.cluster = Arc::new(ClusterView::new(topics.clone()));
+        let mut broker = Self { world, topics, skew_ms, untold: Vec::new() };
+        [OFFSETS_TOPIC, "t", "u"].into_iter().for_each(|name| broker.create(name));
+        broker.load();
+        broker
+    }
+
+    fn wall_ms(&self) -> i64 {
+        1_000_000_000 + self.world.now
+    }
+
+    /// Changes the metadata, and does not tell the shard.
+    fn change(&mut self, record: &Record) {
+        self.world.now += 10;
+        let mut loader = Loader::new(MetadataImage::clone(&self.topics.metadata()));
+        loader.replay(self.world.now, 0, self.wall_ms() + self.skew_ms, record).unwrap();
+        self.follow(&loader.publish()[0]);
+    }
+
+    fn follow(&mut self, delta: &MetadataDelta) {
+        let image = Arc::new(delta.after().clone());
+        self.world.shard.cluster.known.write().follow(delta, image.clone());
+        self.topics.image.store(image);
+    }
+
+    /// A broker that follows the log starts, and gets all metadata in one delta. It does not load the shard yet.
+    fn restart(&mut self) {
+        let image = MetadataImage::clone(&self.topics.metadata());
+        self.topics = Arc::new(Changing { image: ArcSwap::default(), is_told: false });
+        self.world.shard.cluster = Arc::new(ClusterView::new(self.topics.clone()));
+        self.follow(&MetadataDelta::between(MetadataImage::empty(), image));
+    }
+
+    fn commit_for_a_minute(&mut self, offset: i64) {
+        let request = CommitRequest { retention_ms: Some(60_000), ..commit_of("t", offset) };
+        self.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+    }
+
+    fn versions(&self) -> Vec<u8> {
+        self.world.log.records.borrow().iter().filter_map(|entry| Some(entry.value.as_ref()?[1])).collect()
+    }
+
+    fn create(&mut self, name: &'static str) {
+        let topic_id = Uuid::from_u128(100 + self.world.now as u128);
+        self.change(&Record::Topic(TopicRecord { name: name.into(), topic_id }));
+    }
+
+    fn delete(&mut self, name: &str) {
+        let topic_id = self.topics.metadata().topics.by_name(name).unwrap().id;
+        self.change(&Record::RemoveTopic(RemoveTopicRecord { topic_id }));
+        self.untold.push(name.into());
+    }
+
+    fn tell(&mut self) -> Result<(), ErrorCode> {
+        self.world
+            .shard
+            .note_deleted(&DeletedTopics { names: std::mem::take(&mut self.untold), ids: Vec::new() });
+        self.world.run(|shard, cx| shard.drop_deleted_topics(cx))
+    }
+
+    /// A new coordinator reads the log.
+    fn load(&mut self) {
+        self.world.shard = self.world.replayed();
+        self.tell().unwrap();
+    }
+
+    /// What OffsetFetch shows of `t` and `u`, by name and among all offsets.
+    fn shown(&mut self) -> [i64; 2] {
+        let mut fetch = |topics| {
+            let asked = FetchRequest { group_id: "g", topics, is_stable: false };
+            self.world.run(|shard, cx| shard.fetch(asked, Token(0), cx.now)).0.in_time
+        };
+        let (named, all) = (fetch(Some(&[("t", &[0][..]), ("u", &[0])][..])), fetch(None));
+        assert!(all.iter().eq(named.iter().filter(|(_, partitions)| partitions[0].offset >= 0)));
+        [named[0].1[0].offset, named[1].1[0].offset]
+    }
+
+    /// What the log has for `t` and `u`.
+    fn stored(&self) -> [i64; 2] {
+        let shard = self.world.replayed();
+        ["t", "u"].map(|topic| shard.offsets.get("g", topic, 0).map_or(-1, |committed| committed.offset))
+    }
+
+    fn with_offsets(mut self) -> Self {
+        self.world.commit("g", "t", 5).unwrap();
+        self.world.commit("g", "u", 6).unwrap();
+        self
+    }
+}
+
+fn both_modes() -> [Broker; 2] {
+    [false, true].map(|is_told| Broker::new(is_told, 0).with_offsets())
+}
+
+#[test]
+fn records_have_the_topic_id_if_the_source_allows_it() {
+    for (broker, version) in both_modes().into_iter().zip([4, 3]) {
+        let Entry { key, value } = broker.world.log.records.borrow()[0].clone();
+        assert_eq!(value.as_ref().unwrap()[..2], [0, version]);
+        let record = OffsetsRecord::decode(&key, value.as_deref()).unwrap();
+        let OffsetsRecord::OffsetCommit(_, Some(value)) = record else { panic!("{record:?}") };
+        let id = broker.topics.metadata().topics.by_name("t").unwrap().id;
+        assert_eq!(value.topic_id, if version == 4 { id } else { Uuid::nil() });
+    }
+}
+
+#[test]
+fn offsets_are_hidden_at_once_and_go_when_the_log_works() {
+    for mut broker in both_modes() {
+        broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
+        broker.delete("t");
+        assert_eq!(broker.shown(), [-1, 6]);
+        assert!(broker.tell().is_err());
+        broker.create("t");
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [5, 6]));
+        broker.world.log.fail.replace(None);
+        broker.world.log.held_at.replace(Some(2));
+        broker.tell().unwrap();
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+    }
+}
+
+#[test]
+fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
+    for is_told in [false, true] {
+        // With a retention time of its own, an offset has the oldest format in both modes.
+        for retention_ms in [None, Some(60_000)] {
+            let mut broker = Broker::new(is_told, 0).with_offsets();
+            let request = CommitRequest { retention_ms, ..commit_of("t", 7) };
+            broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+            broker.load();
+            assert_eq!(broker.shown(), [7, 6]);
+            broker.delete("t");
+            broker.create("t");
+            broker.load();
+            let left = [if is_told { 7 } else { -1 }, 6];
+            assert_eq!((broker.shown(), broker.stored()), (left, left));
+            broker.world.commit("g", "t", 1).unwrap();
+            broker.load();
+            assert_eq!(broker.shown(), [1, 6]);
+        }
+    }
+}
+
+#[test]
+fn only_the_source_can_confirm_that_a_missing_topic_is_deleted() {
+    let [mut kraft, mut told] = both_modes();
+    kraft.delete("t");
+    kraft.load();
+    assert_eq!(kraft.stored(), [-1, 6]);
+    let (sender, mut asked) = tokio::sync::mpsc::unbounded_channel();
+    told.world.shard.cluster.missing.set(sender).unwrap();
+    told.delete("t");
+    told.load();
+    assert_eq!((told.shown(), asked.try_recv()), ([5, 6], Ok(vec!["t".into()])));
+    assert!(told.world.shard.cluster.known.write().confirm_deleted(&"t".into()));
+    told.tell().unwrap();
+    assert_eq!(told.stored(), [-1, 6]);
+}
+
+#[test]
+fn clocks_that_differ_cost_no_offset() {
+    for (is_told, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
+        let mut broker = Broker::new(is_told, skew_ms).with_offsets();
+        broker.load();
+        assert_eq!(broker.shown(), [5, 6]);
+        broker.delete("t");
+        broker.create("t");
+        broker.tell().unwrap();
+        assert_eq!(broker.stored(), [-1, 6], "a coordinator that has known the topic needs no clock");
+    }
+}
+
+#[test]
+fn a_commit_that_comes_after_the_deletion_is_not_kept() {
+    for mut broker in both_modes() {
+        broker.delete("t");
+        broker.tell().unwrap();
+        broker.world.commit("g", "t", 9).unwrap();
+        broker.create("t");
+        assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+    }
+}
+
+#[test]
+fn a_transaction_keeps_only_its_offset_for_the_new_topic() {
+    for (is_for_new, shown) in [(false, -1), (true, 8)] {
+        for mut broker in both_modes() {
+            let commit = |broker: &mut Broker| {
+                let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
+                let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
+                broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+            };
+            commit(&mut broker);
+            broker.delete("t");
+            broker.create("t");
+            if is_for_new {
+                commit(&mut broker);
+            }
+            broker.tell().unwrap();
+            let marker = TransactionMarker {
+                producer_id: 1,
+                producer_epoch: 0,
+                coordinator_epoch: 0,
+                is_commit: true,
+                has_own_epoch: false,
+            };
+            broker.world.run(|shard, cx| shard.end_transaction(marker, Token(0), cx)).unwrap();
+            assert_eq!((broker.shown(), broker.stored()), ([shown, 6], [shown, 6]));
+        }
+    }
+}
+
+/// Offsets in records without a topic id, as an earlier release has left them.
+fn with_old_records() -> Broker {
+    Broker::new(true, 0).with_offsets()
+}
+
+#[test]
+fn an_old_offset_stays_if_its_topic_was_replaced_while_no_coordinator_ran() {
+    let mut broker = with_old_records();
+    broker.world.now += 86_400_000;
+    broker.delete("t");
+    broker.create("t");
+    broker.restart();
+    broker.load();
+    assert_eq!((broker.shown(), broker.stored()), ([5, 6], [5, 6]));
+}
+
+#[test]
+fn old_offsets_stay_and_get_the_id_of_their_topic_once() {
+    let mut broker = with_old_records();
+    broker.restart();
+    broker.world.shard = broker.world.replayed();
+    broker.world.log.fail.replace(Some(ErrorCode::NOT_ENOUGH_REPLICAS));
+    assert!(broker.tell().is_err());
+    broker.world.log.fail.replace(None);
+    broker.tell().unwrap();
+    assert_eq!(broker.versions(), [3, 3, 4, 4]);
+    broker.load();
+    assert_eq!((broker.shown(), broker.versions().len()), ([5, 6], 4));
+    broker.delete("t");
+    broker.create("t");
+    broker.restart();
+    broker.load();
+    assert_eq!((broker.shown(), broker.stored()), ([-1, 6], [-1, 6]));
+}
+
+#[test]
+fn an_old_offset_for_the_second_topic_of_a_name_stays() {
+    let mut broker = with_old_records();
+    broker.delete("t");
+    broker.create("t");
+    broker.world.commit("g", "t", 1).unwrap();
+    broker.restart();
+    broker.load();
+    assert_eq!(broker.shown(), [1, 6]);
+}
+
+#[test]
+fn an_offset_with_its_own_retention_time_keeps_that_and_its_topic() {
+    for is_compacted in [false, true] {
+        let mut broker = Broker::new(false, 0);
+        broker.commit_for_a_minute(7);
+        let expire_ms = Some(broker.wall_ms() + 60_000);
+        if is_compacted {
+            broker.world.log.records.borrow_mut().remove(0);
+        }
+        broker.restart();
+        broker.load();
+        assert_eq!(broker.versions(), if is_compacted { &[1, 4, 1][..] } else { &[4, 1] });
+        assert_eq!(broker.world.replayed().offsets.get("g", "t", 0).unwrap().expire_ms, expire_ms);
+        broker.delete("t");
+        broker.create("t");
+        broker.restart();
+        broker.load();
+        assert_eq!((broker.shown(), broker.stored()), ([-1, -1], [-1, -1]));
+    }
+    let mut broker = Broker::new(true, 0).with_offsets();
+    broker.commit_for_a_minute(7);
+    broker.load();
+    assert_eq!(broker.versions(), [3, 3, 1], "a format without ids gets no further record");
+}
+
+#[test]
+fn an_old_offset_is_not_written_over_that_of_an_open_transaction() {
+    let mut broker = with_old_records();
+    let writer = TransactionWriter { producer_id: 1, producer_epoch: 0, guard: None };
+    let request = CommitRequest { transaction: Some(writer), ..commit_of("t", 8) };
+    broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
+    broker.restart();
+    broker.load();
+    let mut shard = broker.world.replayed();
+    shard.replay_marker(1, true);
+    assert_eq!(shard.offsets.get("g", "t", 0).unwrap().offset, 8);
+}
+
+#[test]
+fn a_deletion_visits_only_the_offsets_of_its_topic() {
+    for mut broker in both_modes() {
+        // The shard does not hear of this deletion. So the offset of `u` goes if it is visited.
+        broker.delete("u");
+        broker.untold.clear();
+        broker.delete("t");
+        broker.tell().unwrap();
+        assert_eq!((broker.stored(), &broker.world.shard.in_doubt), ([-1, 6], &Some(BTreeSet::new())));
+    }
+}
+
+#[test]
+fn a_topic_is_visited_again_until_its_offsets_have_its_id() {
+    let mut broker = Broker::new(true, 0).with_offsets();
+    let image = broker.topics.metadata();
+    broker.delete("t");
+    broker.load();
+    assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::from(["t".into()])));
+    // The image has only lacked the topic for a while.
+    broker.follow(&MetadataDelta::between((*broker.topics.metadata()).clone(), (*image).clone()));
+    broker.tell().unwrap();
+    let id = broker.world.shard.offsets.get("g", "t", 0).map(|offset| offset.topic_id);
+    assert_eq!(id, image.topics.by_name("t").map(|topic| topic.id));
+    assert_eq!(broker.world.shard.in_doubt, Some(BTreeSet::new()));
+}
+
+#[test]
+fn a_controller_whose_clock_was_ahead_costs_no_old_offset_after_a_restart() {
+    let mut broker = Broker::new(false, 86_400_000);
+    broker.delete("t");
+    broker.create("t");
+    broker.tell().unwrap();
+    broker.commit_for_a_minute(42);
+    // Compaction removes the record with the topic id.
+    broker.world.log.records.borrow_mut().remove(0);
+    assert_eq!(broker.versions(), [1]);
+    broker.world.now += 10_000;
+    broker.restart();
+    broker.load();
+    assert_eq!(broker.shown()[0], 42);
+}

@@ -1,0 +1,220 @@
+//! One share group (KIP-932): the state machine behind ShareGroupHeartbeat.
+//!
+//! The members of a share group read partitions together. So a member takes a new assignment at once, and nobody has to give
+//! up a partition before. The leader of a partition decides who gets which record ([`crate::share`]).
+//!
+//! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they are
+//! written, the caller passes them to [`ShareGroup::apply`], as it does with those that it finds in the log.
+//!
+//! Invariants:
+//! - Members get only partitions whose state the share coordinator keeps ([`StatePartitions`]).
+//! - No epoch goes back. The assignment epoch is never above the group epoch.
+//! - A heartbeat that changes nothing writes no record.
+
+mod assignor;
+mod heartbeat;
+mod records;
+mod states;
+#[cfg(test)]
+mod tests;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use protocol::internal_topics::offsets::OffsetsRecord;
+
+use super::consumer::Partitions;
+use super::modern::{Applied, ModernGroup};
+use super::name_counts::NameCounts;
+
+pub use self::heartbeat::Beat;
+pub(crate) use self::states::StatePartitions;
+
+/// A share group.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ShareGroup {
+    id: Arc<str>,
+    epoch: i32,
+    /// The hash of the subscribed topics that belongs to `epoch`.
+    metadata_hash: i64,
+    assignment_epoch: i32,
+    members: BTreeMap<Arc<str>, Member>,
+    /// The partitions that each member should have.
+    targets: HashMap<Arc<str>, Partitions>,
+    /// The number of members that name each topic.
+    topics: NameCounts,
+    states: StatePartitions,
+    noted: Noted,
+}
+
+/// What a group remembers without a record. A new coordinator finds it out again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Noted {
+    /// When this coordinator has last assigned for the group.
+    assigned_ms: Option<i64>,
+    /// The offset of the metadata in which the group has last looked at its topics.
+    checked_at: Option<i64>,
+    /// When the share coordinator was last asked for the state of new partitions.
+    asked_ms: Option<i64>,
+}
+
+/// A member of a share group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Member {
+    metadata: MemberMetadata,
+    /// The epoch of the group that the member has reached.
+    epoch: i32,
+    /// The epoch before. A member that did not get the last response still sends it.
+    previous_epoch: i32,
+    assigned: Partitions,
+}
+
+/// What a member told of itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct MemberMetadata {
+    rack_id: Option<Arc<str>>,
+    client_id: Arc<str>,
+    client_host: Arc<str>,
+    /// The topics that it subscribes to.
+    topics: BTreeSet<Arc<str>>,
+}
+
+impl Default for MemberMetadata {
+    fn default() -> Self {
+        Self { rack_id: None, client_id: "".into(), client_host: "".into(), topics: BTreeSet::new() }
+    }
+}
+
+pub(crate) type View<'a> = super::modern::View<'a, Settings>;
+
+/// The settings of one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// The shortest time between two assignments (KIP-1263).
+    pub assignment_interval_ms: i32,
+    /// `group.share.max.size`.
+    pub max_size: usize,
+    /// `share.session.timeout.ms` of the group, or that of the broker.
+    pub session_timeout_ms: i32,
+    /// `share.heartbeat.interval.ms` of the group, or that of the broker.
+    pub heartbeat_interval_ms: i32,
+}
+
+/// What must follow from an event: write the records, apply them, and then do the rest.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Change<T> {
+    pub(crate) records: Vec<OffsetsRecord>,
+    pub(crate) noted: Noted,
+    pub(crate) answer: T,
+}
+
+impl ModernGroup for ShareGroup {
+    type Noted = Noted;
+
+    fn new(id: Arc<str>) -> Self {
+        Self {
+            id,
+            // As in Apache Kafka, the first member gets epoch 2.
+            epoch: 1,
+            metadata_hash: 0,
+            assignment_epoch: 0,
+            members: BTreeMap::new(),
+            targets: HashMap::new(),
+            topics: NameCounts::default(),
+            states: StatePartitions::default(),
+            noted: Noted::default(),
+        }
+    }
+
+    fn id_in(record: &OffsetsRecord) -> Option<&str> {
+        Some(match record {
+            OffsetsRecord::ShareGroup(key, _) => &key.group_id,
+            OffsetsRecord::ShareGroupMember(key, _) => &key.group_id,
+            OffsetsRecord::ShareGroupTarget(key, _) => &key.group_id,
+            OffsetsRecord::ShareGroupTargetMember(key, _) => &key.group_id,
+            OffsetsRecord::ShareGroupCurrentMember(key, _) => &key.group_id,
+            OffsetsRecord::ShareGroupStatePartitions(key, _) => &key.group_id,
+            _ => return None,
+        })
+    }
+
+    fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
+        self.members.iter().map(|(id, member)| (id.clone(), member.metadata.client_id.clone()))
+    }
+
+    fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    fn next_epoch_record(&self) -> OffsetsRecord {
+        self.epoch_record(self.epoch + 1, self.metadata_hash)
+    }
+
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
+    }
+
+    fn apply(&mut self, record: OffsetsRecord) -> Applied {
+        match record {
+            OffsetsRecord::ShareGroup(_, Some(value)) => {
+                (self.epoch, self.metadata_hash) = (value.epoch, value.metadata_hash);
+            }
+            OffsetsRecord::ShareGroup(_, None) => return Applied::IsGone,
+            OffsetsRecord::ShareGroupMember(key, Some(value)) => {
+                let metadata = MemberMetadata::from_record(value);
+                self.topics.add(&metadata.topics);
+                let before = std::mem::replace(&mut self.member_mut(&key.member_id).metadata, metadata);
+                self.topics.remove(&before.topics);
+            }
+            OffsetsRecord::ShareGroupMember(key, None) => {
+                if let Some(member) = self.members.remove(&*key.member_id) {
+                    self.topics.remove(&member.metadata.topics);
+                }
+            }
+            OffsetsRecord::ShareGroupTarget(_, value) => {
+                self.assignment_epoch = value.map_or(0, |value| value.assignment_epoch);
+            }
+            OffsetsRecord::ShareGroupTargetMember(key, Some(value)) => {
+                self.targets.insert(key.member_id.into(), Partitions::from_record(&value.topic_partitions));
+            }
+            OffsetsRecord::ShareGroupTargetMember(key, None) => drop(self.targets.remove(&*key.member_id)),
+            OffsetsRecord::ShareGroupCurrentMember(key, Some(value)) => {
+                let member = self.member_mut(&key.member_id);
+                (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
+                member.assigned = Partitions::from_record(&value.assigned_partitions);
+            }
+            OffsetsRecord::ShareGroupStatePartitions(_, value) => {
+                self.states = value.map(StatePartitions::from_record).unwrap_or_default();
+            }
+            // The tombstone of a member's assignment comes with the tombstone of the member.
+            _ => {}
+        }
+        Applied::Exists
+    }
+
+    fn note(&mut self, noted: Noted) -> bool {
+        self.noted = noted;
+        false
+    }
+
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool {
+        topics.iter().any(|topic| self.topics.contains_key(topic))
+    }
+
+    fn tombstones(&self) -> Vec<OffsetsRecord> {
+        self.tombstone_records()
+    }
+}
+
+impl ShareGroup {
+    /// The change that only answers.
+    fn unchanged<T>(&self, answer: T) -> Change<T> {
+        Change { records: Vec::new(), noted: self.noted, answer }
+    }
+
+    fn member_mut(&mut self, id: &str) -> &mut Member {
+        let id = self.members.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
+        self.members.entry(id).or_default()
+    }
+}

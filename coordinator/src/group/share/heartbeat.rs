@@ -1,0 +1,272 @@
+//! ShareGroupHeartbeat: a member joins, stays or leaves.
+//!
+//! Invariant: most heartbeats tell nothing new. They only extend the session.
+
+use std::borrow::Cow;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::OffsetsRecord;
+use protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
+use protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+
+use super::assignor::{self, Candidate};
+use super::{Change, Member, MemberMetadata, Noted, Partitions, ShareGroup, View};
+use crate::group::ClientContext;
+use crate::group::consumer::{Refused, hash_of_topics};
+
+/// The epoch of a member that leaves.
+const LEAVES: i32 = -1;
+/// If the share coordinator has not answered in this time, it is asked again.
+const ASK_AGAIN_MS: i64 = 10_000;
+
+/// The response to a heartbeat, and what the share coordinator must do because of it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Beat {
+    /// The response.
+    pub response: ShareGroupHeartbeatResponse,
+    /// The partitions for which the share coordinator must begin to keep a state.
+    pub initialize: Partitions,
+    /// Those of them that start at offset 0, because `share.auto.offset.reset` would skip their first records.
+    pub added: Partitions,
+    /// The epoch of the group, which is the epoch of the new states.
+    pub epoch: i32,
+}
+
+/// What a look at the topics of the group has found.
+struct Looked {
+    epoch: i32,
+    noted: Noted,
+    /// The record of a new epoch.
+    record: Option<OffsetsRecord>,
+    /// The partitions that have no state yet.
+    missing: Partitions,
+}
+
+impl ShareGroup {
+    /// A heartbeat. The request has the form that its epoch asks for. If the group
+    /// does not exist yet, `self` is a new one, and the request has the epoch 0.
+    pub(crate) fn heartbeat(
+        &self,
+        request: &ShareGroupHeartbeatRequest,
+        client: ClientContext<'_>,
+        view: &View<'_>,
+    ) -> Result<Change<Beat>, Refused> {
+        let id: &str = &request.member_id;
+        let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
+        if request.member_epoch == LEAVES {
+            let member = self.known(id)?;
+            let response = response.with_member_epoch(LEAVES);
+            let (initialize, added) = Default::default();
+            let beat = Beat { response, initialize, added, epoch: self.epoch };
+            return Ok(self.without((id, member), view, beat));
+        }
+        self.check_room(id, view)?;
+        let new = Member::default();
+        let member = match request.member_epoch {
+            0 => self.members.get(id).unwrap_or(&new),
+            epoch => self.known(id).and_then(|member| member.check_epoch(epoch).map(|()| member))?,
+        };
+        let metadata = told(&member.metadata, request, client);
+        let mut records = Vec::new();
+        if let Cow::Owned(metadata) = &metadata {
+            records.push(self.member_record(id, Some(metadata)));
+        }
+        let Looked { epoch, mut noted, record, missing } = self.look(member, &metadata, view);
+        records.extend(record);
+        let assigns = epoch > self.assignment_epoch
+            && view.may_assign(noted.assigned_ms, view.settings.assignment_interval_ms);
+        noted.assigned_ms = assigns.then_some(view.now.ticks_ms).or(noted.assigned_ms);
+        let target = match assigns {
+            true => Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records)),
+            false => Cow::Borrowed(self.targets.get(id).unwrap_or(&member.assigned)),
+        };
+        let reached = if assigns { epoch } else { self.assignment_epoch };
+        // The target may be older than the subscription, because assignments have a minimum interval.
+        let is_current = reached == member.epoch && metadata.topics == member.metadata.topics;
+        let assigned = if is_current { &member.assigned } else { &metadata.subscribed(&target, view) };
+        if reached != member.epoch || *assigned != member.assigned {
+            records.push(self.current_record(id, (reached, member.epoch), assigned));
+        }
+        if !missing.is_empty() {
+            records.push(self.states_record(&self.states.begin(&missing, view), view));
+        }
+        let is_told = request.member_epoch == 0
+            || request.subscribed_topic_names.is_some()
+            || *assigned != member.assigned;
+        let response = response
+            .with_member_epoch(reached)
+            .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
+            .with_assignment(is_told.then(|| assignment(assigned)));
+        let added = self.states.added(&missing);
+        Ok(Change { records, noted, answer: Beat { response, initialize: missing, added, epoch } })
+    }
+
+    /// Looks at the topics, if there may be news. The epoch rises when members subscribe to other topics, when the
+    /// topics themselves change, and when there are partitions that the members do not have yet.
+    fn look(&self, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> Looked {
+        let mut looked =
+            Looked { epoch: self.epoch, noted: self.noted, record: None, missing: Partitions::default() };
+        let has_changed = member.metadata.topics != metadata.topics;
+        let asks_again =
+            self.noted.asked_ms.is_some_and(|at| view.now.ticks_ms.saturating_sub(at) >= ASK_AGAIN_MS);
+        if !has_changed && self.has_current_hash(view) && !asks_again {
+            return looked;
+        }
+        looked.noted.checked_at = Some(view.metadata.provenance.last_offset);
+        let topics: BTreeSet<&str> =
+            self.topics_without(member).chain(metadata.topics.iter().map(|topic| &**topic)).collect();
+        let is_waiting = self.noted.asked_ms.is_some() && !asks_again;
+        looked.missing = self.states.missing(&topics, is_waiting, view);
+        if !looked.missing.is_empty() {
+            looked.noted.asked_ms = Some(view.now.ticks_ms);
+        }
+        let hash = hash_of_topics(topics.iter().copied(), view.metadata);
+        // An assignment that is already due will include the new partitions.
+        let needs_assignment = || self.assignment_epoch >= self.epoch && self.lacks_partitions(&topics, view);
+        if has_changed || hash != self.metadata_hash || needs_assignment() {
+            looked.epoch += 1;
+            looked.record = Some(self.epoch_record(looked.epoch, hash));
+        }
+        looked
+    }
+
+    /// Whether no topic of the group has changed since the last look.
+    fn has_current_hash(&self, view: &View<'_>) -> bool {
+        self.noted.checked_at.is_some_and(|at| at >= view.topics_changed)
+    }
+
+    /// The topics that the other members subscribe to, sorted by name.
+    fn topics_without<'a>(&'a self, member: &'a Member) -> impl Iterator<Item = &'a str> {
+        let topics = self.topics.iter();
+        let kept =
+            topics.filter(|(topic, members)| **members > 1 || !member.metadata.topics.contains(*topic));
+        kept.map(|(topic, _)| &**topic)
+    }
+
+    /// Whether nobody reads a partition that somebody could read, or somebody reads one that is gone.
+    fn lacks_partitions(&self, topics: &BTreeSet<&str>, view: &View<'_>) -> bool {
+        let ids = topics.iter().filter_map(|name| Some(view.metadata.topics.by_name(name)?.id));
+        let ids: BTreeSet<_> = ids.collect();
+        let readable = self.states.initialized().iter().filter(|(topic, _)| ids.contains(topic));
+        let given: Partitions = self.targets.values().flat_map(Partitions::iter).collect();
+        readable.collect::<Partitions>() != given
+    }
+
+    /// Assigns the partitions anew. Adds the records of what changes, and returns the partitions of the sender.
+    fn assign(
+        &self,
+        epoch: i32,
+        sender: (&str, &MemberMetadata),
+        view: &View<'_>,
+        records: &mut Vec<OffsetsRecord>,
+    ) -> Partitions {
+        let others = self.members.iter().filter(|(id, _)| ***id != *sender.0);
+        let others = others.map(|(id, member)| (&**id, &member.metadata));
+        let candidates = others.chain([sender]).map(|(id, metadata)| {
+            let topics =
+                metadata.topics.iter().filter_map(|name| Some(view.metadata.topics.by_name(name)?.id));
+            Candidate { id, topics: topics.collect(), before: self.targets.get(id) }
+        });
+        let candidates: Vec<_> = candidates.collect();
+        let assigned = assignor::assign(&candidates, self.states.initialized());
+        let mut all: HashMap<&str, Partitions> = HashMap::with_capacity(assigned.len());
+        for (candidate, partitions) in candidates.iter().zip(assigned) {
+            if candidate.before != Some(&partitions) {
+                records.push(self.target_record(candidate.id, Some(&partitions)));
+            }
+            all.insert(candidate.id, partitions);
+        }
+        records.push(self.assignment_record(epoch));
+        all.remove(sender.0).unwrap_or_default()
+    }
+
+    fn check_room(&self, member_id: &str, view: &View<'_>) -> Result<(), Refused> {
+        if self.members.len() < view.settings.max_size || self.members.contains_key(member_id) {
+            return Ok(());
+        }
+        let max = view.settings.max_size;
+        let message = format!("The share group has reached its maximum capacity of {max} members.");
+        Err(Refused::new(ErrorCode::GROUP_MAX_SIZE_REACHED, message))
+    }
+
+    fn known(&self, member_id: &str) -> Result<&Member, Refused> {
+        self.members.get(member_id).ok_or_else(|| {
+            let message = format!("Member {member_id} is not a member of group {}.", self.id);
+            Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
+        })
+    }
+
+    /// The group without a member. The others get its partitions with their next heartbeats.
+    fn without<T>(&self, (member_id, member): (&str, &Member), view: &View<'_>, answer: T) -> Change<T> {
+        let mut records = self.removal(member_id).to_vec();
+        let stays =
+            |topic: &Arc<str>| view.metadata.topics.by_name(topic).is_none() || self.topics.is_shared(topic);
+        let hash = match self.has_current_hash(view) && member.metadata.topics.iter().all(stays) {
+            true => self.metadata_hash,
+            false => hash_of_topics(self.topics_without(member), view.metadata),
+        };
+        records.push(self.epoch_record(self.epoch + 1, hash));
+        let mut noted = self.noted;
+        if self.members.len() == 1 {
+            // An empty group has nothing left to assign, and its next member need not wait for the assignment interval.
+            records.push(self.assignment_record(self.epoch + 1));
+            noted.assigned_ms = None;
+        }
+        Change { records, noted, answer }
+    }
+
+    /// A member has been silent for too long. `None` if it has gone already.
+    pub(crate) fn expired(&self, member_id: &str, view: &View<'_>) -> Option<Change<()>> {
+        self.members.get(member_id).map(|member| self.without((member_id, member), view, ()))
+    }
+}
+
+impl MemberMetadata {
+    /// Those of the partitions whose topics the member subscribes to.
+    fn subscribed(&self, partitions: &Partitions, view: &View<'_>) -> Partitions {
+        let topics = &view.metadata.topics;
+        partitions.split(|id, _| topics.by_id(id).is_some_and(|topic| self.topics.contains(&*topic.name))).0
+    }
+}
+
+impl Member {
+    /// Refuses a member that does not have the epoch that the coordinator gave it. A member
+    /// that has not got the last response still has the epoch before.
+    fn check_epoch(&self, epoch: i32) -> Result<(), Refused> {
+        if epoch == self.epoch || epoch == self.previous_epoch {
+            return Ok(());
+        }
+        let message = format!(
+            "The member sent the epoch {epoch}, but it has the epoch {}. It must give up its partitions and join again.",
+            self.epoch
+        );
+        Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+    }
+}
+
+/// What the group knows of a member after the request. A field that is null keeps its value.
+fn told<'a>(
+    known: &'a MemberMetadata,
+    request: &ShareGroupHeartbeatRequest,
+    client: ClientContext<'_>,
+) -> Cow<'a, MemberMetadata> {
+    let new = MemberMetadata {
+        rack_id: request.rack_id.as_deref().map(Arc::from).or_else(|| known.rack_id.clone()),
+        client_id: client.client_id.into(),
+        client_host: client.host().into(),
+        topics: match &request.subscribed_topic_names {
+            Some(names) => names.iter().map(|name| Arc::from(name.as_str())).collect(),
+            None => known.topics.clone(),
+        },
+    };
+    if new == *known { Cow::Borrowed(known) } else { Cow::Owned(new) }
+}
+
+fn assignment(partitions: &Partitions) -> Assignment {
+    let topics = partitions.topics().map(|(id, partitions)| {
+        TopicPartitions::default().with_topic_id(id).with_partitions(partitions.iter().copied().collect())
+    });
+    Assignment::default().with_topic_partitions(topics.collect())
+}

@@ -1,0 +1,250 @@
+//! One streams group (KIP-1071): the state machine behind StreamsGroupHeartbeat.
+//!
+//! The members run a Kafka Streams application. It has a topology of subtopologies, and each subtopology has a task for each
+//! partition that it reads. The coordinator creates the topics that the topology needs, and assigns the tasks. The epochs are
+//! those of consumer groups ([`super::consumer`]).
+//!
+//! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they are
+//! written, the caller passes them to [`StreamsGroup::apply`], as it does with those that it finds in the log.
+//!
+//! Invariants:
+//! - At any time, at most one member runs a task. A process has each task at most once, as active or as standby task.
+//! - Nobody gets a task before all topics of the topology exist, with the right number of partitions.
+//! - No epoch goes back. The assignment epoch is never above the group epoch.
+//! - A heartbeat that changes nothing writes no record.
+
+mod assignor;
+mod commit;
+mod heartbeat;
+mod leave;
+mod member;
+mod reconcile;
+mod records;
+mod task_offsets;
+mod tasks;
+#[cfg(test)]
+mod tests;
+mod topology;
+mod view;
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use protocol::internal_topics::offsets::{OffsetsRecord, StreamsGroupTopologyValue};
+
+use super::consumer::Alarm;
+use super::modern::{Applied, ModernGroup};
+
+pub(crate) use self::commit::Committer;
+pub use self::heartbeat::Beat;
+use self::member::{Current, Member};
+use self::task_offsets::TaskOffsets;
+use self::tasks::{Role, TaskId, Tasks};
+use self::topology::Configured;
+pub use self::topology::InternalTopic;
+
+/// The name of the setting that is stored with an assignment.
+const STANDBY_REPLICAS: &str = "num.standby.replicas";
+
+/// A streams group.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct StreamsGroup {
+    id: Arc<str>,
+    epoch: i32,
+    basis: Basis,
+    assignment_epoch: i32,
+    topology: Option<Arc<StreamsGroupTopologyValue>>,
+    members: BTreeMap<Arc<str>, Member>,
+    /// The tasks that each member should have.
+    targets: HashMap<Arc<str>, Tasks>,
+    noted: Noted,
+}
+
+/// What an assignment depends on, beside the members. The epoch rises when it changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Basis {
+    /// The hash of the topics of the topology.
+    metadata_hash: i64,
+    /// The epoch of the topology if all its topics are as they must be, otherwise -1.
+    validated_epoch: i32,
+    /// The number of standby tasks for each task with a state. `None` if a broker before 4.2 has written the record.
+    standby_replicas: Option<i32>,
+}
+
+/// What a group remembers without a record. A new coordinator finds it out again.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Noted {
+    /// When this coordinator has last assigned for the group.
+    assigned_ms: Option<i64>,
+    /// The offset of the metadata in which the group has last looked at its topics.
+    checked_at: i64,
+    configured: Option<Arc<Configured>>,
+    /// Rises when a process with an address for queries gets other tasks.
+    endpoint_epoch: i32,
+    /// The member that wants all members to stop.
+    shutdown_by: Option<Arc<str>>,
+    /// Until this time, a group that was empty waits for more members. Nobody gets a task before.
+    gathers_until_ms: i64,
+    /// The sender of a heartbeat and its new task offsets. [`StreamsGroup::note`] moves them to the member.
+    reported: Option<(Arc<str>, TaskOffsets)>,
+}
+
+impl Default for Noted {
+    fn default() -> Self {
+        Self {
+            assigned_ms: None,
+            checked_at: -1,
+            configured: None,
+            endpoint_epoch: 0,
+            shutdown_by: None,
+            gathers_until_ms: i64::MIN,
+            reported: None,
+        }
+    }
+}
+
+pub(crate) type View<'a> = super::modern::View<'a, Settings>;
+
+/// The settings of one group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// The shortest time between two assignments (KIP-1263).
+    pub assignment_interval_ms: i32,
+    /// `group.streams.max.size`.
+    pub max_size: usize,
+    /// `streams.session.timeout.ms` of the group, or that of the broker.
+    pub session_timeout_ms: i32,
+    /// `streams.heartbeat.interval.ms` of the group, or that of the broker.
+    pub heartbeat_interval_ms: i32,
+    /// `streams.num.standby.replicas` of the group, or that of the broker.
+    pub standby_replicas: i32,
+    /// `streams.initial.rebalance.delay.ms` of the group, or that of the broker.
+    pub initial_delay_ms: i32,
+    /// `streams.task.offset.interval.ms` of the group: how often members report their task offsets.
+    pub task_offset_interval_ms: i32,
+}
+
+/// What must follow from an event: write the records, apply them, and then do the rest.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Change<T> {
+    pub(crate) records: Vec<OffsetsRecord>,
+    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) noted: Noted,
+    pub(crate) answer: T,
+}
+
+/// What a heartbeat does if topics of the application are missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfMissing {
+    /// Nothing changes, so that the topics can be created first.
+    Wait,
+    /// The group changes. Its members get no tasks yet.
+    GoOn,
+}
+
+impl StreamsGroup {
+    fn member_mut(&mut self, id: &str) -> &mut Member {
+        let id = self.members.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
+        self.members.entry(id).or_default()
+    }
+}
+
+impl ModernGroup for StreamsGroup {
+    type Noted = Noted;
+
+    fn new(id: Arc<str>) -> Self {
+        Self {
+            id,
+            epoch: 0,
+            basis: Basis { metadata_hash: 0, validated_epoch: -1, standby_replicas: None },
+            assignment_epoch: 0,
+            topology: None,
+            members: BTreeMap::new(),
+            targets: HashMap::new(),
+            noted: Noted::default(),
+        }
+    }
+
+    fn id_in(record: &OffsetsRecord) -> Option<&str> {
+        Some(match record {
+            OffsetsRecord::StreamsGroup(key, _) => &key.group_id,
+            OffsetsRecord::StreamsGroupMember(key, _) => &key.group_id,
+            OffsetsRecord::StreamsGroupTarget(key, _) => &key.group_id,
+            OffsetsRecord::StreamsGroupTargetMember(key, _) => &key.group_id,
+            OffsetsRecord::StreamsGroupCurrentMember(key, _) => &key.group_id,
+            OffsetsRecord::StreamsGroupTopology(key, _) => &key.group_id,
+            _ => return None,
+        })
+    }
+
+    fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
+        let present = self.members.iter().filter(|(_, member)| member.current.epoch != leave::AWAY);
+        present.map(|(id, member)| (id.clone(), member.metadata.client_id.as_str().into()))
+    }
+
+    fn epoch(&self) -> i32 {
+        self.epoch
+    }
+
+    fn next_epoch_record(&self) -> OffsetsRecord {
+        self.epoch_record(self.epoch + 1, self.basis)
+    }
+
+    fn has_member(&self, member_id: &str) -> bool {
+        self.members.contains_key(member_id)
+    }
+
+    fn apply(&mut self, record: OffsetsRecord) -> Applied {
+        match record {
+            OffsetsRecord::StreamsGroup(_, Some(value)) => {
+                (self.epoch, self.basis) = (value.epoch, Basis::from_record(&value));
+            }
+            OffsetsRecord::StreamsGroup(_, None) => return Applied::IsGone,
+            OffsetsRecord::StreamsGroupMember(key, Some(value)) => {
+                self.member_mut(&key.member_id).metadata = Arc::new(value);
+            }
+            OffsetsRecord::StreamsGroupMember(key, None) => drop(self.members.remove(&*key.member_id)),
+            OffsetsRecord::StreamsGroupTarget(_, value) => {
+                self.assignment_epoch = value.map_or(0, |value| value.assignment_epoch);
+            }
+            OffsetsRecord::StreamsGroupTargetMember(key, Some(value)) => {
+                self.targets.insert(key.member_id.into(), Tasks::from_target(&value));
+            }
+            OffsetsRecord::StreamsGroupTargetMember(key, None) => drop(self.targets.remove(&*key.member_id)),
+            OffsetsRecord::StreamsGroupCurrentMember(key, Some(value)) => {
+                self.member_mut(&key.member_id).current = Current::from_record(&value);
+            }
+            OffsetsRecord::StreamsGroupTopology(_, value) => {
+                self.topology = value.map(topology::sorted).map(Arc::new);
+                self.noted.configured = None;
+            }
+            // The tombstone of a member's tasks comes with the tombstone of the member.
+            _ => {}
+        }
+        Applied::Exists
+    }
+
+    fn note(&mut self, noted: Noted) -> bool {
+        let configured = |noted: &Noted| noted.configured.as_ref().map(Arc::as_ptr);
+        let has_looked = configured(&self.noted) != configured(&noted);
+        self.noted = noted;
+        if let Some((id, offsets)) = self.noted.reported.take()
+            && let Some(member) = self.members.get_mut(&id)
+        {
+            member.offsets = offsets;
+        }
+        if self.members.is_empty() {
+            self.noted.shutdown_by = None;
+        }
+        has_looked
+    }
+
+    fn depends_on(&self, topics: &[Arc<str>]) -> bool {
+        let required = self.topology.as_deref().map(topology::required_topics).unwrap_or_default();
+        topics.iter().any(|topic| required.contains(&**topic))
+    }
+
+    fn tombstones(&self) -> Vec<OffsetsRecord> {
+        self.tombstone_records()
+    }
+}

@@ -1,0 +1,349 @@
+//! What a topology needs: how many partitions each internal topic must have, and which topics are missing.
+//!
+//! An application names its topics, and says which of them must have the same number of partitions. Nobody says how many a
+//! repartition topic or a changelog has: that follows from the topics that the application reads. The rules are those of Apache
+//! Kafka's `InternalTopicManager`.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use metadata::image::TopicsImage;
+use protocol::ErrorCode;
+use protocol::internal_topics::offsets::{
+    KeyValue, StreamsGroupTopologyValue, StreamsTopicInfo, Subtopology,
+};
+
+use crate::group::consumer::Refused;
+
+/// A topology whose topics were looked at.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Configured {
+    /// Empty if there is a problem other than missing internal topics.
+    pub(super) subtopologies: BTreeMap<Arc<str>, ConfiguredSubtopology>,
+    /// Why the application cannot run. `None` if it can.
+    pub(super) problem: Option<Problem>,
+    /// The internal topics that do not exist yet.
+    pub(super) missing: Vec<InternalTopic>,
+}
+
+/// A part of the topology, with its number of tasks.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct ConfiguredSubtopology {
+    /// One for each partition of the topic with most partitions.
+    pub(super) tasks: i32,
+    pub(super) repartition_sources: Vec<InternalTopic>,
+    pub(super) changelogs: Vec<InternalTopic>,
+}
+
+/// A topic that belongs to the application.
+#[derive(Clone, Debug, PartialEq)]
+pub struct InternalTopic {
+    /// The name.
+    pub name: String,
+    /// The number of partitions.
+    pub partitions: i32,
+    /// 0 for the default of the broker.
+    pub replication_factor: i16,
+    /// The topic configuration.
+    pub configs: Vec<KeyValue>,
+}
+
+/// What is wrong with the topics. The numbers are those of the status in StreamsGroupHeartbeat.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Problem {
+    pub(super) status: i8,
+    pub(super) detail: String,
+}
+
+/// Why a topology cannot be used.
+enum Flaw {
+    /// The topics do not fit. An administrator can mend that.
+    Topics(Problem),
+    /// The topology itself is wrong.
+    Invalid(String),
+}
+
+/// The largest topology. All groups of a coordinator wait while it assigns tasks, and a short request could ask for millions.
+/// One batch of `__consumer_offsets` has no room for many more tasks anyway.
+const MOST_PARTITIONS: i64 = 100_000;
+const MOST_SUBTOPOLOGIES: usize = 10_000;
+/// Each task has the id of its subtopology. Kafka Streams takes a number.
+const LONGEST_ID: usize = 255;
+
+const MISSING_SOURCE_TOPICS: i8 = 1;
+const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
+pub(super) const MISSING_INTERNAL_TOPICS: i8 = 3;
+
+/// Sorts the subtopologies, so that topologies can be compared. Clients and Apache Kafka's records have them in any order.
+pub(super) fn sorted(mut topology: StreamsGroupTopologyValue) -> StreamsGroupTopologyValue {
+    topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
+    topology
+}
+
+/// All topics that the group depends on: those that it reads, and the changelogs.
+pub(super) fn required_topics(topology: &StreamsGroupTopologyValue) -> BTreeSet<&str> {
+    let topics = topology.subtopologies.iter().flat_map(|part| {
+        let changelogs = part.state_changelog_topics.iter().map(|topic| topic.name.as_str());
+        sources(part).chain(changelogs)
+    });
+    topics.collect()
+}
+
+/// The topics that a subtopology reads.
+pub(super) fn sources(part: &Subtopology) -> impl Iterator<Item = &str> {
+    let repartition = part.repartition_source_topics.iter().map(|topic| topic.name.as_str());
+    part.source_topics.iter().map(String::as_str).chain(repartition)
+}
+
+/// Looks at the topics of a topology. STREAMS_INVALID_TOPOLOGY if the topology contradicts itself.
+pub(super) fn configure(
+    topology: &StreamsGroupTopologyValue,
+    topics: &TopicsImage,
+) -> Result<Configured, Refused> {
+    let mut planner = Planner { topology, topics, decided: HashMap::new() };
+    match planner.plan() {
+        Ok(configured) => Ok(configured),
+        Err(Flaw::Topics(problem)) => {
+            Ok(Configured { subtopologies: BTreeMap::new(), problem: Some(problem), missing: Vec::new() })
+        }
+        Err(Flaw::Invalid(why)) => Err(Refused::new(ErrorCode::STREAMS_INVALID_TOPOLOGY, why)),
+    }
+}
+
+struct Planner<'a> {
+    topology: &'a StreamsGroupTopologyValue,
+    topics: &'a TopicsImage,
+    /// The number of partitions of internal topics.
+    decided: HashMap<&'a str, i32>,
+}
+
+impl<'a> Planner<'a> {
+    fn plan(&mut self) -> Result<Configured, Flaw> {
+        self.check_sources()?;
+        self.decide_repartition_topics()?;
+        self.enforce_copartitioning()?;
+        self.check_size()?;
+        let mut subtopologies = BTreeMap::new();
+        for part in &self.topology.subtopologies {
+            subtopologies.insert(part.subtopology_id.as_str().into(), self.configured(part)?);
+        }
+        let missing = self.missing(&subtopologies)?;
+        let names: Vec<&str> = missing.iter().map(|topic| topic.name.as_str()).collect();
+        let problem = (!missing.is_empty()).then(|| Problem {
+            status: MISSING_INTERNAL_TOPICS,
+            detail: format!("Internal topics are missing: {}", summary(&names)),
+        });
+        Ok(Configured { subtopologies, problem, missing })
+    }
+
+    fn check_size(&self) -> Result<(), Flaw> {
+        let parts = &self.topology.subtopologies;
+        let read = parts.iter().flat_map(sources).filter_map(|topic| self.partitions(topic));
+        let partitions: i64 = read.map(|count| i64::from(count.max(0))).sum();
+        let why = if parts.len() > MOST_SUBTOPOLOGIES {
+            format!("The topology has more than {MOST_SUBTOPOLOGIES} subtopologies.")
+        } else if parts.iter().any(|part| part.subtopology_id.len() > LONGEST_ID) {
+            format!("The id of a subtopology is longer than {LONGEST_ID} bytes.")
+        } else if partitions > MOST_PARTITIONS {
+            format!("The topology reads {partitions} partitions. The limit is {MOST_PARTITIONS}.")
+        } else {
+            return Ok(());
+        };
+        Err(Flaw::Invalid(why))
+    }
+
+    fn check_sources(&self) -> Result<(), Flaw> {
+        let sources = self.topology.subtopologies.iter().flat_map(|part| &part.source_topics);
+        let missing: BTreeSet<&str> =
+            sources.map(String::as_str).filter(|name| self.topics.by_name(name).is_none()).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let names: Vec<&str> = missing.into_iter().collect();
+        let detail = format!("Source topics {} are missing.", summary(&names));
+        Err(Flaw::Topics(Problem { status: MISSING_SOURCE_TOPICS, detail }))
+    }
+
+    /// The number of partitions of a topic that exists, or else of one that will exist.
+    fn partitions(&self, topic: &str) -> Option<i32> {
+        let existing =
+            self.topics.by_name(topic).and_then(|topic| i32::try_from(topic.partitions.len()).ok());
+        existing.or_else(|| self.decided.get(topic).copied())
+    }
+
+    /// A repartition topic has as many partitions as the largest topic that is written into it. This may be another repartition
+    /// topic, so it takes several rounds.
+    fn decide_repartition_topics(&mut self) -> Result<(), Flaw> {
+        let topology = self.topology;
+        let parts = &topology.subtopologies;
+        let mut counts: HashMap<&'a str, i32> = HashMap::new();
+        let all = parts.iter().flat_map(|part| &part.repartition_source_topics);
+        counts.extend(
+            all.clone().filter(|topic| topic.partitions != 0).map(|t| (t.name.as_str(), t.partitions)),
+        );
+        self.pass_on(&mut counts);
+        let mut sinks = parts.iter().flat_map(|part| &part.repartition_sink_topics);
+        if sinks.any(|sink| !counts.contains_key(sink.as_str())) {
+            let why = "Failed to compute number of partitions for all repartition topics. \
+                       There may be loops in the topology that cannot be resolved.";
+            return Err(Flaw::Invalid(why.to_owned()));
+        }
+        if all.clone().any(|topic| !counts.contains_key(topic.name.as_str())) {
+            let why = "Failed to compute number of partitions for all repartition topics, \
+                       because a repartition source topic is never used as a sink topic.";
+            return Err(Flaw::Invalid(why.to_owned()));
+        }
+        self.decided = counts;
+        Ok(())
+    }
+
+    /// Adds the number of partitions of each topic that a subtopology writes to `counts`.
+    ///
+    /// Apache Kafka goes through all subtopologies again and again, and the result depends on this order. Here a subtopology
+    /// has its turn at the same moment, but only if there is news of a topic that it reads.
+    fn pass_on(&self, counts: &mut HashMap<&'a str, i32>) {
+        let topology = self.topology;
+        let parts = &topology.subtopologies;
+        let mut readers: HashMap<&str, Vec<usize>> = HashMap::new();
+        for (at, part) in parts.iter().enumerate() {
+            for topic in &part.repartition_source_topics {
+                readers.entry(topic.name.as_str()).or_default().push(at);
+            }
+        }
+        let mut turns: BTreeSet<(usize, usize)> = (0..parts.len()).map(|at| (0, at)).collect();
+        let mut is_done = vec![false; parts.len()];
+        while let Some((round, at)) = turns.pop_first() {
+            if is_done[at] {
+                continue;
+            }
+            let internal = parts[at].repartition_source_topics.iter();
+            let internal = internal.filter_map(|topic| counts.get(topic.name.as_str()).copied());
+            let external = parts[at].source_topics.iter().filter_map(|topic| self.partitions(topic));
+            let Some(partitions) = internal.chain(external).max() else { continue };
+            is_done[at] = true;
+            for sink in parts[at].repartition_sink_topics.iter().map(String::as_str) {
+                counts.entry(sink).or_insert(partitions);
+                let waiting = readers.remove(sink).into_iter().flatten();
+                turns.extend(waiting.map(|reader| (round + usize::from(reader <= at), reader)));
+            }
+        }
+    }
+
+    fn enforce_copartitioning(&mut self) -> Result<(), Flaw> {
+        let topology = self.topology;
+        for part in &topology.subtopologies {
+            for group in &part.copartition_groups {
+                let named = |at: &i16| part.source_topics.get(usize::try_from(*at).ok()?);
+                let internal = |at: &i16| part.repartition_source_topics.get(usize::try_from(*at).ok()?);
+                let external: Option<Vec<&String>> = group.source_topics.iter().map(named).collect();
+                let internal: Option<Vec<&StreamsTopicInfo>> =
+                    group.repartition_source_topics.iter().map(internal).collect();
+                let (Some(external), Some(internal)) = (external, internal) else {
+                    let why = format!(
+                        "A copartition group of subtopology {} refers to a topic that does not exist.",
+                        part.subtopology_id
+                    );
+                    return Err(Flaw::Invalid(why));
+                };
+                self.copartition(&external, &internal)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the internal topics of a group the number of partitions that the others have.
+    fn copartition(&mut self, external: &[&String], internal: &[&'a StreamsTopicInfo]) -> Result<(), Flaw> {
+        let count = |topic: &str| (topic.to_owned(), self.partitions(topic).unwrap_or(0));
+        let fixed = internal.iter().filter(|topic| topic.partitions != 0);
+        let given: BTreeMap<String, i32> = match external.is_empty() {
+            true => fixed.clone().map(|topic| count(&topic.name)).collect(),
+            false => external.iter().map(|topic| count(topic)).collect(),
+        };
+        let largest = internal.iter().filter_map(|topic| self.partitions(&topic.name)).max();
+        let Some(partitions) = given.values().next().copied().or(largest) else { return Ok(()) };
+        if given.values().any(|other| *other != partitions) {
+            let all: Vec<String> = given.iter().map(|(topic, count)| format!("{topic}={count}")).collect();
+            let all = all.join(", ");
+            return Err(wrong(format!(
+                "Following topics do not have the same number of partitions: [{{{all}}}]"
+            )));
+        }
+        if let Some(topic) = fixed.into_iter().find(|topic| topic.partitions != partitions) {
+            return Err(wrong(format!(
+                "Number of partitions [{}] of repartition topic [{}] doesn't match number of partitions [{partitions}] \
+                 of the source topic.",
+                topic.partitions, topic.name
+            )));
+        }
+        self.decided.extend(internal.iter().map(|topic| (topic.name.as_str(), partitions)));
+        Ok(())
+    }
+
+    fn configured(&self, part: &Subtopology) -> Result<ConfiguredSubtopology, Flaw> {
+        let Some(tasks) = sources(part).filter_map(|topic| self.partitions(topic)).max() else {
+            return Err(Flaw::Invalid(format!(
+                "No source topics found for subtopology {}",
+                part.subtopology_id
+            )));
+        };
+        if let Some(topic) = part.repartition_source_topics.iter().find(|topic| topic.partitions < 0) {
+            return Err(Flaw::Invalid(format!(
+                "Topic {} cannot have {} partitions.",
+                topic.name, topic.partitions
+            )));
+        }
+        let internal = |topic: &StreamsTopicInfo, partitions: i32| InternalTopic {
+            name: topic.name.clone(),
+            partitions,
+            replication_factor: topic.replication_factor,
+            configs: topic.topic_configs.clone(),
+        };
+        let repartition_sources = part.repartition_source_topics.iter().map(|topic| {
+            internal(topic, self.decided.get(topic.name.as_str()).copied().unwrap_or(topic.partitions))
+        });
+        Ok(ConfiguredSubtopology {
+            tasks,
+            repartition_sources: repartition_sources.collect(),
+            changelogs: part.state_changelog_topics.iter().map(|topic| internal(topic, tasks)).collect(),
+        })
+    }
+
+    /// The internal topics that do not exist. Those that exist must have the right number of partitions.
+    fn missing(
+        &self,
+        subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
+    ) -> Result<Vec<InternalTopic>, Flaw> {
+        let internal =
+            subtopologies.values().flat_map(|part| part.repartition_sources.iter().chain(&part.changelogs));
+        let internal: BTreeMap<&str, &InternalTopic> =
+            internal.map(|topic| (topic.name.as_str(), topic)).collect();
+        let mut missing = Vec::new();
+        for (name, topic) in internal {
+            match self.topics.by_name(name).map(|existing| existing.partitions.len()) {
+                None => missing.push(topic.clone()),
+                Some(found) if i32::try_from(found).is_ok_and(|found| found == topic.partitions) => {}
+                Some(found) => {
+                    return Err(wrong(format!(
+                        "Existing topic {name} has different number of partitions: expected {}, found {found}",
+                        topic.partitions
+                    )));
+                }
+            }
+        }
+        Ok(missing)
+    }
+}
+
+/// The first few names. Every heartbeat repeats the status, and a string of a response has at most 32 KiB.
+fn summary(names: &[&str]) -> String {
+    match names.split_at_checked(3) {
+        Some((first, rest)) if !rest.is_empty() => {
+            format!("{} and {} additional topics", first.join(", "), rest.len())
+        }
+        _ => names.join(", "),
+    }
+}
+
+fn wrong(detail: String) -> Flaw {
+    Flaw::Topics(Problem { status: INCORRECTLY_PARTITIONED_TOPICS, detail })
+}

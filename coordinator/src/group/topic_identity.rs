@@ -1,0 +1,92 @@
+//! Whether a committed offset belongs to the topic that has its name now, or to a deleted one.
+//!
+//! The key of an offset has only the name. In memory each offset also has the id of its topic, and its record has it too if
+//! the source of the metadata allows that format. A record without an id counts for the topic that has its name when the
+//! shard is loaded: in doubt, an offset stays.
+//!
+//! After loading, a shard checks all its offsets against the metadata. When topics are deleted, it looks up only their
+//! offsets, and retries if writing the tombstones fails. OffsetFetch hides those offsets even before the tombstones are
+//! written.
+//!
+//! In KRaft mode, offset records contain the topic id. No record version has both a topic id and a retention time, so a
+//! commit with a retention time writes two records: one with the id, then the one that Apache Kafka would write.
+//! Compaction keeps only the second. ZooKeeper mode uses the format of Apache Kafka 3.9, which has no topic id.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use metadata::delta::MetadataDelta;
+use metadata::image::MetadataImage;
+use uuid::Uuid;
+
+use crate::source_rules::Absence;
+
+use super::offsets::CommittedOffset;
+
+/// The topics in the newest metadata. A shard may be loaded before the API handlers see that metadata.
+pub(super) struct KnownTopics {
+    /// `None` before the first metadata.
+    image: Option<Arc<MetadataImage>>,
+    absence: Absence,
+    /// Topics that the image lacks, and whose deletion the source has confirmed.
+    deleted: HashSet<Arc<str>>,
+}
+
+/// What is known of the topic with some name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Named {
+    /// The topic exists, and has this id.
+    Exists(Uuid),
+    /// No topic has the name.
+    Deleted,
+    /// The metadata lacks the topic. Only its source can tell whether it exists.
+    Missing,
+    /// There is no metadata yet.
+    Unknown,
+}
+
+impl Named {
+    /// Whether the offset was committed for a topic that is deleted.
+    pub(super) fn has_lost(&self, offset: &CommittedOffset) -> bool {
+        let has_id = !offset.topic_id.is_nil();
+        match self {
+            Self::Exists(id) => has_id && *id != offset.topic_id,
+            Self::Deleted => true,
+            Self::Missing => has_id,
+            Self::Unknown => false,
+        }
+    }
+}
+
+impl KnownTopics {
+    pub(super) fn new(absence: Absence) -> Self {
+        Self { image: None, absence, deleted: HashSet::new() }
+    }
+
+    /// Takes the next metadata.
+    pub(super) fn follow(&mut self, delta: &MetadataDelta, image: Arc<MetadataImage>) {
+        for topic in delta.changes.topics_created.iter().filter_map(|id| delta.after().topics.by_id(*id)) {
+            self.deleted.remove(topic.name.as_str());
+        }
+        self.image = Some(image);
+    }
+
+    /// The source has confirmed that a topic is deleted. Returns whether this is news.
+    pub(super) fn confirm_deleted(&mut self, name: &Arc<str>) -> bool {
+        self.id_of(name).is_none() && self.deleted.insert(name.clone())
+    }
+
+    /// What is known of the topic with this name.
+    pub(super) fn named(&self, name: &str) -> Named {
+        match self.id_of(name) {
+            Some(id) => Named::Exists(id),
+            None if self.image.is_none() => Named::Unknown,
+            None if self.absence == Absence::Unconfirmed && !self.deleted.contains(name) => Named::Missing,
+            None => Named::Deleted,
+        }
+    }
+
+    fn id_of(&self, name: &str) -> Option<Uuid> {
+        Some(self.image.as_ref()?.topics.by_name(name)?.id)
+    }
+}

@@ -1,0 +1,33 @@
+//! The group, transaction and share coordinators.
+//!
+//! Each keeps its state in an internal topic. This crate has no replicas, files or sockets. The broker connects it to them:
+//!
+//! | The broker | Through |
+//! |---|---|
+//! | creates the coordinators, and calls one method for each request | [`group::GroupCoordinator`], [`transaction::TransactionCoordinator`], [`share::ShareCoordinator`], which return a [`Reply`] |
+//! | reports leadership and high watermarks, and runs the timers | the methods that every [`Coordinator`] has |
+//! | reads a partition when it becomes the leader | [`Load`] |
+//! | appends the coordinators' records | its implementation of [`TopicLog`] |
+//! | supplies the metadata | its implementations of [`group::TopicLookup`], [`share::ShareTopics`] and [`SourceRules`] |
+//! | sends transaction markers | [`transaction::markers`] |
+//!
+//! Start reading at `runtime.rs`, which all three coordinators share.
+//!
+//! Log events name a target under `minikafka_broker`, because that is the logger whose level operators set.
+
+pub mod dev;
+pub mod group;
+mod pattern;
+mod runtime;
+pub mod share;
+mod source_rules;
+pub mod transaction;
+
+pub use pattern::Pattern;
+pub use runtime::marker::TransactionMarker;
+pub use runtime::partition::partition_for;
+pub use runtime::timers::Timers;
+pub use runtime::{
+    Appended, Coordinator, Load, LoadError, Now, Reply, Shard, TopicLog, TransactionWriter, write_error,
+};
+pub use source_rules::{Absence, LogRules, SourceRules};

@@ -1,0 +1,141 @@
+//! The one compiler for regular expressions that clients send: for the topics of a group (KIP-848), and for transactional ids
+//! (KIP-1152). The syntax is that of RE2, and a pattern must match a whole name.
+//!
+//! The crate `regex` matches in linear time too. Compiling must be fast as well: a pattern has a limited length and size, and needs
+//! no Unicode for names that have only ASCII ([`re2`]). A second expression is compiled when the first other name comes.
+
+mod re2;
+
+use std::cell::OnceCell;
+
+use regex::bytes::{Regex, RegexBuilder};
+
+use self::re2::Alphabet;
+
+/// The largest size of a compiled expression, in bytes.
+const MAX_COMPILED: usize = 1 << 20;
+/// The largest length of a pattern, in bytes. Apache Kafka cannot read a longer string.
+const MAX_LENGTH: usize = 32_767;
+
+/// A compiled pattern.
+pub struct Pattern<'a> {
+    text: &'a str,
+    ascii: Regex,
+    unicode: OnceCell<Result<Regex, String>>,
+}
+
+impl<'a> Pattern<'a> {
+    /// Compiles a pattern. The error says why it is invalid, or too large.
+    pub fn compile(text: &'a str) -> Result<Self, String> {
+        if text.len() > MAX_LENGTH {
+            return Err("it is too long".to_owned());
+        }
+        Ok(Self { text, ascii: build(text, Alphabet::Ascii)?, unicode: OnceCell::new() })
+    }
+
+    /// Whether the whole name matches. For a name that is not ASCII, the pattern may turn out to be too large.
+    pub fn matches(&self, name: &str) -> Result<bool, &str> {
+        let regex = match name.is_ascii() {
+            true => &self.ascii,
+            false => self
+                .unicode
+                .get_or_init(|| build(self.text, Alphabet::Unicode))
+                .as_ref()
+                .map_err(String::as_str)?,
+        };
+        Ok(regex.is_match(name.as_bytes()))
+    }
+}
+
+fn build(text: &str, alphabet: Alphabet) -> Result<Regex, String> {
+    let translated = re2::translate(text, alphabet)?;
+    let mut builder = RegexBuilder::new(&format!("^(?:{translated})$"));
+    let built = builder.unicode(alphabet == Alphabet::Unicode).size_limit(MAX_COMPILED).build();
+    // The lines before the last one show the translation, which the client does not know.
+    built.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, name: &str) -> bool {
+        Pattern::compile(pattern).unwrap().matches(name).unwrap()
+    }
+
+    #[test]
+    fn the_whole_name_must_match() {
+        assert!(matches("foo|bar", "bar") && !matches("foo|bar", "bars") && !matches("o+", "foo"));
+        assert!(matches("(?i)FOO.*", "foo-1"));
+        assert!(matches("", ""));
+    }
+
+    #[test]
+    fn quoted_text() {
+        assert!(matches(r"\Qa.b\E.", "a.bc") && !matches(r"\Qa.b\E.", "axbc"));
+        assert!(matches(r"\d\Q+", "1+"));
+        assert!(matches(r"\\Q", r"\Q"));
+    }
+
+    /// Apache Kafka 4.1.2 accepts all of these, and matches the same.
+    #[test]
+    fn the_syntax_is_that_of_re2() {
+        let classes = [r"[\w-.]+", r"[\w-_]+", "[t~~]", "[]t]", "[a-c-t]", "[[:alpha:]]", r"\p{^Greek}"];
+        let others = [r"\w{1,64}", r"\S{1,249}", r"\164", r"\x{74}", r"\At", "(?P<n>t)", "(?)t", "(?U)t+"];
+        for pattern in classes.into_iter().chain(others) {
+            assert!(matches(pattern, "t"), "{pattern}");
+        }
+        for pattern in ["t{", "${env}.t", "t{,3}", "t{ 1}", "[[]t", "[^]t]", r"\<t", r"\pL{30}", r"[\d-z]+"] {
+            assert!(!matches(pattern, "t"), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn compiling_has_limits() {
+        assert!(matches(&r"\w".repeat(249), &"a".repeat(249)));
+        assert!(Pattern::compile(&r"\p{Any}".repeat(33)).is_err());
+        assert!(Pattern::compile(&"()".repeat(MAX_LENGTH)).is_err());
+    }
+
+    #[test]
+    fn names_that_are_not_ascii() {
+        for pattern in [
+            "é",
+            ".",
+            r"\W",
+            r"\S",
+            "[^a]",
+            "(?i)É",
+            "[à-ü]",
+            r"\pL",
+            r"\p{^Greek}",
+            r"\x{e9}",
+            r"\Qé\E",
+            r"[\D]",
+        ] {
+            assert!(matches(pattern, "é"), "{pattern}");
+        }
+        for pattern in ["è", "..", r"\w", "[^é]", r"\PL", r"\p{Greek}", r"\bé", "[[:alpha:]]"] {
+            assert!(!matches(pattern, "é"), "{pattern}");
+        }
+        assert!(!matches("é", "e") && !matches(r"\d", "٣"));
+    }
+
+    #[test]
+    fn what_is_slow_with_unicode_is_compiled_only_without() {
+        for text in
+            [format!("(?i){}", r"[\s\S]".repeat(100)), format!("(?i){}", r"[a-\x{10ffff}]".repeat(100))]
+        {
+            let pattern = Pattern::compile(&text).unwrap();
+            assert_eq!(pattern.matches(&"b".repeat(100)), Ok(true));
+            assert!(pattern.matches("é").is_err());
+        }
+    }
+
+    #[test]
+    fn invalid_patterns() {
+        for pattern in ["[", "a)(b", "*", "(?<=a)b", r"(a)\1", "(?x)a # b", "a{100000}{100000}"] {
+            assert!(Pattern::compile(pattern).is_err(), "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! The runtime of every coordinator: groups and transactions are the same machine with other rules.
+//!
+//! A coordinator keeps its state in an internal topic. Whoever leads a partition of this topic has the state of the
+//! partition in memory, as a [`Shard`]. The shard has the rules and is pure. Everything else is here.
+//!
+//! ```text
+//!   API handler ──► Coordinator ──► Shard ──► records ──► log ──► high watermark ──► responses
+//!                     ▲    ▲
+//!      leadership, load    timers
+//! ```
+//!
+//! Invariants:
+//! - The partition's log has every record that the shard has applied, in the same order.
+//! - A response that depends on a record leaves when the record is below the high watermark.
+//! - Every parked request gets exactly one response. If leadership is lost, this is NOT_COORDINATOR.
+//! - News for a shard (a high watermark, deleted topics) waits beside its lock until the shard has taken it in.
+
+mod coordinator;
+pub(crate) mod marker;
+pub(crate) mod partition;
+mod replay;
+mod reply;
+pub(crate) mod timers;
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use protocol::ErrorCode;
+use protocol::wire::DecodeError;
+use storage::{ProducerArgs, VerificationGuard};
+use uuid::Uuid;
+
+use self::marker::TransactionMarker;
+
+pub use coordinator::Coordinator;
+pub(crate) use coordinator::{Called, receive};
+pub use replay::{Load, LoadError};
+pub use reply::Reply;
+
+/// The rules of one partition of a coordinator's topic. Time is an argument, and nothing waits.
+pub trait Shard: Send + Sized + 'static {
+    /// What all shards of a coordinator have in common, such as the settings.
+    type Shared: Send + Sync + 'static;
+    /// The response to a parked request. It can be an error of the runtime, such as NOT_COORDINATOR.
+    type Response: From<ErrorCode> + Send + 'static;
+
+    /// The base sequence of the batches, as Apache Kafka writes it. Without a producer id it has no meaning.
+    const BASE_SEQUENCE: i32;
+
+    /// Creates the state of an empty partition.
+    fn new(shared: &Self::Shared) -> Self;
+
+    /// Applies one record of the log, before [`Shard::loaded`]. An unreadable record returns an error and changes nothing.
+    fn replay(&mut self, record: StoredRecord<'_>) -> Result<(), DecodeError>;
+
+    /// Applies the marker that ends a transaction in this partition.
+    fn replay_marker(&mut self, producer_id: i64, commit: bool);
+
+    /// The log has been read up to `end_offset`. The shard is ready for use.
+    fn loaded(&mut self, end_offset: i64, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
+
+    /// Topics were deleted. The next [`Shard::drop_deleted_topics`] must look at them.
+    fn note_deleted(&mut self, _topics: &DeletedTopics) {}
+
+    /// Removes what the shard keeps for topics that are deleted. The runtime calls it after the load and after each deletion of
+    /// topics, and again after an error. Only the call after the load looks at all topics.
+    fn drop_deleted_topics(&mut self, _cx: &mut Cx<'_, Self::Response>) -> Result<(), ErrorCode> {
+        Ok(())
+    }
+
+    /// Frees the room in maps that have lost most of their entries. Returns whether much of the shard's state has gone.
+    fn shrink(&mut self) -> bool;
+
+    /// The leadership is lost. Every parked request gets `error`.
+    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Self::Response)>);
+
+    /// The next timer fires at this tick or later.
+    fn next_timer_ms(&mut self) -> Option<i64>;
+
+    /// Processes the high watermark and due timers. The runtime calls it after
+    /// each use of the shard, when the high watermark moves, and when timers are due.
+    fn settle(&mut self, high_watermark: i64, cx: &mut Cx<'_, Self::Response>);
+}
+
+/// Topics that were deleted together. Other topics may have their names by now.
+#[derive(Debug, Default)]
+pub struct DeletedTopics {
+    /// Their names.
+    pub names: Vec<Arc<str>>,
+    /// Their ids, as far as they are known.
+    pub ids: Vec<Uuid>,
+}
+
+/// Frees the room of a map that is three quarters empty, and returns whether it was. The removals have paid for the copy.
+pub(crate) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V>) -> bool {
+    let is_sparse = map.capacity() > 32 && map.len() < map.capacity() / 4;
+    if is_sparse {
+        map.shrink_to(2 * map.len());
+    }
+    is_sparse
+}
+
+/// The context of one call to a shard.
+pub struct Cx<'a, R> {
+    /// The current time.
+    pub now: Now,
+    /// The epoch in which this broker leads the partition.
+    pub leader_epoch: i32,
+    /// The log of the partition.
+    pub log: &'a dyn ShardLog,
+    /// The responses to parked requests.
+    pub answers: &'a mut Vec<(Token, R)>,
+}
+
+impl<R> Cx<'_, R> {
+    /// Appends records. If it fails, the log has none of them.
+    pub fn append(&self, entries: &[Entry]) -> Result<Appended, ErrorCode> {
+        self.log.append(self.leader_epoch, entries, self.now)
+    }
+
+    /// Appends the first of some records that are independent of each other, in a batch that is small enough for the log.
+    /// Returns their number too.
+    pub fn append_first(&self, mut entries: &[Entry]) -> Result<(Appended, usize), ErrorCode> {
+        loop {
+            match self.append(entries) {
+                Err(ErrorCode::MESSAGE_TOO_LARGE) if entries.len() > 1 => {
+                    entries = &entries[..entries.len() / 2]
+                }
+                appended => return appended.map(|appended| (appended, entries.len())),
+            }
+        }
+    }
+}
+
+/// Writes records for a shard. See [`TopicLog::append`].
+pub trait ShardLog {
+    /// Appends one batch.
+    fn append(&self, leader_epoch: i32, entries: &[Entry], now: Now) -> Result<Appended, ErrorCode>;
+
+    /// Appends one batch of a producer's transaction. Only `__consumer_offsets` can be part of a transaction.
+    fn append_transactional(
+        &self,
+        _leader_epoch: i32,
+        _batch: TransactionalBatch<'_>,
+        _now: Now,
+    ) -> Result<Appended, ErrorCode> {
+        Err(ErrorCode::INVALID_TXN_STATE)
+    }
+
+    /// Nobody needs the records before `offset`, which is committed.
+    fn delete_before(&self, _offset: i64) {}
+}
+
+/// A batch of a producer's transaction.
+#[derive(Clone, Copy, Debug)]
+pub enum TransactionalBatch<'a> {
+    /// Records that belong to the transaction.
+    Records(TransactionWriter, &'a [Entry]),
+    /// The end of the transaction.
+    Marker(TransactionMarker),
+}
+
+/// The producer of a transaction that has records in a coordinator's topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionWriter {
+    /// Its id.
+    pub producer_id: i64,
+    /// Its epoch.
+    pub producer_epoch: i16,
+    /// Proves that the transaction is open. `None` if nothing has to be checked.
+    pub guard: Option<VerificationGuard>,
+}
+
+/// One record to write.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// The key.
+    pub key: Bytes,
+    /// `None` is a tombstone: it deletes the key.
+    pub value: Option<Bytes>,
+}
+
+/// One record of the log.
+#[derive(Clone, Copy, Debug)]
+pub struct StoredRecord<'a> {
+    /// The key.
+    pub key: &'a [u8],
+    /// `None` is a tombstone.
+    pub value: Option<&'a [u8]>,
+    /// The offset in the log.
+    pub offset: i64,
+    /// Set only for a transactional record.
+    pub producer_id: Option<i64>,
+}
+
+/// The id of a parked request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct Token(pub u64);
+
+/// The same instant on two clocks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Now {
+    /// Milliseconds on a monotonic clock. Timeouts use it.
+    pub ticks_ms: i64,
+    /// Milliseconds since 1970. Records carry it.
+    pub wall_ms: i64,
+}
+
+/// The position of an appended batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Appended {
+    /// The offset of the batch's first record.
+    pub base_offset: i64,
+    /// The offset after the batch's last record. The response waits until the high watermark reaches it.
+    pub end_offset: i64,
+    /// The partition's high watermark after the append. A value below the true one only delays the response.
+    pub high_watermark: i64,
+}
+
+/// The log of the partitions of a coordinator's topic.
+///
+/// The coordinator calls it under the lock of the partition's shard, in the order of the records
+/// in the log. So no method may block. The log reports later progress with
+/// [`Coordinator::on_high_watermark`], which any thread may call, also from inside `append`.
+pub trait TopicLog: Send + Sync + 'static {
+    /// Appends one batch (offsets from 0, no producer, CRC set) as the leader of `leader_epoch`, with acks=all.
+    ///
+    /// Errors are Kafka's codes for the append: NOT_LEADER_OR_FOLLOWER if this broker no longer
+    /// leads at that epoch, NOT_ENOUGH_REPLICAS below min.insync.replicas, KAFKA_STORAGE_ERROR,
+    /// MESSAGE_TOO_LARGE. After an error, the log has nothing of the batch.
+    fn append(&self, partition: i32, leader_epoch: i32, batch: BytesMut) -> Result<Appended, ErrorCode>;
+
+    /// Like [`TopicLog::append`], for records in a transaction. The log of a broker refuses them with INVALID_TXN_STATE
+    /// unless the guard in `by` proves that the transaction is open.
+    fn append_guarded(
+        &self,
+        partition: i32,
+        leader_epoch: i32,
+        batch: BytesMut,
+        _by: ProducerArgs,
+    ) -> Result<Appended, ErrorCode> {
+        self.append(partition, leader_epoch, batch)
+    }
+
+    /// Nobody needs the records of a partition before `offset`. It need not be durable.
+    fn delete_before(&self, _partition: i32, _offset: i64) {}
+
+    /// The minimum time that a request waits behind a slow append, unless the disk is stalled.
+    fn request_wait(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Whether an append may hang now, because the disk does not respond. This may block while the disk may only be slow.
+    fn is_stalled(&self, partition: i32) -> bool;
+}
+
+/// The error code for the client after the write of a coordinator's record failed with `error`.
+///
+/// As in Kafka's `CoordinatorOperationExceptionHelper` and `appendGroupMetadataErrorToResponseError`.
+pub fn write_error(error: ErrorCode) -> ErrorCode {
+    match error {
+        ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        | ErrorCode::NOT_ENOUGH_REPLICAS
+        | ErrorCode::REQUEST_TIMED_OUT => ErrorCode::COORDINATOR_NOT_AVAILABLE,
+        ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::KAFKA_STORAGE_ERROR => ErrorCode::NOT_COORDINATOR,
+        ErrorCode::MESSAGE_TOO_LARGE | ErrorCode::RECORD_LIST_TOO_LARGE | ErrorCode::INVALID_FETCH_SIZE => {
+            ErrorCode::UNKNOWN_SERVER_ERROR
+        }
+        other => other,
+    }
+}

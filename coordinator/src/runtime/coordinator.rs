@@ -1,0 +1,604 @@
+//! The shards of one coordinator: locks, timers, parked requests, and the leadership of the partitions.
+//!
+//! The request takes effect inside of the method call. The returned [`Reply`] only waits. So
+//! the requests of one connection take effect in order, and dropping a reply cancels nothing.
+//!
+//! Each shard has one mutex. An event holds it until the event is complete, also during the
+//! append, but never across an await. Lock order: the shard, then the partition's log (inside
+//! [`TopicLog::append`]), and the alarms last. One task ([`Coordinator::run`]) sleeps until the
+//! earliest timer of all shards.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU64, Ordering};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use dashmap::DashMap;
+use metadata::delta::MetadataDelta;
+use net::tasks::{changes, lock};
+use parking_lot::{Mutex, MutexGuard};
+use protocol::ErrorCode;
+use protocol::batch::{BatchBuilder, NO_SEQUENCE};
+use protocol::compress::Codec;
+use storage::{AppendOrigin, ProducerArgs};
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::partition::partition_for;
+use super::{
+    Appended, Cx, DeletedTopics, Entry, Load, Now, Reply, Shard, ShardLog, Token, TopicLog,
+    TransactionalBatch,
+};
+
+/// How long a request waits for the lock of a shard while the disk responds. The holder may wait as long for a slow disk.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// When the lock of a shard is not free, its timers fire after this delay. So does a failed removal of deleted topics.
+const STUCK_MS: i64 = 1_000;
+/// How often [`Coordinator::in_each_shard`] checks whether the work is done.
+const DONE_POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// How long it waits before it tries again to begin the work.
+const BEGIN_RETRY_BACKOFF: Duration = Duration::from_millis(50);
+
+/// The coordinator of everything whose partition of an internal topic this broker leads.
+pub struct Coordinator<S: Shard> {
+    pub(crate) shared: S::Shared,
+    log: Arc<dyn TopicLog>,
+    codec: Codec,
+    shards: DashMap<i32, Arc<Cell<S>>>,
+    partitions: AtomicI32,
+    next_token: AtomicU64,
+    started: Instant,
+    /// (tick, partition): the time of the next timer of each shard.
+    alarms: Mutex<BTreeSet<(i64, i32)>>,
+    alarm_changed: Notify,
+    memory_freed: Notify,
+}
+
+pub(crate) struct Cell<S: Shard> {
+    partition: i32,
+    /// The newest known high watermark. The shard may not have processed it yet.
+    high_watermark: AtomicI64,
+    taken_in: AtomicI64,
+    /// Topics were deleted, and the shard has not looked at that yet.
+    has_deleted_topics: AtomicBool,
+    /// These topics. They are here before `has_deleted_topics` is set.
+    deleted_topics: Mutex<Vec<Arc<DeletedTopics>>>,
+    inner: Mutex<Inner<S>>,
+}
+
+struct Inner<S: Shard> {
+    state: CellState<S>,
+    waiting: HashMap<Token, oneshot::Sender<S::Response>>,
+    alarm: Option<i64>,
+    /// When the shard tries again to drop deleted topics.
+    drop_again: Option<i64>,
+}
+
+enum CellState<S: Shard> {
+    Loading {
+        epoch: i32,
+        /// The number of the load that will end this state.
+        load: u64,
+    },
+    Active {
+        epoch: i32,
+        shard: Box<S>,
+    },
+    /// This broker lost the leadership in this epoch or earlier.
+    Resigned {
+        epoch: i32,
+    },
+}
+
+impl<S: Shard> CellState<S> {
+    fn epoch(&self) -> i32 {
+        match self {
+            CellState::Loading { epoch, .. }
+            | CellState::Resigned { epoch }
+            | CellState::Active { epoch, .. } => *epoch,
+        }
+    }
+
+    fn is_loaded_by(&self, by: &Load<S>) -> bool {
+        matches!(self, CellState::Loading { load, .. } if *load == by.number)
+    }
+}
+
+/// The log of one partition of the coordinator's topic.
+struct PartitionLog<'a> {
+    log: &'a dyn TopicLog,
+    partition: i32,
+    codec: Codec,
+    base_sequence: i32,
+}
+
+impl ShardLog for PartitionLog<'_> {
+    fn append(&self, leader_epoch: i32, entries: &[Entry], now: Now) -> Result<Appended, ErrorCode> {
+        // As in Kafka: record offsets in the batch begin at 0, and there is no producer id.
+        let mut batch = BatchBuilder::new(0).producer(-1, -1, self.base_sequence).codec(self.codec, None);
+        for entry in entries {
+            batch.push_pair(now.wall_ms, Some(&entry.key), entry.value.as_deref());
+        }
+        self.log.append(self.partition, leader_epoch, batch.build())
+    }
+
+    fn append_transactional(
+        &self,
+        leader_epoch: i32,
+        batch: TransactionalBatch<'_>,
+        now: Now,
+    ) -> Result<Appended, ErrorCode> {
+        let (writer, entries) = match batch {
+            TransactionalBatch::Marker(marker) => {
+                let by = marker.origin().into();
+                return self.log.append_guarded(self.partition, leader_epoch, marker.batch(now.wall_ms), by);
+            }
+            TransactionalBatch::Records(writer, entries) => (writer, entries),
+        };
+        let mut batch = BatchBuilder::new(0)
+            .producer(writer.producer_id, writer.producer_epoch, NO_SEQUENCE)
+            .transactional(true)
+            .codec(self.codec, None);
+        for entry in entries {
+            batch.push_pair(now.wall_ms, Some(&entry.key), entry.value.as_deref());
+        }
+        let by = ProducerArgs { origin: AppendOrigin::Coordinator, guard: writer.guard };
+        self.log.append_guarded(self.partition, leader_epoch, batch.build(), by)
+    }
+
+    fn delete_before(&self, offset: i64) {
+        self.log.delete_before(self.partition, offset);
+    }
+}
+
+impl<S: Shard> Coordinator<S> {
+    /// Creates a coordinator that leads no partition yet. Its timers need the task [`Coordinator::run`].
+    /// `partitions` counts until the topic exists. Records are written with `codec`.
+    pub(crate) fn start(
+        shared: S::Shared,
+        log: Arc<dyn TopicLog>,
+        partitions: i32,
+        codec: Codec,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            shared,
+            log,
+            codec,
+            shards: DashMap::new(),
+            partitions: AtomicI32::new(partitions),
+            next_token: AtomicU64::new(0),
+            started: Instant::now(),
+            alarms: Mutex::new(BTreeSet::new()),
+            alarm_changed: Notify::new(),
+            memory_freed: Notify::new(),
+        })
+    }
+
+    /// Sets the number of partitions of the coordinator's topic, once the topic exists.
+    pub fn set_partitions(&self, count: i32) {
+        self.partitions.store(count.max(1), Ordering::Relaxed);
+    }
+
+    /// The partition for the id of a group or of a producer.
+    pub fn partition_for(&self, id: &str) -> i32 {
+        partition_for(id, self.partitions.load(Ordering::Relaxed))
+    }
+
+    /// Fires the timers of all shards until `shutdown`.
+    pub async fn run(self: Arc<Self>, shutdown: CancellationToken) {
+        loop {
+            let next = self.alarms.lock().first().map(|(at, _)| *at);
+            // `at` is a whole millisecond. If the task woke before it, it would have to sleep again.
+            let wake = next.map(|at| self.started + Duration::from_millis(at.max(0).cast_unsigned()));
+            tokio::select! {
+                biased;
+                () = shutdown.cancelled() => return,
+                () = self.alarm_changed.notified() => {}
+                () = sleep_until(wake) => self.fire_alarms().await,
+            }
+        }
+    }
+
+    /// Returns when a shard, or much of its state, has gone since the last call.
+    pub async fn memory_freed(&self) {
+        self.memory_freed.notified().await;
+    }
+
+    async fn fire_alarms(&self) {
+        let now = self.now().ticks_ms;
+        loop {
+            let partition = {
+                let mut alarms = self.alarms.lock();
+                match alarms.first() {
+                    Some((at, _)) if *at <= now => alarms.pop_first().map(|(_, partition)| partition),
+                    _ => None,
+                }
+            };
+            let Some(partition) = partition else { return };
+            if let Some(cell) = self.cell(partition) {
+                let Ok(mut inner) = cell.lock(&*self.log) else {
+                    self.alarms.lock().insert((now + STUCK_MS, partition));
+                    continue;
+                };
+                inner.alarm = None;
+                let answers = self.settle(&cell, &mut inner);
+                self.release(&cell, inner, answers);
+                changes::tell();
+            }
+            // The tasks that this turn has woken wait on this thread.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn now(&self) -> Now {
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Now {
+            ticks_ms: i64::try_from(self.started.elapsed().as_millis()).unwrap_or(i64::MAX),
+            wall_ms: i64::try_from(wall.as_millis()).unwrap_or(i64::MAX),
+        }
+    }
+
+    fn partition_log(&self, partition: i32) -> PartitionLog<'_> {
+        PartitionLog { log: &*self.log, partition, codec: self.codec, base_sequence: S::BASE_SEQUENCE }
+    }
+
+    pub(crate) fn cell(&self, partition: i32) -> Option<Arc<Cell<S>>> {
+        self.shards.get(&partition).map(|cell| cell.value().clone())
+    }
+
+    pub(crate) fn cells(&self) -> Vec<Arc<Cell<S>>> {
+        self.shards.iter().map(|cell| cell.value().clone()).collect()
+    }
+
+    pub(crate) fn token(&self) -> Token {
+        Token(self.next_token.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+/// The leadership of the partitions.
+impl<S: Shard> Coordinator<S> {
+    /// This broker leads a partition from `leader_epoch` on. Returns `None` if there is nothing to read: either this
+    /// broker led the partition before without a break and only the epoch changes, or it already knows a later epoch.
+    ///
+    /// Until [`Coordinator::finish_load`], requests get COORDINATOR_LOAD_IN_PROGRESS. The load may take long.
+    pub fn begin_load(&self, partition: i32, leader_epoch: i32) -> Option<Load<S>> {
+        let cell =
+            self.shards.entry(partition).or_insert_with(|| Arc::new(Cell::new(partition))).value().clone();
+        let mut inner = cell.inner.lock();
+        match &mut inner.state {
+            CellState::Active { epoch, .. } | CellState::Loading { epoch, .. } => {
+                *epoch = leader_epoch.max(*epoch);
+                self.release(&cell, inner, Vec::new());
+                return None;
+            }
+            CellState::Resigned { epoch } if *epoch >= leader_epoch => return None,
+            CellState::Resigned { .. } => {}
+        }
+        let number = self.token().0;
+        inner.state = CellState::Loading { epoch: leader_epoch, load: number };
+        cell.high_watermark.store(0, Ordering::SeqCst);
+        cell.taken_in.store(0, Ordering::SeqCst);
+        Some(Load::new(number, partition, S::new(&self.shared)))
+    }
+
+    /// Whether the result of a load is still needed. This broker may have lost the leadership since the load began.
+    pub fn is_wanted(&self, load: &Load<S>) -> bool {
+        let Some(cell) = self.cell(load.partition) else { return false };
+        let is_wanted = cell.inner.lock().state.is_loaded_by(load);
+        self.catch_up(&cell);
+        is_wanted
+    }
+
+    /// The log cannot be read. Requests get the same response as if another broker led the partition.
+    pub fn give_up(&self, load: &Load<S>) {
+        let Some(cell) = self.cell(load.partition) else { return };
+        let mut inner = cell.inner.lock();
+        if inner.state.is_loaded_by(load) {
+            inner.state = CellState::Resigned { epoch: inner.state.epoch() };
+        }
+        self.release(&cell, inner, Vec::new());
+    }
+
+    /// The whole log has been read. The shard is available from now on, unless this broker has lost the leadership.
+    pub fn finish_load(&self, load: Load<S>, high_watermark: i64) {
+        let Some(cell) = self.cell(load.partition) else { return };
+        let mut inner = cell.inner.lock();
+        if !inner.state.is_loaded_by(&load) {
+            return self.release(&cell, inner, Vec::new());
+        }
+        let epoch = inner.state.epoch();
+        let Load { partition, mut shard, end_offset, .. } = load;
+        cell.high_watermark.fetch_max(high_watermark, Ordering::SeqCst);
+        let mut answers = Vec::new();
+        let log = self.partition_log(partition);
+        let mut cx = Cx { now: self.now(), leader_epoch: epoch, log: &log, answers: &mut answers };
+        shard.loaded(end_offset, high_watermark, &mut cx);
+        // Perhaps the partition had no coordinator when a topic was deleted.
+        cell.has_deleted_topics.store(true, Ordering::SeqCst);
+        inner.state = CellState::Active { epoch, shard: Box::new(shard) };
+        answers.append(&mut self.settle(&cell, &mut inner));
+        self.release(&cell, inner, answers);
+        changes::tell();
+    }
+
+    /// This broker no longer leads a partition. `leader_epoch` is the epoch of the new
+    /// leader, or this broker's own epoch if its log failed or could not be loaded. `None`
+    /// means that the partition was deleted. Parked and later requests get NOT_COORDINATOR.
+    pub fn resign(&self, partition: i32, leader_epoch: Option<i32>) {
+        let Some(cell) = self.cell(partition) else { return };
+        let Ok(mut inner) = cell.lock(&*self.log) else {
+            // The thread that holds the lock hangs. It keeps the old cell, which nothing uses any more.
+            self.shards.insert(partition, Arc::new(Cell::new(partition)));
+            return;
+        };
+        if leader_epoch.is_some_and(|epoch| inner.state.epoch() > epoch) {
+            return self.release(&cell, inner, Vec::new());
+        }
+        let epoch = leader_epoch.unwrap_or(-1);
+        let state = std::mem::replace(&mut inner.state, CellState::Resigned { epoch });
+        let mut answers = Vec::new();
+        if let CellState::Active { shard, .. } = state {
+            shard.unload(ErrorCode::NOT_COORDINATOR, &mut answers);
+            self.memory_freed.notify_one();
+        }
+        self.release(&cell, inner, answers);
+    }
+
+    /// The high watermark of a partition has advanced. Any thread may call this
+    /// method, also from inside [`TopicLog::append`]. It never waits for a lock.
+    pub fn on_high_watermark(&self, partition: i32, high_watermark: i64) {
+        if let Some(cell) = self.cell(partition) {
+            cell.high_watermark.fetch_max(high_watermark, Ordering::SeqCst);
+            self.catch_up(&cell);
+        }
+    }
+
+    /// Topics were deleted. Each shard drops them as soon as its lock is free. This method never waits for a lock.
+    pub fn topics_deleted(&self, delta: &MetadataDelta) {
+        let deleted = delta.changes.topics_deleted.iter();
+        let (ids, names) = deleted.map(|(id, topic)| (*id, Arc::from(topic.0.name.as_str()))).unzip();
+        self.drop_topics(DeletedTopics { names, ids });
+    }
+
+    /// Like [`Coordinator::topics_deleted`], without a change of the metadata.
+    pub(crate) fn drop_topics(&self, topics: DeletedTopics) {
+        let topics = Arc::new(topics);
+        for cell in self.cells() {
+            cell.deleted_topics.lock().push(topics.clone());
+            cell.has_deleted_topics.store(true, Ordering::SeqCst);
+            self.catch_up(&cell);
+        }
+    }
+}
+
+/// The result of a call to a shard. If the request is parked, the receiver gets its response.
+pub(crate) type Called<S, T> = (T, Option<oneshot::Receiver<<S as Shard>::Response>>);
+
+/// The use of the shards.
+impl<S: Shard> Coordinator<S> {
+    /// Runs `call` on the shard that has `id`. If `call` parks the request, it returns the token.
+    pub(crate) fn with_id<T>(
+        &self,
+        id: &str,
+        call: impl FnOnce(&mut S, &mut Cx<'_, S::Response>) -> (T, Option<Token>),
+    ) -> Result<Called<S, T>, ErrorCode> {
+        let cell = self.cell(self.partition_for(id)).ok_or(ErrorCode::NOT_COORDINATOR)?;
+        self.with(&cell, call)
+    }
+
+    /// Runs `call` on a shard. If `call` parks the request, it returns the token.
+    pub(crate) fn with<T>(
+        &self,
+        cell: &Cell<S>,
+        call: impl FnOnce(&mut S, &mut Cx<'_, S::Response>) -> (T, Option<Token>),
+    ) -> Result<Called<S, T>, ErrorCode> {
+        let mut inner = cell.lock(&*self.log)?;
+        let (leader_epoch, shard) = match &mut inner.state {
+            CellState::Active { epoch, shard } => (*epoch, shard),
+            CellState::Loading { .. } => return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
+            CellState::Resigned { .. } => return Err(ErrorCode::NOT_COORDINATOR),
+        };
+        let mut answers = Vec::new();
+        let log = self.partition_log(cell.partition);
+        let (result, parked) =
+            call(shard, &mut Cx { now: self.now(), leader_epoch, log: &log, answers: &mut answers });
+        let receiver = parked.map(|token| {
+            let (sender, receiver) = oneshot::channel();
+            inner.waiting.insert(token, sender);
+            changes::tell();
+            receiver
+        });
+        answers.append(&mut self.settle(cell, &mut inner));
+        self.release(cell, inner, answers);
+        Ok((result, receiver))
+    }
+
+    /// Runs `call` on the shard that has `id`. The response to the token comes through the context, now or later.
+    pub(crate) fn parked(
+        &self,
+        id: &str,
+        call: impl FnOnce(&mut S, Token, &mut Cx<'_, S::Response>),
+    ) -> Reply<S::Response> {
+        let token = self.token();
+        match self.with_id(id, |shard, cx| (call(shard, token, cx), Some(token))) {
+            Ok(((), receiver)) => receive(receiver),
+            Err(error) => Reply::ready(error.into()),
+        }
+    }
+
+    /// Begins work in each shard as soon as it can, and waits until all of it `is_done`. If a shard moves, the next coordinator
+    /// does the work after its load.
+    pub(crate) async fn in_each_shard<T>(
+        &self,
+        begin: impl Fn(&mut S, &mut Cx<'_, S::Response>) -> Option<T>,
+        is_done: impl Fn(&S, &T) -> bool,
+    ) -> Vec<T> {
+        let (mut left, mut done): (Vec<_>, _) =
+            (self.cells().into_iter().map(|cell| (cell, None)).collect(), Vec::new());
+        loop {
+            left.retain_mut(|(cell, begun)| {
+                let looked = self.with(cell, |shard, cx| {
+                    *begun = begun.take().or_else(|| begin(shard, cx));
+                    (begun.as_ref().is_some_and(|begun| is_done(shard, begun)), None)
+                });
+                let is_over = matches!(looked, Ok((true, _)) | Err(ErrorCode::NOT_COORDINATOR));
+                done.extend(begun.take_if(|_| is_over));
+                !is_over
+            });
+            if left.is_empty() {
+                return done;
+            }
+            // Work that could not begin may have failed with a warning.
+            let has_begun = left.iter().all(|(_, begun)| begun.is_some());
+            tokio::time::sleep(if has_begun { DONE_POLL_INTERVAL } else { BEGIN_RETRY_BACKOFF }).await;
+        }
+    }
+
+    /// Whether this broker leads a partition and has loaded it.
+    pub fn is_loaded(&self, partition: i32) -> bool {
+        self.cell(partition).is_some_and(|cell| self.with(&cell, |_, _| ((), None)).is_ok())
+    }
+
+    /// Applies the news, fires due timers, and sets the next alarm.
+    fn settle(&self, cell: &Cell<S>, inner: &mut Inner<S>) -> Vec<(Token, S::Response)> {
+        let mut answers = Vec::new();
+        let CellState::Active { epoch, shard } = &mut inner.state else { return answers };
+        let high_watermark = cell.high_watermark.load(Ordering::SeqCst);
+        let log = self.partition_log(cell.partition);
+        let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, answers: &mut answers };
+        let is_due = inner.drop_again.is_some_and(|at| at <= cx.now.ticks_ms);
+        if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_due {
+            let deleted = std::mem::take(&mut *cell.deleted_topics.lock());
+            deleted.iter().for_each(|topics| shard.note_deleted(topics));
+            let failed = shard.drop_deleted_topics(&mut cx).err();
+            if let Some(error) = failed.filter(|_| inner.drop_again.is_none()) {
+                let (partition, error) = (cell.partition, error.name());
+                tracing::warn!(
+                    target: "minikafka_broker::coordinator::runtime",
+                    partition,
+                    error,
+                    "a coordinator cannot apply topic changes to its state yet, retrying"
+                );
+            }
+            inner.drop_again = failed.map(|_| cx.now.ticks_ms + STUCK_MS);
+        }
+        shard.settle(high_watermark, &mut cx);
+        cell.taken_in.store(high_watermark, Ordering::SeqCst);
+        if shard.shrink() {
+            self.memory_freed.notify_one();
+        }
+        // An alarm that is too early costs only one look at the shard, so the alarm does not move to a later time.
+        if let Some(next) = shard.next_timer_ms().into_iter().chain(inner.drop_again).min()
+            && inner.alarm.is_none_or(|at| next < at)
+        {
+            let mut alarms = self.alarms.lock();
+            if let Some(before) = inner.alarm.replace(next) {
+                alarms.remove(&(before, cell.partition));
+            }
+            alarms.insert((next, cell.partition));
+            let is_first = alarms.first() == Some(&(next, cell.partition));
+            drop(alarms);
+            if is_first {
+                self.alarm_changed.notify_one();
+            }
+        }
+        answers
+    }
+
+    /// Unlocks the shard and sends the responses. Then it applies
+    /// the news that arrived while the shard was locked.
+    fn release(&self, cell: &Cell<S>, inner: MutexGuard<'_, Inner<S>>, answers: Vec<(Token, S::Response)>) {
+        deliver(inner, answers);
+        self.catch_up(cell);
+    }
+
+    /// Applies the news. If another thread holds the lock, this method returns
+    /// at once: that thread looks for news again after it unlocks the shard.
+    fn catch_up(&self, cell: &Cell<S>) {
+        while cell.high_watermark.load(Ordering::SeqCst) > cell.taken_in.load(Ordering::SeqCst)
+            || cell.has_deleted_topics.load(Ordering::SeqCst)
+        {
+            let Some(mut inner) = cell.inner.try_lock() else { return };
+            if !matches!(inner.state, CellState::Active { .. }) {
+                // After its load, a shard looks at all topics.
+                cell.deleted_topics.lock().clear();
+                return;
+            }
+            let answers = self.settle(cell, &mut inner);
+            deliver(inner, answers);
+            changes::tell();
+        }
+    }
+}
+
+impl<S: Shard> Cell<S> {
+    /// Locks the shard. The thread that holds the lock may hang in an append to `log`, so the wait is short.
+    fn lock(&self, log: &dyn TopicLog) -> Result<MutexGuard<'_, Inner<S>>, ErrorCode> {
+        let wait = || {
+            let (began, longest) = (Instant::now(), LOCK_TIMEOUT.max(log.request_wait()));
+            let may_wait = || began.elapsed() < longest && !log.is_stalled(self.partition);
+            lock::late(&self.inner, may_wait)
+        };
+        let inner = lock::soon(&self.inner).or_else(|| tokio::task::block_in_place(wait));
+        inner.ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
+    }
+
+    fn new(partition: i32) -> Self {
+        Self {
+            partition,
+            high_watermark: AtomicI64::new(0),
+            taken_in: AtomicI64::new(0),
+            has_deleted_topics: AtomicBool::new(false),
+            deleted_topics: Mutex::default(),
+            inner: Mutex::new(Inner {
+                state: CellState::Resigned { epoch: -1 },
+                waiting: HashMap::new(),
+                alarm: None,
+                drop_again: None,
+            }),
+        }
+    }
+
+    /// The number of parked requests.
+    #[cfg(test)]
+    pub(crate) fn parked(&self) -> usize {
+        self.inner.lock().waiting.len()
+    }
+}
+
+async fn sleep_until(wake: Option<Instant>) {
+    match wake {
+        Some(wake) => tokio::time::sleep_until(wake).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Unlocks a shard and sends the responses.
+fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, answers: Vec<(Token, S::Response)>) {
+    let mut ready = Vec::new();
+    for (token, answer) in answers {
+        ready.extend(inner.waiting.remove(&token).map(|sender| (sender, answer)));
+    }
+    drop(inner);
+    for (sender, answer) in ready {
+        // The connection of the request may be closed.
+        let _ = sender.send(answer);
+    }
+}
+
+/// Returns the response, which may already be there.
+pub(crate) fn receive<R: From<ErrorCode> + Send + 'static>(
+    receiver: Option<oneshot::Receiver<R>>,
+) -> Reply<R> {
+    // A sender is dropped without a response only together with the coordinator.
+    let gone = || ErrorCode::NOT_COORDINATOR.into();
+    let Some(mut receiver) = receiver else { return Reply::ready(gone()) };
+    match receiver.try_recv() {
+        Ok(answer) => Reply::ready(answer),
+        Err(oneshot::error::TryRecvError::Closed) => Reply::ready(gone()),
+        Err(oneshot::error::TryRecvError::Empty) => {
+            Reply::Later(Box::pin(async move { receiver.await.unwrap_or_else(|_| gone()) }))
+        }
+    }
+}

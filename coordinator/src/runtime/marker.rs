@@ -1,0 +1,68 @@
+//! The marker that ends a transaction in one partition.
+
+use bytes::BytesMut;
+use protocol::batch::{BatchBuilder, NO_SEQUENCE};
+use storage::AppendOrigin;
+
+/// The end of a transaction, as the transaction coordinator has decided it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionMarker {
+    /// The producer of the transaction.
+    pub producer_id: i64,
+    /// Fences earlier epochs of the producer. With transactions v2, it is above the epoch of the records.
+    pub producer_epoch: i16,
+    /// Fences earlier coordinators.
+    pub coordinator_epoch: i32,
+    /// Whether the transaction is committed. Otherwise it is aborted.
+    pub is_commit: bool,
+    /// Whether the transaction had an epoch of its own (transactions v2). So a marker that comes late cannot end the next one.
+    pub has_own_epoch: bool,
+}
+
+impl TransactionMarker {
+    /// Tells the log how to check the marker.
+    pub fn origin(&self) -> AppendOrigin {
+        if self.has_own_epoch { AppendOrigin::MarkerV2 } else { AppendOrigin::Coordinator }
+    }
+
+    /// The control batch for the log.
+    pub fn batch(&self, now_ms: i64) -> BytesMut {
+        // Both begin with their version, which is 0.
+        let key = [0, 0, 0, u8::from(self.is_commit)];
+        let [a, b, c, d] = self.coordinator_epoch.to_be_bytes();
+        let mut batch = BatchBuilder::with_capacity(0, 80)
+            .producer(self.producer_id, self.producer_epoch, NO_SEQUENCE)
+            .transactional(true)
+            .control();
+        batch.push_pair(now_ms, Some(&key), Some(&[0, 0, a, b, c, d]));
+        batch.build()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::batch::batches;
+    use protocol::batch::control::{ControlRecord, EndTxnMarker};
+
+    use super::*;
+
+    #[test]
+    fn the_batch_is_a_control_batch_of_the_producer() {
+        let marker = TransactionMarker {
+            producer_id: 7,
+            producer_epoch: 3,
+            coordinator_epoch: 259,
+            is_commit: true,
+            has_own_epoch: true,
+        };
+        let bytes = marker.batch(1_000);
+        let batch = batches(&bytes).next().unwrap().unwrap();
+        let header = batch.header().unwrap();
+        assert!(header.is_control() && header.is_transactional());
+        assert_eq!((header.producer_id, header.producer_epoch, header.base_sequence), (7, 3, -1));
+        let mut scratch = Vec::new();
+        let record = batch.open_records(1_000, &mut scratch).unwrap().next().unwrap().unwrap();
+        let decoded = ControlRecord::decode(record.key.unwrap(), record.value.unwrap()).unwrap();
+        assert_eq!(decoded, ControlRecord::Commit(EndTxnMarker { coordinator_epoch: 259 }));
+    }
+}

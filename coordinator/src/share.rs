@@ -1,0 +1,123 @@
+//! The share coordinator: it keeps the state of share partitions in `__share_group_state`.
+
+mod ranges;
+mod shard;
+
+use std::sync::Arc;
+
+use protocol::internal_topics::share_state::StateBatch;
+use protocol::{ErrorCode, base64_id};
+use uuid::Uuid;
+
+use crate::runtime::{Coordinator, Reply, TopicLog};
+
+pub use self::ranges::Ranges;
+pub use self::shard::ShareStateConfig;
+use self::shard::{Answer, ShareStates, StateShard};
+
+/// The share coordinator's view of the topics.
+pub trait ShareTopics: Send + Sync {
+    /// Whether a partition exists.
+    fn has_partition(&self, topic: Uuid, partition: i32) -> bool;
+
+    /// Whether a topic that has existed is deleted.
+    fn is_topic_deleted(&self, topic: Uuid) -> bool;
+}
+
+/// The coordinator of every share partition whose partition of `__share_group_state` this broker leads.
+pub type ShareCoordinator = Coordinator<StateShard>;
+
+impl ShareCoordinator {
+    /// Creates a coordinator that leads no partition yet. Its timers need the task [`Coordinator::run`].
+    pub fn new(
+        config: ShareStateConfig,
+        log: Arc<dyn TopicLog>,
+        metadata: Arc<dyn ShareTopics>,
+    ) -> Arc<Self> {
+        let (partitions, codec) = (config.partitions, config.codec);
+        Self::start(Arc::new(ShareStates { config, metadata }), log, partitions, codec)
+    }
+
+    /// Handles a request. The response comes when the log has committed what it depends on.
+    pub fn ask(&self, key: &ShareKey, request: &StateRequest) -> Reply<Result<PartitionState, ErrorCode>> {
+        if !self.shared.metadata.has_partition(key.topic, key.partition) {
+            return Reply::ready(Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+        }
+        let parked =
+            self.parked(&key.coordinator_key(), |shard, token, cx| shard.answer(key, request, token, cx));
+        parked.map(|Answer(answer)| answer)
+    }
+}
+
+/// A partition, as one share group reads it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct ShareKey {
+    /// The group id.
+    pub group: Arc<str>,
+    /// The topic id.
+    pub topic: Uuid,
+    /// The partition.
+    pub partition: i32,
+}
+
+impl ShareKey {
+    /// The name by which Kafka finds the share coordinator.
+    pub fn coordinator_key(&self) -> String {
+        format!("{}:{}:{}", self.group, base64_id(self.topic), self.partition)
+    }
+
+    /// Whether a name has the form of [`ShareKey::coordinator_key`]. The group id may contain colons.
+    pub fn is_coordinator_key(text: &str) -> bool {
+        let parts: Vec<&str> = text.rsplitn(3, ':').collect();
+        matches!(parts[..], [partition, topic, group] if !group.trim().is_empty()
+            && protocol::parse_base64_id(topic).is_some()
+            && partition.parse::<i32>().is_ok())
+    }
+}
+
+/// What the share coordinator does for one partition of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StateRequest {
+    /// Begins a new state.
+    Initialize {
+        /// The epoch of the new state.
+        state_epoch: i32,
+        /// -1 means that the leader of the partition chooses the start.
+        start_offset: i64,
+    },
+    /// The leader of the partition begins to serve the group. Earlier leaders are refused from now on.
+    Read {
+        /// The epoch of that leader.
+        leader_epoch: i32,
+    },
+    /// Notes what members have done.
+    Write {
+        /// The state epoch and the leader epoch.
+        epochs: (i32, i32),
+        /// See [`PartitionState::start_offset`].
+        start_offset: i64,
+        /// See [`PartitionState::finished`]. -1 if the sender does not know.
+        finished: i32,
+        /// The ranges of records whose delivery state has changed.
+        batches: Vec<StateBatch>,
+    },
+    /// Deletes the state.
+    Delete,
+    /// Returns the state without the single records. Anybody may ask.
+    Summary,
+}
+
+/// The state of one partition of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PartitionState {
+    /// The group epoch at which the state was initialized.
+    pub state_epoch: i32,
+    /// The epoch of the last leader that has used the state.
+    pub leader_epoch: i32,
+    /// The group has finished all records before this offset. -1 if the leader of the partition must choose the start.
+    pub start_offset: i64,
+    /// How many records from the start offset on the group has finished too. -1 if there is no start offset yet.
+    pub finished: i32,
+    /// The delivery state of the records from the start offset on.
+    pub batches: Vec<StateBatch>,
+}

@@ -1,0 +1,272 @@
+//! The transaction coordinator: transactional ids, and the transactions of their producers.
+//!
+//! It serves the partitions of `__transaction_state` that this broker leads. Its records are those of Apache Kafka.
+//!
+//! ```text
+//!   api/*.rs ──► coordinator (on the runtime of all coordinators)             async shell
+//!                    │
+//!                  shard (the ids of one partition: writes, time-outs)       ┐ pure: time is an argument
+//!                   ├── state (the rules for one id)                         │
+//!                   └── records (written, and replayed at start)             ┘
+//!                    │
+//!                  Order ──► markers (one batch for each broker) ──► WriteTxnMarkers
+//! ```
+//!
+//! A transaction ends in two steps. The record with the decision is committed first. Then the client gets its response,
+//! and every partition of the transaction gets a marker. If the coordinator dies, the next one finds the decision and
+//! sends the markers again.
+
+pub mod markers;
+mod records;
+mod shard;
+pub mod state;
+mod survivors;
+#[cfg(test)]
+mod tests;
+
+use std::sync::atomic::{AtomicI16, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use protocol::ErrorCode;
+use protocol::compress::Codec;
+use tokio::sync::mpsc;
+
+use crate::dev::DevClock;
+use crate::runtime::{Coordinator, Reply, TopicLog};
+
+pub use shard::Answer;
+use shard::TransactionShard;
+use state::{End, Init, Outcome, Partitions, Producer, Transaction, TransactionVersion};
+pub use survivors::Survivors;
+
+/// The coordinator of every transactional id whose partition of `__transaction_state` this broker leads.
+pub type TransactionCoordinator = Coordinator<TransactionShard>;
+
+/// The broker's settings for transactions. The defaults are Kafka's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransactionConfig {
+    /// `transaction.max.timeout.ms`: the longest time-out that a client may choose.
+    pub max_timeout_ms: i32,
+    /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: the time between two searches for late transactions.
+    pub abort_interval_ms: i64,
+    /// `transaction.remove.expired.transaction.cleanup.interval.ms`: the time between two searches for unused ids.
+    pub expiry_interval_ms: i64,
+    /// `transactional.id.expiration.ms`: an id that nobody uses for this time is deleted.
+    pub id_expiration_ms: i64,
+    /// `request.timeout.ms`: how long a response waits for the high watermark.
+    pub write_timeout_ms: i64,
+    /// `transaction.state.log.num.partitions`. Used only until the topic exists.
+    pub partitions: i32,
+}
+
+/// What all transactional ids have in common.
+pub struct Transactions {
+    config: TransactionConfig,
+    /// The finalized level of `transaction.version`.
+    version: AtomicI16,
+    next_order: AtomicU64,
+    orders: mpsc::UnboundedSender<Order>,
+    /// Set only in a steered cluster.
+    ages: OnceLock<Arc<dyn DevClock>>,
+    /// Set only under `dev`.
+    survivors: OnceLock<Arc<Survivors>>,
+    /// Gets the producer id of each record that is loaded. Set only after the metadata was restored from a backup.
+    on_loaded_id: OnceLock<Box<dyn Fn(i64) + Send + Sync>>,
+}
+
+impl Transactions {
+    fn version(&self) -> TransactionVersion {
+        TransactionVersion(self.version.load(Ordering::Relaxed))
+    }
+
+    fn order_number(&self) -> u64 {
+        self.next_order.fetch_add(1, Ordering::Relaxed)
+    }
+
+    fn order(&self, order: Order) {
+        // The receiver ends only together with the broker. The next coordinator gives the order again.
+        let _ = self.orders.send(order);
+    }
+}
+
+/// The order to write the markers of a transaction that was decided.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Order {
+    /// The transactional id.
+    pub id: Arc<str>,
+    /// The producer in the markers.
+    pub producer: Producer,
+    /// The decision.
+    pub outcome: Outcome,
+    /// The version of the transaction.
+    pub version: TransactionVersion,
+    /// The leader epoch of the coordinator. Partitions refuse the markers of an old coordinator.
+    pub coordinator_epoch: i32,
+    /// The number of the order. A coordinator that has lost and regained a transaction ignores its earlier orders.
+    pub number: u64,
+    /// The partitions that need a marker.
+    pub partitions: Partitions,
+}
+
+/// Selects transactions for ListTransactions. `None` selects all.
+#[derive(Debug, Default)]
+pub struct Filter {
+    /// Only transactions in these states.
+    pub states: Option<Vec<state::State>>,
+    /// Only transactions of these producers.
+    pub producer_ids: Option<Vec<i64>>,
+    /// Only transactions that began before this time.
+    pub began_before_ms: Option<i64>,
+}
+
+impl Filter {
+    fn has(&self, transaction: &Transaction, advances: &storage::Advances) -> bool {
+        let started_ms = transaction.started_ms.saturating_sub(advances.older_by(transaction.started_ms));
+        self.states.as_ref().is_none_or(|states| states.contains(&transaction.state))
+            && self.producer_ids.as_ref().is_none_or(|ids| ids.contains(&transaction.producer.id))
+            && self.began_before_ms.is_none_or(|limit| started_ms < limit)
+    }
+}
+
+/// Who adds partitions to a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Adding {
+    /// The producer.
+    pub producer: Producer,
+    /// The version that its client uses.
+    pub version: TransactionVersion,
+    /// Whether the request may wait for the end of the producer's last transaction. A leader of Apache Kafka would refuse the
+    /// records after such a wait: the marker of the last transaction makes its own check invalid.
+    pub may_wait: bool,
+}
+
+impl TransactionCoordinator {
+    /// Creates a coordinator that leads no partition yet, and the receiver of its orders. Its timers need the task
+    /// [`Coordinator::run`].
+    pub fn new(
+        config: TransactionConfig,
+        log: Arc<dyn TopicLog>,
+    ) -> (Arc<Self>, mpsc::UnboundedReceiver<Order>) {
+        let (orders, receiver) = mpsc::unbounded_channel();
+        let partitions = config.partitions;
+        let common = Transactions {
+            config,
+            version: AtomicI16::new(0),
+            next_order: AtomicU64::new(0),
+            orders,
+            ages: OnceLock::new(),
+            survivors: OnceLock::new(),
+            on_loaded_id: OnceLock::new(),
+        };
+        (Self::start(Arc::new(common), log, partitions, Codec::None), receiver)
+    }
+
+    /// Passes the producer id of each record that is loaded to `note`.
+    pub fn on_loaded_id(&self, note: impl Fn(i64) + Send + Sync + 'static) {
+        self.shared.on_loaded_id.get_or_init(|| Box::new(note));
+    }
+
+    /// Sets the finalized level of `transaction.version`.
+    pub fn set_version(&self, level: i16) {
+        self.shared.version.store(level, Ordering::Relaxed);
+    }
+
+    /// `transaction.max.timeout.ms`.
+    pub fn max_timeout_ms(&self) -> i32 {
+        self.shared.config.max_timeout_ms
+    }
+
+    /// InitProducerId with a transactional id.
+    pub fn init(&self, id: &str, request: Init) -> Reply<Answer> {
+        self.parked(id, |shard, token, cx| shard.init(id, request, token, cx))
+    }
+
+    /// Adds partitions to the transaction of a producer.
+    pub fn add(&self, id: &str, by: Adding, partitions: &Partitions) -> Reply<ErrorCode> {
+        let added = self.parked(id, |shard, token, cx| shard.add(id, by, partitions, token, cx));
+        added.map(|answer| match answer {
+            Answer::Done(_) => ErrorCode::NONE,
+            Answer::Refused(error) => error,
+            Answer::NeedsProducerId => ErrorCode::UNKNOWN_SERVER_ERROR,
+        })
+    }
+
+    /// Returns the transaction to which a producer may write now.
+    pub fn verify(&self, id: &str, producer: Producer) -> Result<Transaction, ErrorCode> {
+        let verified = self.with_id(id, |shard, _| {
+            let current =
+                shard.known(id).and_then(|current| current.verify(producer).map(|()| current.clone()));
+            (current, None)
+        });
+        verified?.0
+    }
+
+    /// EndTxn.
+    pub fn end(&self, id: &str, request: End) -> Reply<Answer> {
+        self.parked(id, |shard, token, cx| shard.end(id, request, token, cx))
+    }
+
+    /// The state of a transactional id. `None` if nobody has used it.
+    pub fn describe(&self, id: &str) -> Result<Option<Transaction>, ErrorCode> {
+        let described = self.with_id(id, |shard, _| (shard.known(id).cloned(), None))?.0;
+        match described {
+            Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING) => Ok(None),
+            other => other.map(Some),
+        }
+    }
+
+    /// The selected transactional ids of this broker, with their producer ids and states.
+    pub fn list(&self, filter: &Filter) -> Result<Vec<(Arc<str>, i64, state::State)>, ErrorCode> {
+        let advances = self.shared.ages.get().map(|ages| ages.advances()).unwrap_or_default();
+        let mut found = Vec::new();
+        for cell in self.cells() {
+            let listed = self.with(&cell, |shard, _| {
+                let all = shard.all().map(|all| {
+                    all.filter(|(_, transaction)| filter.has(transaction, &advances))
+                        .map(|(id, transaction)| (id.clone(), transaction.producer.id, transaction.state))
+                        .collect::<Vec<_>>()
+                });
+                (all, None)
+            });
+            match listed.and_then(|(all, _)| all) {
+                Ok(mut some) => found.append(&mut some),
+                Err(ErrorCode::NOT_COORDINATOR) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        found.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        Ok(found)
+    }
+
+    /// Prepares an order for another attempt. Returns whether its markers are still missing, and this broker is still
+    /// the coordinator.
+    ///
+    /// The order gets the current epoch. A shard stays when only the epoch changes, but another broker may have led in
+    /// an epoch between. Partitions that have a marker of that broker refuse the old epoch for ever.
+    pub fn renew(&self, order: &mut Order) -> bool {
+        let found = self.with_id(&order.id, |shard, cx| ((shard.is_wanted(order), cx.leader_epoch), None));
+        match found {
+            Ok(((is_wanted, leader_epoch), _)) => {
+                order.coordinator_epoch = leader_epoch;
+                is_wanted
+            }
+            // Nobody gives the order again while this broker stays the coordinator.
+            Err(error) => !has_moved(error),
+        }
+    }
+
+    /// All markers of an order are written. After an error, this must be repeated later.
+    pub fn finish(&self, order: &Order) -> Result<(), ErrorCode> {
+        match self.with_id(&order.id, |shard, cx| (shard.finish(order, cx), None)) {
+            Ok((finished, _)) => finished,
+            Err(error) if has_moved(error) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Whether a shard with this error gives its orders again, here or on another broker. After other errors, it only
+/// cannot be asked now.
+fn has_moved(error: ErrorCode) -> bool {
+    matches!(error, ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
+}

@@ -1,0 +1,447 @@
+//! The rules for one transactional id: which request is allowed in which state, and what follows.
+//!
+//! ```text
+//!            add partitions             end                    markers written
+//!   Empty ──────────────────► Ongoing ──────► PrepareCommit ─────────────────► CompleteCommit
+//!     ▲                         │  ▲    or    PrepareAbort                     CompleteAbort
+//!     └── init ── Complete*     │  └────────────── add partitions ──────────────────┘
+//!                               └── init, or the time-out: PrepareAbort, with a higher epoch
+//! ```
+//!
+//! A rule does not change the state. It returns the next one, which counts when the log has committed it.
+//!
+//! Transactions v2 (KIP-890): every end increases the epoch of the producer. So a late message of a transaction
+//! can never become a part of the next one. The client gets its new epoch with the response to EndTxn.
+//!
+//! Invariants:
+//! - Clients get epochs up to 32766 only. So there is always one more epoch to fence a producer.
+//! - What was decided stays: PrepareCommit becomes CompleteCommit, and PrepareAbort becomes CompleteAbort.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use planted::Bug;
+use protocol::ErrorCode;
+
+/// The highest epoch that a client can get.
+const LAST_EPOCH: i16 = i16::MAX - 1;
+/// No producer id, epoch or time.
+pub(crate) const NONE: i8 = -1;
+
+/// A state, with Kafka's number in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// The producer has begun, and there was no transaction yet.
+    Empty = 0,
+    /// A transaction is open.
+    Ongoing = 1,
+    /// The transaction is committed. The markers are on their way.
+    PrepareCommit = 2,
+    /// The transaction is aborted. The markers are on their way.
+    PrepareAbort = 3,
+    /// All partitions have the marker for the commit.
+    CompleteCommit = 4,
+    /// All partitions have the marker for the abort.
+    CompleteAbort = 5,
+    /// The id is being deleted. No record has this state.
+    Dead = 6,
+    /// Apache Kafka has it in memory while it fences a producer. No record has this state.
+    PrepareEpochFence = 7,
+}
+
+impl State {
+    const ALL: [(State, &str); 8] = [
+        (State::Empty, "Empty"),
+        (State::Ongoing, "Ongoing"),
+        (State::PrepareCommit, "PrepareCommit"),
+        (State::PrepareAbort, "PrepareAbort"),
+        (State::CompleteCommit, "CompleteCommit"),
+        (State::CompleteAbort, "CompleteAbort"),
+        (State::Dead, "Dead"),
+        (State::PrepareEpochFence, "PrepareEpochFence"),
+    ];
+
+    /// The name for clients.
+    pub fn name(self) -> &'static str {
+        Self::ALL[self as usize].1
+    }
+
+    /// The state with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().find(|(_, known)| *known == name).map(|(state, _)| *state)
+    }
+
+    /// The state with this number in a record.
+    pub(crate) fn numbered(number: i8) -> Option<Self> {
+        let (state, _) = Self::ALL.get(usize::try_from(number).ok()?)?;
+        (!matches!(state, State::Dead | State::PrepareEpochFence)).then_some(*state)
+    }
+
+    /// Whether the transaction is decided, and markers are missing.
+    pub(crate) fn is_ending(self) -> bool {
+        matches!(self, State::PrepareCommit | State::PrepareAbort)
+    }
+}
+
+/// A producer id with its epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Producer {
+    /// The producer id.
+    pub id: i64,
+    /// The epoch.
+    pub epoch: i16,
+}
+
+/// The partitions of a transaction, by topic.
+pub type Partitions = BTreeMap<Arc<str>, BTreeSet<i32>>;
+
+/// How a transaction ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// Its records become visible.
+    Commit,
+    /// Its records are dropped.
+    Abort,
+}
+
+/// The version of transactions that a client or the cluster uses (`transaction.version`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TransactionVersion(pub i16);
+
+impl TransactionVersion {
+    /// Versions 0 and 1. They differ only in the format of the records.
+    pub const V1: Self = Self(0);
+    /// Every transaction has its own epoch.
+    pub const V2: Self = Self(2);
+
+    fn bumps_epochs(self) -> bool {
+        self >= Self::V2
+    }
+}
+
+/// InitProducerId.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Init {
+    /// The time-out of the producer's transactions.
+    pub timeout_ms: i32,
+    /// The producer that the client already is, if it goes on after an error (KIP-360).
+    pub expected: Option<Producer>,
+    /// An unused producer id, if the first attempt has asked for one.
+    pub fresh_id: Option<i64>,
+}
+
+/// EndTxn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct End {
+    /// The producer as the client knows it.
+    pub producer: Producer,
+    /// Commit or abort.
+    pub outcome: Outcome,
+    /// The version that the client uses.
+    pub version: TransactionVersion,
+    /// An unused producer id, if the first attempt has asked for one.
+    pub fresh_id: Option<i64>,
+}
+
+/// What follows from an allowed request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Next {
+    /// Nothing changes: it was done before.
+    Done,
+    /// The transaction gets this state.
+    Write(Box<Transaction>),
+    /// All epochs of the producer id are used. The caller gets a new id, and tries again.
+    NeedsProducerId,
+}
+
+/// The state of one transactional id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Transaction {
+    /// The producer. While a transaction of version 2 ends, this is the epoch of its markers.
+    pub producer: Producer,
+    /// The epoch that the client had before. It may repeat its last request with it.
+    pub(crate) last_epoch: i16,
+    /// The producer id before this one, if its epochs were exhausted.
+    pub(crate) previous_id: i64,
+    /// The producer id after the end of this transaction, if the epochs are exhausted.
+    pub(crate) next_id: i64,
+    /// The time-out of a transaction.
+    pub timeout_ms: i32,
+    /// The state.
+    pub state: State,
+    /// The partitions that the transaction has written to. While it ends, those that get markers.
+    pub partitions: Partitions,
+    /// When the transaction began, by the wall clock, or -1.
+    pub started_ms: i64,
+    /// The last change, by the wall clock.
+    pub(crate) updated_ms: i64,
+    /// The version that the client used last.
+    pub version: TransactionVersion,
+    /// Another state was written, and the log has not committed it yet.
+    pub(crate) is_changing: bool,
+}
+
+impl Transaction {
+    /// The state of an id that nobody has used before.
+    pub(crate) fn new(producer_id: i64) -> Self {
+        Self {
+            producer: Producer { id: producer_id, epoch: NONE.into() },
+            last_epoch: NONE.into(),
+            previous_id: NONE.into(),
+            next_id: NONE.into(),
+            timeout_ms: 0,
+            state: State::Empty,
+            partitions: Partitions::new(),
+            started_ms: NONE.into(),
+            updated_ms: NONE.into(),
+            version: TransactionVersion::V1,
+            is_changing: false,
+        }
+    }
+
+    /// A producer begins, or goes on after an error. An open transaction is aborted first: the response
+    /// is then CONCURRENT_TRANSACTIONS, so that the client asks again.
+    pub(crate) fn init(
+        &self,
+        request: Init,
+        cluster: TransactionVersion,
+        now_ms: i64,
+    ) -> Result<Next, ErrorCode> {
+        if self.is_changing {
+            return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        }
+        let is_new = self.producer.epoch == i16::from(NONE);
+        let is_known = |expected: Producer| {
+            is_new
+                || expected.id == self.producer.id
+                || (expected.id == self.previous_id && expected.epoch >= LAST_EPOCH)
+        };
+        if !request.expected.is_none_or(is_known) {
+            return Err(ErrorCode::PRODUCER_FENCED);
+        }
+        match self.state {
+            State::Empty | State::CompleteCommit | State::CompleteAbort => {}
+            State::Ongoing => return Ok(Next::Write(Box::new(self.fenced(cluster, now_ms)))),
+            _ => return Err(ErrorCode::CONCURRENT_TRANSACTIONS),
+        }
+        let expected_epoch = request.expected.map(|expected| expected.epoch);
+        let current = self.producer.epoch;
+        let mut next = Self {
+            timeout_ms: request.timeout_ms,
+            state: State::Empty,
+            partitions: Partitions::new(),
+            started_ms: NONE.into(),
+            updated_ms: now_ms,
+            ..self.clone()
+        };
+        // The epoch that has fenced the last one is for no client, not even for one that may go on.
+        let is_used_up = |epoch: i16| epoch == current || (current > LAST_EPOCH && epoch == self.last_epoch);
+        if current >= LAST_EPOCH && expected_epoch.is_none_or(is_used_up) {
+            let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
+            next.previous_id = self.producer.id;
+            next.producer = Producer { id: fresh_id, epoch: 0 };
+            next.last_epoch = expected_epoch.unwrap_or(NONE.into());
+            return Ok(Next::Write(Box::new(next)));
+        }
+        match expected_epoch {
+            None => (next.producer.epoch, next.last_epoch) = (current + 1, NONE.into()),
+            Some(epoch) if is_new || epoch == current => {
+                (next.producer.epoch, next.last_epoch) = (current + 1, current);
+            }
+            // The client repeats a request whose response was lost. Nobody has taken over since.
+            Some(epoch) if epoch == self.last_epoch => {}
+            Some(_) => return Err(ErrorCode::PRODUCER_FENCED),
+        }
+        Ok(Next::Write(Box::new(next)))
+    }
+
+    /// Adds partitions to the transaction, or begins one with them.
+    pub(crate) fn add(
+        &self,
+        producer: Producer,
+        partitions: &Partitions,
+        version: TransactionVersion,
+        now_ms: i64,
+    ) -> Result<Next, ErrorCode> {
+        self.check(producer)?;
+        if self.is_changing || self.state.is_ending() {
+            return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        }
+        let is_open = self.state == State::Ongoing;
+        if is_open && partitions.iter().all(|(topic, asked)| asked.iter().all(|one| self.has(topic, *one))) {
+            return Ok(Next::Done);
+        }
+        let mut next = Self { state: State::Ongoing, updated_ms: now_ms, version, ..self.clone() };
+        if !is_open {
+            next.started_ms = now_ms;
+        }
+        if planted::is(Bug::EarlierPartitionsForgotten) {
+            next.partitions.clear();
+        }
+        for (topic, added) in partitions {
+            next.partitions.entry(topic.clone()).or_default().extend(added);
+        }
+        Ok(Next::Write(Box::new(next)))
+    }
+
+    /// Whether the producer may write to partitions of this transaction.
+    pub(crate) fn verify(&self, producer: Producer) -> Result<(), ErrorCode> {
+        self.check(producer)?;
+        if self.state.is_ending() { Err(ErrorCode::CONCURRENT_TRANSACTIONS) } else { Ok(()) }
+    }
+
+    /// Whether the transaction has this partition.
+    pub fn has(&self, topic: &str, partition: i32) -> bool {
+        self.partitions.get(topic).is_some_and(|partitions| partitions.contains(&partition))
+    }
+
+    fn check(&self, producer: Producer) -> Result<(), ErrorCode> {
+        if self.next_id != i64::from(NONE) && producer == self.next_producer() {
+            // The client already has its next producer id, which counts when this transaction has ended.
+            return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        }
+        if producer.id != self.producer.id {
+            return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+        }
+        if producer.epoch != self.producer.epoch { Err(ErrorCode::PRODUCER_FENCED) } else { Ok(()) }
+    }
+
+    /// Commits or aborts the transaction.
+    pub(crate) fn end(&self, request: End, now_ms: i64) -> Result<Next, ErrorCode> {
+        if request.version.bumps_epochs() {
+            self.end_v2(request, now_ms)
+        } else {
+            self.end_v1(request, now_ms)
+        }
+    }
+
+    fn end_v1(&self, request: End, now_ms: i64) -> Result<Next, ErrorCode> {
+        self.check(request.producer)?;
+        if self.is_changing {
+            return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        }
+        match (self.state, request.outcome) {
+            (State::Ongoing, outcome) => {
+                let next =
+                    Self { next_id: NONE.into(), version: request.version, ..self.decided(outcome, now_ms) };
+                Ok(Next::Write(Box::new(next)))
+            }
+            (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort) => {
+                Ok(Next::Done)
+            }
+            (State::PrepareCommit, Outcome::Commit) | (State::PrepareAbort, Outcome::Abort) => {
+                Err(ErrorCode::CONCURRENT_TRANSACTIONS)
+            }
+            _ => Err(ErrorCode::INVALID_TXN_STATE),
+        }
+    }
+
+    /// The state alone does not tell a repeated request from the next one, but the epoch does.
+    fn end_v2(&self, request: End, now_ms: i64) -> Result<Next, ErrorCode> {
+        let Producer { id, epoch } = request.producer;
+        if self.next_id != i64::from(NONE) && request.producer == self.next_producer() {
+            return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        }
+        let is_repeat_after_new_id =
+            self.previous_id == id && epoch == LAST_EPOCH && self.producer.epoch == 0;
+        let is_repeat = is_repeat_after_new_id || i32::from(self.producer.epoch) == i32::from(epoch) + 1;
+        if id != self.producer.id && !is_repeat_after_new_id {
+            return Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING);
+        }
+        // The client may already abort its next transaction, of which the coordinator knows nothing yet. So it is not fenced
+        // while the markers of the last one are on their way.
+        if self.is_changing || self.state.is_ending() {
+            return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
+        }
+        let is_current = epoch == self.producer.epoch;
+        let is_valid = match self.state {
+            State::CompleteCommit | State::CompleteAbort => is_repeat || is_current,
+            _ => is_current,
+        };
+        if !is_valid {
+            return Err(ErrorCode::PRODUCER_FENCED);
+        }
+        match (self.state, request.outcome) {
+            (State::Ongoing, _) => {}
+            // The coordinator has aborted the transaction, with an epoch that is for no client.
+            (State::CompleteAbort, Outcome::Abort) if is_repeat && self.producer.epoch > LAST_EPOCH => {
+                let Some(fresh_id) = request.fresh_id else { return Ok(Next::NeedsProducerId) };
+                let producer = Producer { id: fresh_id, epoch: 0 };
+                let next = Self { producer, previous_id: id, updated_ms: now_ms, ..self.clone() };
+                return Ok(Next::Write(Box::new(next)));
+            }
+            (State::CompleteCommit, Outcome::Commit) | (State::CompleteAbort, Outcome::Abort)
+                if is_repeat =>
+            {
+                return Ok(Next::Done);
+            }
+            // The client does not know whether its transaction has reached the coordinator.
+            // So it may abort one that does not exist.
+            (State::Empty | State::CompleteCommit | State::CompleteAbort, Outcome::Abort) if !is_repeat => {}
+            _ => return Err(ErrorCode::INVALID_TXN_STATE),
+        }
+        let next_id = match request.fresh_id {
+            _ if self.producer.epoch < LAST_EPOCH => NONE.into(),
+            Some(fresh_id) => fresh_id,
+            None => return Ok(Next::NeedsProducerId),
+        };
+        let next = Self { next_id, version: request.version, ..self.decided(request.outcome, now_ms) };
+        Ok(Next::Write(Box::new(next.with_next_epoch())))
+    }
+
+    /// Whether the transaction is open for longer than its time-out.
+    pub(crate) fn is_late(&self, now_ms: i64) -> bool {
+        self.state == State::Ongoing
+            && !planted::is(Bug::LateTransactionForgotten)
+            && !self.is_changing
+            && self.started_ms.saturating_add(i64::from(self.timeout_ms)) < now_ms
+    }
+
+    /// Whether nobody has used the id for this time.
+    pub(crate) fn is_unused_for(&self, ms: i64, now_ms: i64) -> bool {
+        matches!(self.state, State::Empty | State::CompleteCommit | State::CompleteAbort)
+            && !self.is_changing
+            && self.updated_ms.saturating_add(ms) <= now_ms
+    }
+
+    /// Aborts the open transaction. No message of its producer is accepted any more.
+    pub(crate) fn fenced(&self, cluster: TransactionVersion, now_ms: i64) -> Self {
+        let next = Self { next_id: NONE.into(), version: cluster, ..self.decided(Outcome::Abort, now_ms) };
+        let next = next.with_next_epoch();
+        let last_epoch = if cluster.bumps_epochs() { next.last_epoch } else { NONE.into() };
+        Self { last_epoch, ..next }
+    }
+
+    /// All partitions have their markers.
+    pub(crate) fn complete(&self, now_ms: i64) -> Self {
+        let state =
+            if self.state == State::PrepareCommit { State::CompleteCommit } else { State::CompleteAbort };
+        let mut next = Self { state, updated_ms: now_ms, partitions: Partitions::new(), ..self.clone() };
+        next.producer = self.next_producer();
+        if next.producer.id != self.producer.id {
+            next.previous_id = self.producer.id;
+        }
+        next.next_id = NONE.into();
+        next
+    }
+
+    /// The producer of the next transaction. The client gets it with the response to EndTxn.
+    pub(crate) fn next_producer(&self) -> Producer {
+        if self.next_id == i64::from(NONE) { self.producer } else { Producer { id: self.next_id, epoch: 0 } }
+    }
+
+    fn decided(&self, outcome: Outcome, now_ms: i64) -> Self {
+        let state = match outcome {
+            Outcome::Commit => State::PrepareCommit,
+            Outcome::Abort => State::PrepareAbort,
+        };
+        let started_ms = if self.state == State::Ongoing { self.started_ms } else { now_ms };
+        Self { state, started_ms, updated_ms: now_ms, ..self.clone() }
+    }
+
+    fn with_next_epoch(self) -> Self {
+        let Producer { id, epoch } = self.producer;
+        let next = if planted::is(Bug::ProducerEpochKept) { epoch } else { epoch.saturating_add(1) };
+        Self { producer: Producer { id, epoch: next }, last_epoch: epoch, ..self }
+    }
+}

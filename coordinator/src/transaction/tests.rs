@@ -1,0 +1,246 @@
+//! Tests of the shard with a log in memory: Kafka's records, the rules of both versions, random histories with crashes, and
+//! a disk that is slow.
+
+mod histories;
+mod markers;
+mod rules;
+mod slow_disk;
+
+use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI16, AtomicU64};
+
+use protocol::ErrorCode;
+use tokio::sync::mpsc;
+
+use super::shard::{Answer, Cx, TransactionShard};
+use super::state::{End, Init, Outcome, Partitions, Producer, State, TransactionVersion};
+use super::{Adding, Order, TransactionConfig, Transactions};
+use crate::runtime::{Appended, Entry, Now, Shard, ShardLog, StoredRecord, Token};
+
+const CONFIG: TransactionConfig = TransactionConfig {
+    max_timeout_ms: 900_000,
+    abort_interval_ms: 10_000,
+    expiry_interval_ms: 3_600_000,
+    id_expiration_ms: 7 * 24 * 3_600_000,
+    write_timeout_ms: 30_000,
+    partitions: 1,
+};
+
+/// A log that keeps all records. It can fail, or hold the high watermark.
+#[derive(Default)]
+struct FakeLog {
+    records: RefCell<Vec<Entry>>,
+    held_at: Cell<Option<i64>>,
+    fails: Cell<Option<ErrorCode>>,
+    /// The number of records that fit into a batch.
+    most: Cell<Option<usize>>,
+}
+
+impl FakeLog {
+    fn end(&self) -> i64 {
+        self.records.borrow().len() as i64
+    }
+
+    fn high_watermark(&self) -> i64 {
+        self.held_at.get().unwrap_or(self.end())
+    }
+}
+
+impl ShardLog for FakeLog {
+    fn append(&self, _leader_epoch: i32, entries: &[Entry], _now: Now) -> Result<Appended, ErrorCode> {
+        if let Some(error) = self.fails.get() {
+            return Err(error);
+        }
+        if self.most.get().is_some_and(|most| entries.len() > most) {
+            return Err(ErrorCode::MESSAGE_TOO_LARGE);
+        }
+        let base_offset = self.end();
+        self.records.borrow_mut().extend_from_slice(entries);
+        Ok(Appended { base_offset, end_offset: self.end(), high_watermark: self.high_watermark() })
+    }
+}
+
+/// A coordinator of one partition, with its clock. Both clocks show the same time.
+struct World {
+    common: Arc<Transactions>,
+    shard: TransactionShard,
+    log: FakeLog,
+    orders: mpsc::UnboundedReceiver<Order>,
+    leader_epoch: i32,
+    now_ms: i64,
+    answers: HashMap<Token, Answer>,
+    tokens: u64,
+    next_producer_id: i64,
+}
+
+impl World {
+    fn new(version: i16) -> Self {
+        let (orders, receiver) = mpsc::unbounded_channel();
+        let common = Arc::new(Transactions {
+            ages: std::sync::OnceLock::new(),
+            survivors: std::sync::OnceLock::new(),
+            on_loaded_id: std::sync::OnceLock::new(),
+            config: CONFIG,
+            version: AtomicI16::new(version),
+            next_order: AtomicU64::new(0),
+            orders,
+        });
+        let mut world = Self {
+            shard: TransactionShard::new(&common),
+            common,
+            log: FakeLog::default(),
+            orders: receiver,
+            leader_epoch: 0,
+            now_ms: 1_000,
+            answers: HashMap::new(),
+            tokens: 0,
+            next_producer_id: 1_000,
+        };
+        world.load();
+        world
+    }
+
+    /// Another broker takes over. Of the log, the first `kept` records are left.
+    fn fail_over(&mut self, kept: i64) {
+        self.log.records.borrow_mut().truncate(usize::try_from(kept).unwrap());
+        let mut answers = Vec::new();
+        let dead = std::mem::replace(&mut self.shard, TransactionShard::new(&self.common));
+        dead.unload(ErrorCode::NOT_COORDINATOR, &mut answers);
+        self.answers.extend(answers);
+        self.leader_epoch += 1;
+        self.load();
+    }
+
+    fn load(&mut self) {
+        for (offset, entry) in (0..).zip(self.log.records.borrow().iter()) {
+            let record =
+                StoredRecord { key: &entry.key, value: entry.value.as_deref(), offset, producer_id: None };
+            self.shard.replay(record).unwrap();
+        }
+        let (end, high_watermark) = (self.log.end(), self.log.high_watermark());
+        self.run(|shard, cx| shard.loaded(end, high_watermark, cx));
+    }
+
+    fn run<R>(&mut self, call: impl FnOnce(&mut TransactionShard, &mut Cx<'_>) -> R) -> R {
+        let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
+        let mut answers = Vec::new();
+        let mut cx = Cx { now, leader_epoch: self.leader_epoch, log: &self.log, answers: &mut answers };
+        let result = call(&mut self.shard, &mut cx);
+        self.shard.settle(self.log.high_watermark(), &mut cx);
+        self.answers.extend(answers);
+        result
+    }
+
+    /// Lets time pass. Timers fire at the end of it.
+    fn sleep(&mut self, ms: i64) {
+        self.now_ms += ms;
+        self.run(|_, _| ());
+    }
+
+    fn commit_log(&mut self, up_to: Option<i64>) {
+        self.log.held_at.set(up_to);
+        self.run(|_, _| ());
+    }
+
+    fn fresh_id(&mut self) -> i64 {
+        self.next_producer_id += 1;
+        self.next_producer_id
+    }
+
+    /// Sends a request. If it needs a new producer id, sends it again with one.
+    fn ask(&mut self, request: impl Fn(&mut TransactionShard, Option<i64>, Token, &mut Cx<'_>)) -> Token {
+        let mut fresh_id = None;
+        loop {
+            self.tokens += 1;
+            let token = Token(self.tokens);
+            self.run(|shard, cx| request(shard, fresh_id, token, cx));
+            if self.answers.get(&token) != Some(&Answer::NeedsProducerId) {
+                return token;
+            }
+            fresh_id = Some(self.fresh_id());
+        }
+    }
+
+    fn begin_init(&mut self, id: &str, expected: Option<Producer>) -> Token {
+        self.ask(|shard, fresh_id, token, cx| {
+            shard.init(id, Init { timeout_ms: 60_000, expected, fresh_id }, token, cx);
+        })
+    }
+
+    fn begin_add(&mut self, id: &str, producer: Producer, version: i16, partitions: &[(&str, i32)]) -> Token {
+        let partitions = set(partitions);
+        self.ask(|shard, _, token, cx| {
+            let by = Adding { producer, version: TransactionVersion(version), may_wait: true };
+            shard.add(id, by, &partitions, token, cx);
+        })
+    }
+
+    fn begin_end(&mut self, id: &str, producer: Producer, version: i16, outcome: Outcome) -> Token {
+        self.ask(|shard, fresh_id, token, cx| {
+            let version = TransactionVersion(version);
+            shard.end(id, End { producer, outcome, version, fresh_id }, token, cx);
+        })
+    }
+
+    fn answer(&self, token: Token) -> Result<Producer, ErrorCode> {
+        match self.answers[&token] {
+            Answer::Done(producer) => Ok(producer),
+            Answer::Refused(error) => Err(error),
+            Answer::NeedsProducerId => panic!("it was asked again"),
+        }
+    }
+
+    fn init(&mut self, id: &str, expected: Option<Producer>) -> Result<Producer, ErrorCode> {
+        let token = self.begin_init(id, expected);
+        self.answer(token)
+    }
+
+    fn add(
+        &mut self,
+        id: &str,
+        producer: Producer,
+        version: i16,
+        partition: i32,
+    ) -> Result<Producer, ErrorCode> {
+        let token = self.begin_add(id, producer, version, &[("t", partition)]);
+        if !self.answers.contains_key(&token) {
+            self.sleep(100);
+        }
+        self.answer(token)
+    }
+
+    fn end(
+        &mut self,
+        id: &str,
+        producer: Producer,
+        version: i16,
+        outcome: Outcome,
+    ) -> Result<Producer, ErrorCode> {
+        let token = self.begin_end(id, producer, version, outcome);
+        self.answer(token)
+    }
+
+    /// Completes the transactions whose orders have been given.
+    fn write_markers(&mut self) -> Vec<Order> {
+        let mut orders = Vec::new();
+        while let Ok(order) = self.orders.try_recv() {
+            self.run(|shard, cx| shard.finish(&order, cx)).unwrap();
+            orders.push(order);
+        }
+        orders
+    }
+
+    fn state(&self, id: &str) -> State {
+        self.shard.known(id).unwrap().state
+    }
+}
+
+fn set(partitions: &[(&str, i32)]) -> Partitions {
+    let mut set = Partitions::new();
+    for (topic, partition) in partitions {
+        set.entry((*topic).into()).or_default().insert(*partition);
+    }
+    set
+}

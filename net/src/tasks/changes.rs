@@ -1,0 +1,41 @@
+//! Tells a test that waits that a log, the metadata or a coordinator may have changed.
+//!
+//! All brokers of a process share it, so a wait outlives the brokers that it began with. While nobody waits, news cost one load.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use tokio::sync::Notify;
+use tokio::sync::futures::Notified;
+
+static READERS: AtomicUsize = AtomicUsize::new(0);
+static NEWS: Notify = Notify::const_new();
+
+/// Call this after the change, or under the lock that protects it.
+#[inline]
+pub fn tell() {
+    if READERS.load(Ordering::SeqCst) > 0 {
+        NEWS.notify_waiters();
+    }
+}
+
+/// Brokers tell of their changes for as long as one of these exists.
+pub struct News(());
+
+impl News {
+    /// Begins to listen.
+    pub fn subscribe() -> Self {
+        READERS.fetch_add(1, Ordering::SeqCst);
+        Self(())
+    }
+
+    /// Completes with the first news after this call, even if it is polled later.
+    pub fn coming(&self) -> Notified<'static> {
+        NEWS.notified()
+    }
+}
+
+impl Drop for News {
+    fn drop(&mut self) {
+        READERS.fetch_sub(1, Ordering::SeqCst);
+    }
+}
