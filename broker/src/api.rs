@@ -14,6 +14,7 @@ pub(crate) mod authorize;
 mod call;
 mod control_requests;
 pub(crate) mod fetch;
+mod fill;
 pub(crate) mod find_coordinator;
 #[cfg(feature = "fuzzing")]
 pub mod fuzzing;
@@ -73,18 +74,18 @@ enum Work {
     /// The work depends on the size of the request.
     BySize,
     /// The response may be long even for a small request. Clients rarely send such requests.
-    Much,
+    Heavy,
 }
 
 /// A request of this size or more causes much work. It may name some thousand partitions.
-const MANY_BYTES: usize = 128 * 1024;
+const HEAVY_REQUEST_BYTES: usize = 128 * 1024;
 
 impl Work {
-    fn is_much(self, request_bytes: usize) -> bool {
+    fn is_heavy(self, request_bytes: usize) -> bool {
         match self {
             Self::Records => false,
-            Self::BySize => request_bytes >= MANY_BYTES,
-            Self::Much => true,
+            Self::BySize => request_bytes >= HEAVY_REQUEST_BYTES,
+            Self::Heavy => true,
         }
     }
 }
@@ -203,9 +204,9 @@ apis! {
     LEAVE_GROUP, BySize, [authorize::groups::leave_group], group(groups::leave_group::handle),
         |a| once(a.error_code).chain(a.members.iter().map(|m| m.error_code));
     SYNC_GROUP, BySize, [authorize::groups::sync_group], group(groups::sync_group::handle), |a| once(a.error_code);
-    DESCRIBE_GROUPS, Much, [authorize::groups::describe_groups],
+    DESCRIBE_GROUPS, Heavy, [authorize::groups::describe_groups],
         group(groups::describe_groups::handle), |a| a.groups.iter().map(|g| g.error_code);
-    LIST_GROUPS, Much, [authorize::groups::list_groups], group(groups::list_groups::handle), |a| once(a.error_code);
+    LIST_GROUPS, Heavy, [authorize::groups::list_groups], group(groups::list_groups::handle), |a| once(a.error_code);
     SASL_HANDSHAKE, BySize, [nothing], by_hand(sasl::out_of_place);
     API_VERSIONS, BySize, [nothing], by_hand(api_versions::answer);
     CREATE_TOPICS, BySize, [controller],
@@ -256,7 +257,7 @@ apis! {
         |a| a.results.iter().map(|r| r.error_code);
     DELETE_ACLS, BySize, [controller], controller(DeleteAclsResponse),
         |a| a.filter_results.iter().map(|r| r.error_code);
-    DESCRIBE_CONFIGS, Much, [authorize::topics::describe_configs],
+    DESCRIBE_CONFIGS, Heavy, [authorize::topics::describe_configs],
         later(|b, _, request| {
             admin::describe_configs::handle(
                 b.zk_metadata.clone(),
@@ -272,7 +273,7 @@ apis! {
     ALTER_REPLICA_LOG_DIRS, BySize, [authorize::cluster::alter_replica_log_dirs],
         now(|b, _, request| admin::alter_replica_log_dirs::handle(&b.replicas, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    DESCRIBE_LOG_DIRS, Much, [authorize::cluster::describe_log_dirs],
+    DESCRIBE_LOG_DIRS, Heavy, [authorize::cluster::describe_log_dirs],
         later(|b, client, request| admin::describe_log_dirs::handle(b.replicas.clone(), client.version, request)),
         |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
     SASL_AUTHENTICATE, BySize, [nothing], by_hand(sasl::out_of_place);
@@ -293,7 +294,7 @@ apis! {
             admin::delegation_tokens::change(TokenChanges::of(b), client, request)
         }),
         |a| once(a.error_code);
-    DESCRIBE_DELEGATION_TOKEN, Much, [handler],
+    DESCRIBE_DELEGATION_TOKEN, Heavy, [handler],
         now(|b, client, request| admin::delegation_tokens::describe(b, client, &request)), |a| once(a.error_code);
     DELETE_GROUPS, BySize, [authorize::groups::delete_groups],
         later(|b, _, request| {
@@ -332,20 +333,20 @@ apis! {
     DESCRIBE_CLUSTER, BySize, [handler],
         now(|b, client, request| admin::describe_cluster::handle(&b.metadata, client, &request)),
         |a| once(a.error_code);
-    DESCRIBE_PRODUCERS, Much, [authorize::topics::describe_producers],
+    DESCRIBE_PRODUCERS, Heavy, [authorize::topics::describe_producers],
         now(|b, _, request| transactions::describe_producers::handle(&b.replicas, &b.metadata.image(), &request)),
         |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    DESCRIBE_TRANSACTIONS, Much, [authorize::transactions::describe_transactions],
+    DESCRIBE_TRANSACTIONS, Heavy, [authorize::transactions::describe_transactions],
         now(|b, _, request| transactions::describe_transactions::handle(&b.transactions, &request)),
         |a| a.transaction_states.iter().map(|t| t.error_code);
-    LIST_TRANSACTIONS, Much, [authorize::transactions::list_transactions],
+    LIST_TRANSACTIONS, Heavy, [authorize::transactions::list_transactions],
         now(|b, _, request| transactions::list_transactions::handle(&b.transactions, &request)),
         |a| once(a.error_code);
     UNREGISTER_BROKER, BySize, [controller], controller(UnregisterBrokerResponse), |a| once(a.error_code);
     CONSUMER_GROUP_HEARTBEAT, BySize, [authorize::groups::consumer_group_heartbeat],
         later(|b, client, request| groups::consumer_group_heartbeat::handle(b, &client, request)),
         |a| once(a.error_code);
-    CONSUMER_GROUP_DESCRIBE, Much, [authorize::groups::consumer_group_describe],
+    CONSUMER_GROUP_DESCRIBE, Heavy, [authorize::groups::consumer_group_describe],
         now(|b, client, request| groups::consumer_group_describe::handle(b, client.version, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     LIST_CONFIG_RESOURCES, BySize, [authorize::cluster::list_config_resources],
@@ -360,7 +361,7 @@ apis! {
     SHARE_GROUP_HEARTBEAT, BySize, [authorize::shares::share_group_heartbeat],
         later(share_groups::share_group_heartbeat::handle),
         |a| once(a.error_code);
-    SHARE_GROUP_DESCRIBE, Much, [authorize::shares::share_group_describe],
+    SHARE_GROUP_DESCRIBE, Heavy, [authorize::shares::share_group_describe],
         now(|b, _, request| share_groups::share_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     SHARE_FETCH, BySize, [handler], by_hand(share_groups::share_fetch::answer);
@@ -382,7 +383,7 @@ apis! {
     READ_SHARE_GROUP_STATE_SUMMARY, BySize, [authorize::shares::read_state_summary],
         later(|b, _, request| share_groups::share_group_state::read_summary(&b.share_states, &request)),
         |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    DESCRIBE_SHARE_GROUP_OFFSETS, Much, [authorize::shares::describe_share_group_offsets],
+    DESCRIBE_SHARE_GROUP_OFFSETS, Heavy, [authorize::shares::describe_share_group_offsets],
         later(|b, client, request| share_groups::describe_share_group_offsets::handle(b, &client, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     ALTER_SHARE_GROUP_OFFSETS, BySize, [authorize::shares::alter_share_group_offsets],
@@ -394,7 +395,7 @@ apis! {
     STREAMS_GROUP_HEARTBEAT, BySize, [authorize::streams::streams_group_heartbeat],
         later(groups::streams_group_heartbeat::handle),
         |a| once(a.error_code);
-    STREAMS_GROUP_DESCRIBE, Much, [authorize::streams::streams_group_describe],
+    STREAMS_GROUP_DESCRIBE, Heavy, [authorize::streams::streams_group_describe],
         now(|b, _, request| groups::streams_group_describe::handle(b, request)),
         |a| a.groups.iter().map(|g| g.error_code);
     STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, BySize, [authorize::streams::streams_group_topology_description_update],
@@ -419,7 +420,7 @@ apis! {
 
 apis! {
     /// The APIs whose version 0 has another meaning than the later ones.
-    OF_VERSION_0:
+    VERSION_0_APIS:
     LIST_OFFSETS, BySize, [handler], in_place(old_versions::list_offsets::answer);
     OFFSET_COMMIT, BySize, [authorize::groups::offset_commit, injected_errors::offset_commit],
         later(|b, _, request| Store::of(b).commit(request)),
@@ -430,7 +431,7 @@ apis! {
 
 /// The requests that are served before the broker is ready for clients. With them, the controller and other brokers
 /// make it ready.
-const EARLY: [i16; 7] = [
+const SERVED_BEFORE_READY: [i16; 7] = [
     ApiKey::API_VERSIONS,
     ApiKey::LEADER_AND_ISR,
     ApiKey::STOP_REPLICA,
@@ -442,7 +443,7 @@ const EARLY: [i16; 7] = [
 
 /// Whether a request is served before the broker is ready for clients.
 pub(crate) fn is_early(frame: &[u8]) -> bool {
-    frame.first_chunk().is_none_or(|key| EARLY.contains(&i16::from_be_bytes(*key)))
+    frame.first_chunk().is_none_or(|key| SERVED_BEFORE_READY.contains(&i16::from_be_bytes(*key)))
 }
 
 /// The row of an API. `None` if it is not served. Produce and Fetch are the most frequent requests, so they come first.
@@ -469,7 +470,7 @@ pub(crate) fn dispatch(
     let Some(api) = served(key).filter(|_| is_taken) else {
         return dispatch_old(Request { ctx, connection, header: &header, frame }, out);
     };
-    if api.work.is_much(frame.len()) {
+    if api.work.is_heavy(frame.len()) {
         return ctx.heavy.run(|| api.answer(ctx, connection, &header, frame, out));
     }
     if connection.produced.unpacking.is_heavy() {
@@ -478,15 +479,15 @@ pub(crate) fn dispatch(
     api.answer(ctx, connection, &header, frame, out)
 }
 
-/// Handles a request in a version that the codec lacks.
+/// Handles a request in a version that Kafka 4 has removed.
 #[cold]
 fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     let (ctx, key, version) = (request.ctx, request.header.api_key, request.header.api_version);
-    let own = OF_VERSION_0.iter().find(|api| version == 0 && api.key == key);
+    let own = VERSION_0_APIS.iter().find(|api| version == 0 && api.key == key);
     let Some(api) = own.or_else(|| served(key)).filter(|_| is_old(ctx.listeners, key, version)) else {
         return RequestOutcome::Close(format!("unsupported request: API key {key} version {version}"));
     };
-    let is_much = api.work.is_much(request.frame.len());
+    let is_heavy = api.work.is_heavy(request.frame.len());
     let serve = |request: Request<'_>, out: &mut Outbox| {
         api.answer(request.ctx, request.connection, request.header, request.frame, out)
     };
@@ -495,7 +496,7 @@ fn dispatch_old(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         ApiKey::FETCH => fetch::answer_old(request, out),
         _ => old_versions::translated(request, out, serve),
     };
-    if is_much { ctx.heavy.run(answer) } else { answer() }
+    if is_heavy { ctx.heavy.run(answer) } else { answer() }
 }
 
 impl Api {
@@ -556,8 +557,10 @@ mod tests {
 
     #[test]
     fn work_is_judged_by_size_unless_the_api_says_more() {
-        let work = |key, bytes| served(key).unwrap().work.is_much(bytes);
-        assert!(work(ApiKey::METADATA, MANY_BYTES) && !work(ApiKey::METADATA, MANY_BYTES - 1));
-        assert!(!work(ApiKey::PRODUCE, 100 * MANY_BYTES) && work(ApiKey::DESCRIBE_CONFIGS, 20));
+        let work = |key, bytes| served(key).unwrap().work.is_heavy(bytes);
+        assert!(
+            work(ApiKey::METADATA, HEAVY_REQUEST_BYTES) && !work(ApiKey::METADATA, HEAVY_REQUEST_BYTES - 1)
+        );
+        assert!(!work(ApiKey::PRODUCE, 100 * HEAVY_REQUEST_BYTES) && work(ApiKey::DESCRIBE_CONFIGS, 20));
     }
 }

@@ -9,7 +9,6 @@
 //! | Request memory | `queued.max.request.bytes` | `net::budget` |
 //! | Request size | `socket.request.max.bytes` | `net::connection` |
 //! | Decoded request | 4 times its size plus 8 MiB, or 64 times its size if it is small | `protocol::guard` |
-//! | Decoded request, in a version newer than the codec | 64 MiB more | `protocol::newer_versions` |
 //! | Incomplete request | 30 s for the rest and its memory, renewed whenever 4 KiB arrive | `net::connection::timeouts` |
 //! | Unread responses | `connections.max.idle.ms` | `net::connection::timeouts` |
 //! | Decompressed batch | 64 times its compressed size, at least 16 MiB and at most 256 MiB | `protocol::compress` |

@@ -5,20 +5,25 @@
 
 use std::iter::once;
 
-use protocol::Request;
 use protocol::messages::*;
+use protocol::{Message, Request, upstream};
 
 /// A request that a client can send.
 ///
 /// [`Client::call`](crate::Client::call) has an example.
 pub trait Ask: Request + Clone {
+    /// The highest version that is sent unless the caller asks for another. A later one may need more fields, such as topic ids.
+    const DEFAULT_MAX_VERSION: i16 = Self::VERSIONS.max;
+
     /// Calls `see` with each error code of a response, also with 0.
     fn each_error(answer: &Self::Response, see: &mut dyn FnMut(i16));
 }
 
 macro_rules! answers {
-    ($($request:ty, |$answer:ident| $codes:expr;)+) => {
+    ($($request:ty, $(up to $max:expr,)? |$answer:ident| $codes:expr;)+) => {
         $(impl Ask for $request {
+            $(const DEFAULT_MAX_VERSION: i16 = $max;)?
+
             fn each_error($answer: &Self::Response, see: &mut dyn FnMut(i16)) {
                 $codes.for_each(see);
             }
@@ -26,13 +31,31 @@ macro_rules! answers {
     };
 }
 
+/// Rows for requests that replace a struct of `kafka-protocol`. Callers can pass either struct.
+macro_rules! replaced {
+    ($($request:ident, |$answer:ident| $codes:expr;)+) => {
+        answers! {$(
+            $request, up to upstream::$request::VERSIONS.max, |$answer| $codes;
+            upstream::$request, |$answer| $codes;
+        )+}
+    };
+}
+
+replaced! {
+    ListOffsetsRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    OffsetCommitRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    OffsetFetchRequest, |a| once(a.error_code).chain(a.groups.iter().map(|g| g.error_code));
+    ApiVersionsRequest, |a| once(a.error_code);
+    TxnOffsetCommitRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
+    DescribeLogDirsRequest, |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
+    DeleteGroupsRequest, |a| a.results.iter().map(|r| r.error_code);
+    AddRaftVoterRequest, |a| once(a.error_code);
+}
+
 answers! {
     FetchRequest,
         |a| once(a.error_code).chain(a.responses.iter().flat_map(|t| &t.partitions).map(|p| p.error_code));
-    ListOffsetsRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     MetadataRequest, |a| once(a.error_code).chain(a.topics.iter().map(|t| t.error_code));
-    OffsetCommitRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    OffsetFetchRequest, |a| once(a.error_code).chain(a.groups.iter().map(|g| g.error_code));
     FindCoordinatorRequest, |a| once(a.error_code).chain(a.coordinators.iter().map(|c| c.error_code));
     JoinGroupRequest, |a| once(a.error_code);
     HeartbeatRequest, |a| once(a.error_code);
@@ -40,7 +63,6 @@ answers! {
     SyncGroupRequest, |a| once(a.error_code);
     DescribeGroupsRequest, |a| a.groups.iter().map(|g| g.error_code);
     ListGroupsRequest, |a| once(a.error_code);
-    ApiVersionsRequest, |a| once(a.error_code);
     CreateTopicsRequest, |a| a.topics.iter().map(|t| t.error_code);
     DeleteTopicsRequest, |a| a.responses.iter().map(|t| t.error_code);
     DeleteRecordsRequest, |a| a.topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.error_code));
@@ -53,7 +75,6 @@ answers! {
             .map(|p| p.partition_error_code);
     AddOffsetsToTxnRequest, |a| once(a.error_code);
     EndTxnRequest, |a| once(a.error_code);
-    TxnOffsetCommitRequest, |a| a.topics.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
     WriteTxnMarkersRequest,
         |a| a.markers.iter().flat_map(|m| &m.topics).flat_map(|t| &t.partitions).map(|p| p.error_code);
     DescribeAclsRequest, |a| once(a.error_code);
@@ -62,13 +83,11 @@ answers! {
     DescribeConfigsRequest, |a| a.results.iter().map(|r| r.error_code);
     AlterConfigsRequest, |a| a.responses.iter().map(|r| r.error_code);
     AlterReplicaLogDirsRequest, |a| a.results.iter().flat_map(|t| &t.partitions).map(|p| p.error_code);
-    DescribeLogDirsRequest, |a| once(a.error_code).chain(a.results.iter().map(|r| r.error_code));
     CreatePartitionsRequest, |a| a.results.iter().map(|t| t.error_code);
     CreateDelegationTokenRequest, |a| once(a.error_code);
     RenewDelegationTokenRequest, |a| once(a.error_code);
     ExpireDelegationTokenRequest, |a| once(a.error_code);
     DescribeDelegationTokenRequest, |a| once(a.error_code);
-    DeleteGroupsRequest, |a| a.results.iter().map(|r| r.error_code);
     ElectLeadersRequest,
         |a| once(a.error_code)
             .chain(a.replica_election_results.iter().flat_map(|t| &t.partition_result).map(|p| p.error_code));
@@ -93,15 +112,14 @@ answers! {
     ListTransactionsRequest, |a| once(a.error_code);
     ConsumerGroupHeartbeatRequest, |a| once(a.error_code);
     ConsumerGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
-    StreamsGroupHeartbeatRequest, |a| once(a.error_code);
-    StreamsGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
+    StreamsGroupHeartbeatRequest, up to 0, |a| once(a.error_code);
+    StreamsGroupDescribeRequest, up to 0, |a| a.groups.iter().map(|g| g.error_code);
     streams_group_describe_v1::StreamsGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
     ShareGroupHeartbeatRequest, |a| once(a.error_code);
     ShareGroupDescribeRequest, |a| a.groups.iter().map(|g| g.error_code);
     GetTelemetrySubscriptionsRequest, |a| once(a.error_code);
     ListConfigResourcesRequest, |a| once(a.error_code);
     DescribeTopicPartitionsRequest, |a| a.topics.iter().map(|t| t.error_code);
-    AddRaftVoterRequest, |a| once(a.error_code);
     RemoveRaftVoterRequest, |a| once(a.error_code);
     DescribeShareGroupOffsetsRequest, |a| a.groups.iter().map(|g| g.error_code);
     AlterShareGroupOffsetsRequest, |a| once(a.error_code);

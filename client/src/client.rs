@@ -12,7 +12,6 @@ use net::client::{ClientError, ClientSecurity, Connection};
 use parking_lot::Mutex;
 use protocol::messages::metadata_request::MetadataRequestTopic;
 use protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
-use protocol::newer_versions::{self, Layout};
 use protocol::versions::{self, Listener};
 use protocol::{ErrorCode, guard};
 
@@ -411,15 +410,13 @@ impl Client {
         };
         let own = versions::range(listener, Q::KEY);
         let own = own.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
-        // A version that the type lacks has fields that the caller must know of, so the caller must ask for it.
-        let max = if max == i16::MAX { Q::VERSIONS.max } else { max };
+        let max = if max == i16::MAX { Q::DEFAULT_MAX_VERSION } else { max };
         let own = *own.start()..=max.min(*own.end());
         let version = connection.versions().best(Q::KEY, own);
         let version = version.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
         let malformed = |reason| failed(ClientError::Malformed { key: Q::KEY, reason });
         let mut outgoing = connection.outgoing(Q::KEY, version);
-        newer_versions::encode(Layout::Request(Q::KEY), version, &request(version), outgoing.out())
-            .map_err(malformed)?;
+        request(version).encode(outgoing.out(), version).map_err(|error| malformed(error.to_string()))?;
         let answer = connection.begin(outgoing).await.map_err(failed)?;
         // The time for the response runs even if the caller gives up. Otherwise the connection to a silent node would stay
         // open, and every later call would choose it.

@@ -41,7 +41,6 @@ use protocol::messages::{
     RemoveRaftVoterResponse, RenewDelegationTokenRequest, UnregisterBrokerRequest,
     UnregisterControllerRequest, UpdateFeaturesRequest, UpdateRaftVoterResponse, VoteResponse,
 };
-use protocol::newer_versions::{self, Layout};
 use protocol::request::{RequestHeader, put_response_header};
 use protocol::versions::{ApiKey, Listener, is_taken};
 use protocol::{Decodable, Encodable, ErrorCode, Message};
@@ -386,8 +385,7 @@ where
 }
 
 fn decode<Q: Decodable + Message>(header: &RequestHeader, body: Bytes) -> Result<Q, InvalidRequest> {
-    protocol::guard::decode_checked(Layout::Request(header.api_key), header.api_version, body)
-        .map_err(|error| invalid(header, error))
+    protocol::guard::decode_checked(header.api_version, body).map_err(|error| invalid(header, error))
 }
 
 /// Response header and body, for a response that depends on no metadata record.
@@ -397,8 +395,7 @@ pub(crate) fn encode<R: Encodable + Message>(
 ) -> Result<EncodedResponse, InvalidRequest> {
     let mut out = BytesMut::new();
     put_response_header(header.api_key, header.api_version, header.correlation_id, &mut out);
-    newer_versions::encode(Layout::Response(header.api_key), header.api_version, response, &mut out)
-        .map_err(|error| invalid(header, error))?;
+    response.encode(&mut out, header.api_version).map_err(|error| invalid(header, error))?;
     Ok(EncodedResponse { bytes: out.freeze(), committed_offset: -1, is_refused: false })
 }
 

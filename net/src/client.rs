@@ -29,7 +29,6 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use protocol::guard::{self, GuardError};
 use protocol::messages::ApiVersionsRequest;
-use protocol::newer_versions::{self, Layout};
 use protocol::request::parse_response_header;
 use protocol::versions::ApiKey;
 use protocol::{Encodable, ErrorCode, Request, StrBytes};
@@ -313,9 +312,8 @@ impl Connection {
     where
         Q: Request + Encodable,
     {
-        let answer = self.send(Q::KEY, version, |out| {
-            newer_versions::encode(Layout::Request(Q::KEY), version, request, out)
-        });
+        let answer =
+            self.send(Q::KEY, version, |out| request.encode(out, version).map_err(|error| error.to_string()));
         let answer = answer.await?;
         guard::decode_response::<Q>(version, answer).map_err(|e| self.malformed(Q::KEY, &e))
     }
@@ -414,7 +412,9 @@ impl Connection {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(StrBytes::from_static_str("minikafka"))
                 .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
-            let put = |out: &mut BytesMut| request.encode(out, version).map_err(|e| e.to_string());
+            let put = |out: &mut BytesMut| {
+                request.encode(out, version).map_err(|error| error.to_string()).map_err(|e| e.to_string())
+            };
             let answer = self.send(key, version, put).await?;
             // A peer that does not know the requested version answers in version 0.
             let error = answer.first_chunk::<2>().map_or(0, |code| i16::from_be_bytes(*code));

@@ -3,13 +3,12 @@
 use std::ops::RangeInclusive;
 
 use bytes::BytesMut;
-use kafka_protocol::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use crate::ErrorCode;
 use crate::features::{Feature, FinalizedFeature};
-use crate::newer_versions::{self, CLUSTER_ID, Layout, NODE_ID};
+use crate::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use crate::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use crate::old_versions::advertised;
 use crate::request::put_response_header;
 use crate::versions::{APIS, ApiKey, Listener, range};
@@ -39,42 +38,35 @@ pub fn put_api_versions(
         let range = advertised(listener, api.key)?;
         Some(api_version(api.key, range))
     });
-    let mut answer = ApiVersionsResponse::default().with_api_keys(api_keys.collect());
+    let mut response = ApiVersionsResponse::default().with_api_keys(api_keys.collect());
     if version >= 3 {
         let supported = features.supported.iter().filter(|feature| version >= 4 || feature.min > 0);
-        answer.supported_features = supported.map(supported_feature).collect();
-        answer.finalized_features_epoch = features.finalized_epoch;
-        answer.finalized_features = features.finalized.iter().map(finalized_feature).collect();
+        response.supported_features = supported.map(supported_feature).collect();
+        response.finalized_features_epoch = features.finalized_epoch;
+        response.finalized_features = features.finalized.iter().map(finalized_feature).collect();
     }
-    put_answer(&answer, version, correlation_id, out);
+    put_response(&response, version, correlation_id, out);
 }
 
 /// Appends the whole response to an ApiVersions request whose version is not accepted.
 pub fn put_api_versions_unsupported(listener: Listener, correlation_id: i32, out: &mut BytesMut) {
     let range = range(listener, ApiKey::API_VERSIONS);
-    let answer = ApiVersionsResponse::default()
+    let response = ApiVersionsResponse::default()
         .with_error_code(ErrorCode::UNSUPPORTED_VERSION.code())
         .with_api_keys(range.map(|range| api_version(ApiKey::API_VERSIONS, range)).into_iter().collect());
-    put_answer(&answer, 0, correlation_id, out);
+    put_response(&response, 0, correlation_id, out);
 }
 
 /// Appends a whole ApiVersions response that has only an error, for example for a malformed software name (KIP-511).
 pub fn put_api_versions_error(version: i16, correlation_id: i32, error: ErrorCode, out: &mut BytesMut) {
-    put_answer(&ApiVersionsResponse::default().with_error_code(error.code()), version, correlation_id, out);
+    put_response(&ApiVersionsResponse::default().with_error_code(error.code()), version, correlation_id, out);
 }
 
 /// Whether a request is well formed. It names both the cluster and the node that it is meant for, or neither (KIP-1242).
 pub fn is_valid(version: i16, request: &ApiVersionsRequest) -> bool {
     let names = [&request.client_software_name, &request.client_software_version];
-    let (cluster, node) = meant_for(version, request);
     (version < 3 || names.into_iter().all(|name| is_software_name(name)))
-        && cluster.is_some() == node.is_some()
-}
-
-/// The ids of the cluster and of the node that the client means to reach.
-pub fn meant_for(version: i16, request: &ApiVersionsRequest) -> (Option<String>, Option<i32>) {
-    let tagged = &request.unknown_tagged_fields;
-    (CLUSTER_ID.get(version, tagged).flatten(), NODE_ID.get(version, tagged).filter(|id| *id != -1))
+        && request.cluster_id.is_some() == (request.node_id != -1)
 }
 
 /// Whether a client's software name or version is well formed (KIP-511). It has letters, digits, `-` and `.`. Its
@@ -85,10 +77,9 @@ pub fn is_software_name(name: &str) -> bool {
     name.bytes().all(inner) && ends.iter().all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()))
 }
 
-fn put_answer(answer: &ApiVersionsResponse, version: i16, correlation_id: i32, out: &mut BytesMut) {
+fn put_response(response: &ApiVersionsResponse, version: i16, correlation_id: i32, out: &mut BytesMut) {
     put_response_header(ApiKey::API_VERSIONS, version, correlation_id, out);
-    newer_versions::encode(Layout::Response(ApiKey::API_VERSIONS), version, answer, out)
-        .expect("every field is set only in versions that have it");
+    response.encode(out, version).expect("every field is set only in versions that have it");
 }
 
 fn api_version(key: i16, range: RangeInclusive<i16>) -> ApiVersion {

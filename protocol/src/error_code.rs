@@ -200,6 +200,12 @@ impl ErrorCode {
     }
 }
 
+impl From<ErrorCode> for i16 {
+    fn from(error: ErrorCode) -> i16 {
+        error.0
+    }
+}
+
 impl fmt::Debug for ErrorCode {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}({})", self.name(), self.0)

@@ -11,22 +11,21 @@
 //! The caller gets the sum, to count it in its memory budget. A response has only the first limit: it grows with the
 //! cluster, and one about many topics is far above the second.
 //!
-//! Apache Kafka refuses a request with a string of more than [`LONGEST_STRING`] bytes, and could not send it on. So the guard
-//! refuses it too, and likewise a list of more than [`LONGEST_LIST`] elements, or more than [`MOST_TAGS`] tagged fields in a struct.
+//! Apache Kafka refuses a request with a string of more than [`MAX_STRING_LEN`] bytes, and could not send it on. So the guard
+//! refuses it too, and likewise a list of more than [`MAX_ARRAY_LEN`] elements, or more than [`MAX_TAGGED_FIELDS`] tagged fields in a struct.
 //!
 //! The guard allocates nothing. Its recursion is never deeper than the table.
 
 pub mod repeats;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use kafka_protocol::protocol::buf::ByteBuf;
-use kafka_protocol::protocol::{Decodable, Message, Request as KafkaRequest};
+use kafka_protocol::protocol::{Decodable, Request as KafkaRequest};
 
-use crate::newer_versions::{self, Layout};
 use crate::schema::field::{Field, Shape};
 use crate::schema::requests;
-use crate::versions::{self, Api};
-use crate::wire::{DecodeError, Form, Reader};
+use crate::versions::{self, Api, ApiKey};
+use crate::wire::{DecodeError, Form, MAX_STRING_LEN, Reader};
 
 #[cfg(test)]
 mod tests;
@@ -51,15 +50,11 @@ pub const ALLOWANCE: usize = 16 * 1024;
 pub const LARGE_AMPLIFICATION: usize = 4;
 /// Bytes of memory that a large request may take in addition: enough for some hundred thousand short names.
 pub const LARGE_ALLOWANCE: usize = 8 * 1024 * 1024;
-/// Bytes of memory for the fields that a newer version carries as tagged ones: enough for the ids of 100,000 topics.
-const CARRIED_ALLOWANCE: usize = 64 * 1024 * 1024;
 
-/// The bytes of the longest string in a request, also where its length could be larger.
-pub const LONGEST_STRING: usize = 0x7fff;
 /// The elements of the longest list in a request.
-pub const LONGEST_LIST: usize = 1_000_000;
+pub const MAX_ARRAY_LEN: usize = 1_000_000;
 /// The tagged fields of one struct.
-pub const MOST_TAGS: u32 = 10_000;
+pub const MAX_TAGGED_FIELDS: u32 = 10_000;
 
 // Memory of a map of unknown tagged fields: for its first node, and for each entry if the nodes are half full.
 const TAG_NODE: usize = 512;
@@ -104,7 +99,7 @@ pub enum GuardError {
 /// Checks the body of a request before it is decoded in `version`. The body is everything after the header.
 pub fn check(key: i16, version: i16, body: &[u8]) -> Result<Checked, GuardError> {
     let (api, form) = find(key, version)?;
-    walk(form, api.request, body, OF_REQUESTS)
+    walk(form, api.request, body, REQUEST_LIMITS)
 }
 
 /// Checks the body of a request and decodes it. Ignores bytes after the body.
@@ -113,43 +108,18 @@ pub fn check(key: i16, version: i16, body: &[u8]) -> Result<Checked, GuardError>
 /// is a slice, they are copied.
 pub fn decode<T: KafkaRequest>(version: i16, body: impl ByteBuf + AsRef<[u8]>) -> Result<T, GuardError> {
     check(T::KEY, version, body.as_ref())?;
-    decode_checked(Layout::Request(T::KEY), version, body)
+    decode_checked(version, body)
 }
 
-/// Decodes a body that has passed its check, also in a version that `T` lacks.
-pub fn decode_checked<T: Decodable + Message>(
-    layout: Layout,
-    version: i16,
-    mut body: impl ByteBuf + AsRef<[u8]>,
-) -> Result<T, GuardError> {
-    let known = T::VERSIONS.max;
-    let decoded = if version <= known {
-        T::decode(&mut body, version)
-    } else {
-        T::decode(&mut lowered(layout, (version, known), body.as_ref())?, known)
-    };
-    decoded.map_err(|_| GuardError::Undecodable)
-}
-
-/// The body in a lower version. What it carries as tagged fields takes memory, so it is checked again.
-fn lowered(layout: Layout, (from, to): (i16, i16), body: &[u8]) -> Result<Bytes, GuardError> {
-    let mut lowered = BytesMut::with_capacity(body.len());
-    newer_versions::translate(layout, (from, to), body, &mut lowered)?;
-    match layout {
-        Layout::Request(key) => {
-            let (api, form) = find(key, to)?;
-            let memory = |len| max_amplified(len).min(max_decoded(len).saturating_add(CARRIED_ALLOWANCE));
-            walk(form, api.request, &lowered, Limits { memory, ..OF_REQUESTS })?
-        }
-        Layout::Response(key) => check_response(key, to, &lowered)?,
-    };
-    Ok(lowered.freeze())
+/// Decodes a body that has passed its check.
+pub fn decode_checked<T: Decodable>(version: i16, mut body: impl ByteBuf) -> Result<T, GuardError> {
+    T::decode(&mut body, version).map_err(|_| GuardError::Undecodable)
 }
 
 /// Checks the body of a response before it is decoded in `version`.
 pub fn check_response(key: i16, version: i16, body: &[u8]) -> Result<Checked, GuardError> {
     let (api, form) = find(key, version)?;
-    walk(form, api.response, body, OF_RESPONSES)
+    walk(form, api.response, body, RESPONSE_LIMITS)
 }
 
 /// Checks the body of the response to a `Q` and decodes it. Ignores bytes after the body.
@@ -158,7 +128,7 @@ pub fn decode_response<Q: KafkaRequest>(
     body: impl ByteBuf + AsRef<[u8]>,
 ) -> Result<Q::Response, GuardError> {
     check_response(Q::KEY, version, body.as_ref())?;
-    decode_checked(Layout::Response(Q::KEY), version, body)
+    decode_checked(version, body)
 }
 
 /// Checks a message that is embedded in a request as bytes, before it is decoded in `version`.
@@ -170,7 +140,7 @@ pub fn check_embedded(message: Embedded, version: i16, bytes: &[u8]) -> Result<C
         Embedded::ConsumerSubscription => requests::CONSUMER_PROTOCOL_SUBSCRIPTION,
         Embedded::ConsumerAssignment => requests::CONSUMER_PROTOCOL_ASSIGNMENT,
     };
-    walk(Form { version, flexible: false }, fields, bytes, OF_REQUESTS)
+    walk(Form { version, flexible: false }, fields, bytes, REQUEST_LIMITS)
 }
 
 /// Reads the version of an embedded message, checks the bytes and decodes them.
@@ -189,10 +159,10 @@ struct Limits {
     memory: fn(usize) -> usize,
 }
 
-const OF_REQUESTS: Limits =
-    Limits { longest_string: LONGEST_STRING, longest_list: LONGEST_LIST, memory: max_decoded };
+const REQUEST_LIMITS: Limits =
+    Limits { longest_string: MAX_STRING_LEN, longest_list: MAX_ARRAY_LEN, memory: max_decoded };
 /// The message of an error may quote a long value.
-const OF_RESPONSES: Limits =
+const RESPONSE_LIMITS: Limits =
     Limits { longest_string: usize::MAX, longest_list: usize::MAX, memory: max_amplified };
 
 fn walk(form: Form, fields: &[Field], bytes: &[u8], limits: Limits) -> Result<Checked, GuardError> {
@@ -277,7 +247,7 @@ impl Walk<'_> {
     fn tagged(&mut self, fields: &[Field]) -> Result<(), DecodeError> {
         let mut unknown = 0usize;
         let count = self.input.uvarint()?;
-        if count > MOST_TAGS {
+        if count > MAX_TAGGED_FIELDS {
             return Err(DecodeError::Length(count.into()));
         }
         for _ in 0..count {
@@ -309,7 +279,9 @@ impl Walk<'_> {
 }
 
 fn find(key: i16, version: i16) -> Result<(&'static Api, Form), GuardError> {
-    let api = versions::api(key).filter(|api| api.versions.contains(&version));
+    // The other old versions are translated before they are checked.
+    let has_own_struct = (key, version) == (ApiKey::LIST_OFFSETS, 0);
+    let api = versions::api(key).filter(|api| api.versions.contains(&version) || has_own_struct);
     let api = api.ok_or(GuardError::Unknown { key, version })?;
-    Ok((api, Form { version, flexible: version >= api.first_flexible }))
+    Ok((api, api.form(version)))
 }

@@ -8,8 +8,8 @@
 #[macro_use]
 mod message;
 #[macro_use]
-mod kafka_message;
 mod schema;
+mod generated;
 
 pub mod acl;
 pub mod api_versions;
@@ -23,7 +23,6 @@ pub mod id;
 pub mod internal_topics;
 pub mod java;
 pub mod messages;
-pub mod newer_versions;
 pub mod old_versions;
 pub mod principal;
 pub mod records;
@@ -38,6 +37,8 @@ pub use error_code::ErrorCode;
 pub use id::{base64_id, parse_base64_id};
 pub use principal::Principal;
 
+/// The messages of `kafka-protocol` itself, including those that [`messages`] replaces.
+pub use kafka_protocol::messages as upstream;
 /// The input of [`Decodable`]: `Bytes`, `BytesMut` or a slice.
 pub use kafka_protocol::protocol::buf::ByteBuf;
 /// The traits of [`messages`], and their string type. It is UTF-8 that shares the memory of the frame.

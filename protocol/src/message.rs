@@ -1,277 +1,170 @@
-//! The macro `message!`: it makes a struct and its encoding from one list of fields.
+//! The macros that [`crate::generated`] uses to define a struct and its encoding from a list of fields.
 //!
 //! ```text
 //! message! {
-//!     /// What it is.
-//!     pub struct ExampleRecord(0..=2, flexible 0..) {       // top level: its versions, its flexible versions
-//!         /// What the field is.
-//!         broker_id: i32 = 0;                               // name, type, default
-//!         /// The type says whether null is allowed.
-//!         rack: Option<String> = None, in 1..;              // only in some versions: elsewhere it must be unset
-//!         /// Dropped without an error where the version lacks it.
-//!         epoch: i32 = -1, ignorable 1..;
-//!         /// Tagged fields come last, in the order of their tags; a default value is not written.
-//!         log_dirs: Vec<Uuid> = Vec::new(), in 2.., tag 0;
+//!     pub struct ExampleRecord(0..=2, flexible 0..) {  // a nested struct has no versions of its own
+//!         broker_id: i32;
+//!         rack: Option<String>, in 1..;                // nullable; in version 0 it must have its default
+//!         epoch: i32 = -1, ignorable 1..;              // has a default; version 0 silently drops the value
+//!         _: bool = false, in 2..;                     // on the wire, but not in the struct
+//!         log_dirs: Vec<Uuid>, in 2.., tag 0;          // tagged; not written if it has its default
 //!     }
 //! }
 //! ```
-//! A struct without `(versions)` is a part of other messages and has the version of the message.
+//!
+//! A struct only lists its fields. The code that reads and writes them exists once, in [`fields`].
 
-use bytes::{BufMut, BytesMut};
+pub(crate) mod fields;
 
-use crate::wire::{DecodeError, EncodeError, Form, Reader, Wire, put_uvarint};
-
-/// How a field exists in one version of its message.
-#[derive(Clone, Copy)]
-pub(crate) struct Place {
-    pub(crate) name: &'static str,
-    pub(crate) present: bool,
-    pub(crate) ignorable: bool,
-    pub(crate) tag: Option<u32>,
-}
-
-/// Writes the fields of a struct in their declared order, then its tagged fields.
-pub(crate) struct FieldWriter<'a> {
-    form: Form,
-    out: &'a mut BytesMut,
-    tagged: BytesMut,
-    tagged_count: u32,
-}
-
-impl<'a> FieldWriter<'a> {
-    pub(crate) fn new(form: Form, out: &'a mut BytesMut) -> Self {
-        Self { form, out, tagged: BytesMut::new(), tagged_count: 0 }
-    }
-
-    pub(crate) fn field<T: Wire + PartialEq>(
-        &mut self,
-        place: Place,
-        value: &T,
-        default: T,
-    ) -> Result<(), EncodeError> {
-        match place.tag {
-            _ if !place.present => {
-                if place.ignorable || *value == default {
-                    return Ok(());
-                }
-                Err(EncodeError::FieldNotInVersion { field: place.name, version: self.form.version })
-            }
-            None => value.put(self.form, self.out),
-            Some(_) if T::OMIT_DEFAULT && *value == default => Ok(()),
-            Some(tag) => {
-                let mut bytes = BytesMut::new();
-                value.put(self.form, &mut bytes)?;
-                let size = u32::try_from(bytes.len()).map_err(|_| EncodeError::TooLong(bytes.len()))?;
-                put_uvarint(tag, &mut self.tagged);
-                put_uvarint(size, &mut self.tagged);
-                self.tagged.put_slice(&bytes);
-                self.tagged_count += 1;
-                Ok(())
-            }
-        }
-    }
-
-    pub(crate) fn finish(self) {
-        if self.form.flexible {
-            put_uvarint(self.tagged_count, self.out);
-            self.out.put_slice(&self.tagged);
-        }
-    }
-}
-
-/// Shows the fields of a struct as a JSON object, in the names of Apache Kafka.
-pub(crate) struct FieldShower<'a> {
-    form: Form,
-    out: &'a mut String,
-    count: u32,
-}
-
-impl<'a> FieldShower<'a> {
-    pub(crate) fn new(form: Form, out: &'a mut String) -> Self {
-        out.push('{');
-        Self { form, out, count: 0 }
-    }
-
-    pub(crate) fn field<T: Wire + PartialEq>(&mut self, place: Place, value: &T, default: T) {
-        if !place.present || place.tag.is_some() && T::OMIT_DEFAULT && *value == default {
-            return;
-        }
-        self.out.push_str(if self.count > 0 { "," } else { "" });
-        self.count += 1;
-        self.out.push('"');
-        let mut is_first = false;
-        for c in place.name.trim_start_matches("r#").chars() {
-            match c {
-                '_' => is_first = true,
-                c => {
-                    self.out.push(if is_first { c.to_ascii_uppercase() } else { c });
-                    is_first = false;
-                }
-            }
-        }
-        self.out.push_str("\":");
-        value.show(self.form, self.out);
-    }
-
-    pub(crate) fn finish(self) {
-        self.out.push('}');
-    }
-}
-
-/// Calls `field` for each tagged field at the end of a struct. `field` returns whether it knows the tag.
-pub(crate) fn read_tagged<'a>(
-    form: Form,
-    input: &mut Reader<'a>,
-    mut field: impl FnMut(u32, &mut Reader<'a>) -> Result<bool, DecodeError>,
-) -> Result<(), DecodeError> {
-    if !form.flexible {
-        return Ok(());
-    }
-    for _ in 0..input.uvarint()? {
-        let tag = input.uvarint()?;
-        let size = input.uvarint()? as usize;
-        let mut value = Reader::new(input.bytes(size)?);
-        if field(tag, &mut value)? && value.left() > 0 {
-            return Err(DecodeError::Trailing(value.left()));
-        }
-    }
-    Ok(())
-}
-
+/// Defines plain structs, which discard unknown tagged fields.
 macro_rules! message {
-    (@ignorable) => { false };
-    (@ignorable $range:expr) => { true };
-    (@tag) => { None };
-    (@tag $tag:literal) => { Some($tag) };
-    (@place $form:ident $field:ident [$($range:expr)?] [$($ignorable:expr)?] [$($tag:literal)?]) => {
-        $crate::message::Place {
-            name: stringify!($field),
-            present: true
-                $(&& ($range).contains(&$form.version))?
-                $(&& ($ignorable).contains(&$form.version))?,
-            ignorable: message!(@ignorable $($ignorable)?),
-            tag: message!(@tag $($tag)?),
+    ($($(#[$meta:meta])* pub struct $name:ident $(($($versions:tt)+))? { $($fields:tt)* })+) => {$(
+        define_struct!($(#[$meta])* $name $(($($versions)+))? [] $($fields)*);
+
+        $(impl $name {
+            #[doc = concat!("The versions that can be read and written: `", stringify!($($versions)+), "`.")]
+            pub const VERSIONS: std::ops::RangeInclusive<i16> = Self::SPEC.versions;
+
+            /// Appends the message in `version`. The version itself and the frame are not written.
+            pub fn encode(&self, version: i16, out: &mut bytes::BytesMut) -> Result<(), $crate::wire::EncodeError> {
+                Self::SPEC.encode(self, version, out)
+            }
+
+            /// Reads the message in `version` from the front of `input`. Bytes after it stay in `input`.
+            pub fn decode(version: i16, input: &mut $crate::wire::Reader<'_>) -> Result<Self, $crate::wire::DecodeError> {
+                Self::SPEC.decode(version, input)
+            }
+
+            /// The message in `version` as JSON, as Apache Kafka's tools print it.
+            pub fn to_json(&self, version: i16) -> String {
+                Self::SPEC.json(self, version)
+            }
+        })?
+    )+};
+}
+
+/// Defines structs with the interface of those in `kafka-protocol`. Each field names its builder method after `=>`.
+macro_rules! replacement {
+    ($($(#[$meta:meta])* pub struct $name:ident $(($($versions:tt)+))? { $($fields:tt)* })+) => {$(
+        define_struct!($(#[$meta])* #[non_exhaustive] $name $(($($versions)+))? [unknown_tagged_fields] $($fields)*);
+
+        impl $name {
+            #[inline]
+            pub fn with_unknown_tagged_fields(mut self, value: std::collections::BTreeMap<i32, bytes::Bytes>) -> Self {
+                self.unknown_tagged_fields = value;
+                self
+            }
+
+            #[inline]
+            pub fn with_unknown_tagged_field(mut self, key: i32, value: bytes::Bytes) -> Self {
+                self.unknown_tagged_fields.insert(key, value);
+                self
+            }
         }
+    )+};
+}
+
+/// Expands to its first argument. An optional macro argument before a fallback thus overrides it.
+macro_rules! first {
+    ($first:expr $(, $rest:expr)*) => {
+        $first
     };
-    ($(
-        $(#[$meta:meta])*
-        pub struct $name:ident $(($versions:expr, flexible $flexible:expr))? {
-            $(
-                $(#[$field_meta:meta])*
-                $field:ident: $type:ty = $default:expr
-                    $(, in $range:expr)? $(, ignorable $ignorable:expr)? $(, tag $tag:literal)?;
-            )*
-        }
-    )+) => {$(
+}
+
+macro_rules! define_struct {
+    // The default matters only for tagged fields, and for those that some versions cannot carry.
+    (@is_default [] $value:expr, $type:ty, $default:expr) => { false };
+    (@is_default [$($condition:tt)+] $value:expr, $type:ty, $default:expr) => { <$type as PartialEq>::eq($value, &$default) };
+    (
+        $(#[$meta:meta])* $name:ident $(($versions:expr $(, flexible $flexible:literal..)?))? [$($unknown:ident)?]
+        $(
+            $(#[$field_meta:meta])*
+            $field:ident: $type:ty $(= $default:expr)?
+                $(, in $min:literal $(..)? $(..=$max:literal)?)?
+                $(, ignorable $ignorable_min:literal $(..)? $(..=$ignorable_max:literal)?)?
+                $(, tag $tag:literal)? $(=> $builder:ident)?;
+            $(_: $omitted:ty = $omitted_default:expr, in $omitted_min:literal..;)*
+        )*
+    ) => {
         $(#[$meta])*
         #[derive(Debug, Clone, PartialEq)]
         pub struct $name {
-            $( $(#[$field_meta])* pub $field: $type, )*
+            $($(#[$field_meta])* pub $field: $type,)*
+            $(pub $unknown: std::collections::BTreeMap<i32, bytes::Bytes>,)?
         }
 
-        impl Default for $name {
-            fn default() -> Self {
-                Self { $( $field: $default, )* }
-            }
-        }
+        const _: () = {
+            use $crate::message::fields::{self, FieldSpec, MessageSpec, Value};
+            use $crate::wire::{DecodeError, EncodeError, Form, Reader, Wire};
 
-        impl $crate::wire::Wire for $name {
-            fn put(
-                &self,
-                form: $crate::wire::Form,
-                out: &mut bytes::BytesMut,
-            ) -> Result<(), $crate::wire::EncodeError> {
-                #[allow(unused_mut)]
-                let mut writer = $crate::message::FieldWriter::new(form, out);
-                $(
-                    let place = message!(@place form $field [$($range)?] [$($ignorable)?] [$($tag)?]);
-                    let default: $type = $default;
-                    writer.field(place, &self.$field, default)?;
-                )*
-                writer.finish();
-                Ok(())
-            }
+            const FIELDS: &[FieldSpec] = &[$(
+                FieldSpec {
+                    name: stringify!($field),
+                    min: first!($($min,)? $($ignorable_min,)? 0),
+                    max: first!($($($max,)?)? $($($ignorable_max,)?)? i16::MAX),
+                    is_ignorable: first!($(first!(true, $ignorable_min),)? false),
+                    tag: first!($(Some($tag),)? None),
+                },
+                $(FieldSpec { min: $omitted_min, ..FieldSpec::OMITTED },)*
+            )*];
 
-            fn take(
-                form: $crate::wire::Form,
-                input: &mut $crate::wire::Reader<'_>,
-            ) -> Result<Self, $crate::wire::DecodeError> {
-                #[allow(unused_mut)]
-                let mut value = Self::default();
-                $(
-                    let place = message!(@place form $field [$($range)?] [$($ignorable)?] [$($tag)?]);
-                    if place.present && place.tag.is_none() {
-                        value.$field = $crate::wire::Wire::take(form, input)?;
-                    }
-                )*
-                $crate::message::read_tagged(form, input, |_tag, _input| {
-                    $(
-                        let place = message!(@place form $field [$($range)?] [$($ignorable)?] [$($tag)?]);
-                        if place.present && place.tag == Some(_tag) {
-                            value.$field = $crate::wire::Wire::take(form, _input)?;
-                            return Ok(true);
-                        }
-                    )*
-                    Ok(false)
-                })?;
-                Ok(value)
-            }
-
-            fn show(&self, form: $crate::wire::Form, out: &mut String) {
-                #[allow(unused_mut)]
-                let mut fields = $crate::message::FieldShower::new(form, out);
-                $(
-                    let place = message!(@place form $field [$($range)?] [$($ignorable)?] [$($tag)?]);
-                    let default: $type = $default;
-                    fields.field(place, &self.$field, default);
-                )*
-                fields.finish();
-            }
-        }
-
-        $(
             impl $name {
-                /// The versions that can be read and written.
-                pub const VERSIONS: std::ops::RangeInclusive<i16> = $versions;
+                $(pub(crate) const SPEC: MessageSpec = MessageSpec {
+                    name: stringify!($name),
+                    versions: $versions,
+                    first_flexible: first!($($flexible,)? i16::MAX),
+                };)?
 
-                fn form(version: i16) -> Option<$crate::wire::Form> {
-                    let flexible = ($flexible).contains(&version);
-                    Self::VERSIONS.contains(&version).then_some($crate::wire::Form { version, flexible })
-                }
+                $($(
+                    #[inline]
+                    pub fn $builder(mut self, value: $type) -> Self {
+                        self.$field = value;
+                        self
+                    }
+                )?)*
 
-                /// Appends the message in `version`. The version itself and the frame are not written.
-                pub fn encode(
-                    &self,
-                    version: i16,
-                    out: &mut bytes::BytesMut,
-                ) -> Result<(), $crate::wire::EncodeError> {
-                    let message = stringify!($name);
-                    let form = Self::form(version)
-                        .ok_or($crate::wire::EncodeError::Version { message, version })?;
-                    $crate::wire::Wire::put(self, form, out)
-                }
-
-                /// The message in `version` as JSON, as Apache Kafka's tools print it.
-                pub fn to_json(&self, version: i16) -> String {
-                    let mut out = String::new();
-                    let flexible = ($flexible).contains(&version);
-                    $crate::wire::Wire::show(self, $crate::wire::Form { version, flexible }, &mut out);
-                    out
-                }
-
-                /// Reads the message in `version` from the front of `input`. Bytes after it stay in `input`.
-                pub fn decode(
-                    version: i16,
-                    input: &mut $crate::wire::Reader<'_>,
-                ) -> Result<Self, $crate::wire::DecodeError> {
-                    let message = stringify!($name);
-                    let form = Self::form(version)
-                        .ok_or($crate::wire::DecodeError::Version { message, version })?;
-                    $crate::wire::Wire::take(form, input)
+                fn values(&self) -> [Value<'_>; FIELDS.len()] {
+                    [$(
+                        Value {
+                            value: &self.$field,
+                            is_default: define_struct!(
+                                @is_default [$($min)? $($tag)?] &self.$field, $type, first!($($default,)? Default::default())
+                            ),
+                        },
+                        $({
+                            const DEFAULT: &$omitted = &$omitted_default;
+                            Value { value: DEFAULT, is_default: true }
+                        },)*
+                    )*]
                 }
             }
-        )?
-    )+};
+
+            impl Default for $name {
+                #[inline]
+                fn default() -> Self {
+                    Self { $($field: first!($($default,)? Default::default()),)* $($unknown: Default::default(),)? }
+                }
+            }
+
+            impl Wire for $name {
+                fn put(&self, form: Form, out: &mut bytes::BytesMut) -> Result<(), EncodeError> {
+                    fields::put(FIELDS, &self.values(), first!($(Some(&self.$unknown),)? None), form, out)
+                }
+
+                fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+                    #[allow(unused_mut)]
+                    let mut value = Self::default();
+                    let unknown = first!($(Some(&mut value.$unknown),)? None);
+                    fields::take(FIELDS, &mut [$(&mut value.$field, $(&mut <$omitted>::default(),)*)*], unknown, form, input)?;
+                    Ok(value)
+                }
+
+                fn show(&self, form: Form, out: &mut String) {
+                    fields::show(FIELDS, &self.values(), form, out);
+                }
+            }
+        };
+    };
 }
 
 /// Encodes a struct that may be null: a byte that is 1 if the struct follows, and -1 if it is null.
@@ -306,4 +199,64 @@ macro_rules! nullable_struct {
             }
         }
     )+};
+}
+
+/// Implements the traits of `kafka-protocol` for a request, so that callers need not know where a message comes from.
+macro_rules! request {
+    ($key:ident, $request:ident, $response:ident) => {
+        message_traits!($key, $request, request_header_version);
+
+        impl kafka_protocol::protocol::Request for $request {
+            const KEY: i16 = $crate::versions::ApiKey::$key;
+            type Response = $response;
+        }
+    };
+}
+
+/// Implements the traits of `kafka-protocol` for a response.
+macro_rules! response {
+    ($key:ident, $response:ident) => {
+        message_traits!($key, $response, response_header_version);
+    };
+}
+
+macro_rules! message_traits {
+    ($key:ident, $message:ident, $header_version:ident) => {
+        const _: () = {
+            use kafka_protocol::protocol::buf::{ByteBuf, ByteBufMut};
+            use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, VersionRange};
+
+            impl Message for $message {
+                const VERSIONS: VersionRange =
+                    VersionRange { min: *Self::SPEC.versions.start(), max: *Self::SPEC.versions.end() };
+                const DEPRECATED_VERSIONS: Option<VersionRange> = None;
+            }
+
+            impl HeaderVersion for $message {
+                fn header_version(version: i16) -> i16 {
+                    $crate::versions::$header_version($crate::versions::ApiKey::$key, version)
+                }
+            }
+
+            impl Encodable for $message {
+                fn encode<B: ByteBufMut>(&self, buf: &mut B, version: i16) -> anyhow::Result<()> {
+                    Self::SPEC.encoded(self, version).map(|bytes| buf.put_slice(&bytes))
+                }
+
+                fn compute_size(&self, version: i16) -> anyhow::Result<usize> {
+                    Self::SPEC.encoded(self, version).map(|bytes| bytes.len())
+                }
+            }
+
+            impl Decodable for $message {
+                fn decode<B: ByteBuf>(buf: &mut B, version: i16) -> anyhow::Result<Self> {
+                    let bytes = buf.peek_bytes(0..buf.remaining());
+                    let mut input = $crate::wire::Reader::new(&bytes);
+                    let message = Self::SPEC.decode(version, &mut input)?;
+                    buf.advance(bytes.len() - input.left());
+                    Ok(message)
+                }
+            }
+        };
+    };
 }

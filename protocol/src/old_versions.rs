@@ -1,13 +1,12 @@
-//! The request versions that Apache Kafka 3.9 serves, and that Kafka 4 and the codec no longer have (KIP-896).
+//! The request versions that Apache Kafka 3.9 serves, and that Kafka 4 has removed (KIP-896).
 //!
-//! The bytes of such a request are translated to the lowest version of the codec, and those of its response back. So the
-//! guard, the rights and the handlers see only versions that they know. A table has the fields up to the last one that
-//! differs. A field that only the source has is left out, and one that only the target has gets its default.
+//! Such a request is translated to the lowest current version, and its response is translated back. It can therefore be
+//! forwarded to a Kafka 4 controller, and the guard, authorization and handlers see only current versions. The translation
+//! follows the generated schema: a field that only the source has is dropped, and one that only the target has gets its default.
 //!
-//! Invariants: a translation keeps the form of the headers, and its size is bounded like that of a decoded request.
-//! Produce, the response to Fetch, and ListOffsets differ in more than fields. Their handlers know the old versions.
+//! Invariants: a translation keeps the header version, and its size is bounded like that of a decoded request.
+//! Produce, the Fetch response and ListOffsets differ in more than their fields, so their handlers know the old versions.
 
-mod table;
 #[cfg(test)]
 mod tests;
 
@@ -17,21 +16,31 @@ use std::ops::RangeInclusive;
 use bytes::{BufMut, BytesMut};
 use uuid::Uuid;
 
-use self::table::{Field, OLD, Old, Shape};
+use crate::ErrorCode;
+pub use crate::generated::apis::list_offsets_v0;
 use crate::guard::{self, GuardError};
 use crate::request::{HeaderView, parse_response_header};
-use crate::versions::{ApiKey, Listener, is_flexible, range};
+use crate::schema::field::{Field, Shape, id_of};
+use crate::versions::{Api, ApiKey, Listener, api, range};
 use crate::wire::{DecodeError, Form, Reader};
 
-/// Whether a listener serves this version although the codec lacks it.
+const TOPIC_ID: u32 = id_of("TopicId");
+const TOPIC_NAME: u32 = id_of("TopicName");
+const ERROR_CODE: u32 = id_of("ErrorCode");
+const IS_DEFAULT: u32 = id_of("IsDefault");
+/// The config source of a property that has its default value.
+const DEFAULT_CONFIG: u8 = 5;
+
+fn has_old_version(api: &Api, version: i16) -> bool {
+    (0..*api.versions.start()).contains(&version) && version <= api.highest_with_zookeeper
+}
+
+/// Whether a listener serves this version although Kafka 4 has removed it.
 pub fn is_old(listener: Listener, key: i16, version: i16) -> bool {
-    let is_served = match key {
-        // The quorum needs fields that no old version has.
-        ApiKey::FETCH => listener != Listener::Controller,
-        ApiKey::PRODUCE | ApiKey::LIST_OFFSETS => true,
-        _ => OLD.iter().any(|old| old.key == key),
-    };
-    is_served && range(listener, key).is_some_and(|range| (0..*range.start()).contains(&version))
+    // The quorum needs fields that no old version of Fetch has.
+    (listener, key) != (Listener::Controller, ApiKey::FETCH)
+        && range(listener, key).is_some()
+        && api(key).is_some_and(|api| has_old_version(api, version))
 }
 
 /// All versions of an API that a listener serves; `None` if the listener does not have the API.
@@ -41,140 +50,137 @@ pub fn advertised(listener: Listener, key: i16) -> Option<RangeInclusive<i16>> {
 
 /// Translates one request of an old version, and then its response.
 pub struct Translation {
-    old: &'static Old,
+    api: &'static Api,
     version: i16,
-    /// The topics that the request has named, if the codec's version has ids.
+    /// The encoded topic names of the request, if the current version has ids instead.
     names: HashMap<Uuid, Vec<u8>>,
 }
 
 impl Translation {
-    /// Translates the frame of a request, without its size field. `id_of` finds the id of a topic. The new frame has the
-    /// lowest version of the codec in its header, and still has to pass the guard.
+    /// Translates the frame of a request, without its size field. `topic_id` looks up a topic by name. The new frame has the
+    /// lowest current version in its header, and still has to pass the guard.
     pub fn of_request(
         frame: &[u8],
-        id_of: &dyn Fn(&str) -> Option<Uuid>,
+        topic_id: &dyn Fn(&str) -> Option<Uuid>,
     ) -> Result<(Self, BytesMut), GuardError> {
-        let header = HeaderView::parse(frame)?;
-        let (key, version) = (header.api_key, header.api_version);
-        let old = OLD.iter().find(|old| old.key == key && (0..old.target).contains(&version));
-        let old = old.ok_or(GuardError::Unknown { key, version })?;
-        let (head, body) = frame.split_at(header.body_start);
-        let mut out = BytesMut::from(head);
-        out[2..4].copy_from_slice(&old.target.to_be_bytes());
-        let mut translation = Self { old, version, names: HashMap::new() };
-        let limit = head.len().saturating_add(guard::max_decoded(body.len()));
-        translation.translate(old.request, (version, old.target), body, id_of, limit, &mut out)?;
-        Ok((translation, out))
+        let HeaderView { api_key: key, api_version: version, body_start, .. } = HeaderView::parse(frame)?;
+        let is_translated = !matches!(key, ApiKey::PRODUCE | ApiKey::LIST_OFFSETS);
+        let api = api(key).filter(|api| is_translated && has_old_version(api, version));
+        let api = api.ok_or(GuardError::Unknown { key, version })?;
+        let (head, body) = frame.split_at(body_start);
+        let mut walk = Walk {
+            key,
+            from: api.form(version),
+            to: *api.versions.start(),
+            input: Reader::new(body),
+            topic_id,
+            names: HashMap::new(),
+            limit: head.len().saturating_add(guard::max_decoded(body.len())),
+            out: head.into(),
+        };
+        walk.out[2..4].copy_from_slice(&walk.to.to_be_bytes());
+        walk.fields(api.request)?;
+        walk.out.put_slice(walk.input.rest());
+        Ok((Self { api, version, names: walk.names }, walk.out))
     }
 
     /// Translates the frame of the response, without its size field, to the version of the client.
-    pub fn response(mut self, frame: &[u8]) -> Result<BytesMut, GuardError> {
-        let (_, body_start) = parse_response_header(self.old.key, self.version, frame)?;
+    pub fn response(self, frame: &[u8]) -> Result<BytesMut, GuardError> {
+        let Self { api, version, names } = self;
+        let (_, body_start) = parse_response_header(api.key, version, frame)?;
         let (head, body) = frame.split_at(body_start);
-        let mut out = BytesMut::from(head);
-        self.translate(
-            self.old.response,
-            (self.old.target, self.version),
-            body,
-            &|_| None,
-            usize::MAX,
-            &mut out,
-        )?;
-        Ok(out)
-    }
-
-    fn translate(
-        &mut self,
-        fields: &[Field],
-        (from, to): (i16, i16),
-        body: &[u8],
-        id_of: &dyn Fn(&str) -> Option<Uuid>,
-        limit: usize,
-        out: &mut BytesMut,
-    ) -> Result<(), GuardError> {
-        let from = Form { version: from, flexible: is_flexible(self.old.key, from) };
-        let mut walk = Walk { from, to, input: Reader::new(body), id_of, names: &mut self.names, limit, out };
-        walk.fields(fields)?;
-        walk.out.put_slice(walk.input.rest());
-        Ok(())
+        let mut walk = Walk {
+            key: api.key,
+            from: api.form(*api.versions.start()),
+            to: version,
+            input: Reader::new(body),
+            topic_id: &|_| None,
+            names,
+            limit: usize::MAX,
+            out: head.into(),
+        };
+        walk.fields(api.response)?;
+        Ok(walk.out)
     }
 }
 
 struct Walk<'a> {
+    key: i16,
     from: Form,
     to: i16,
     input: Reader<'a>,
-    id_of: &'a dyn Fn(&str) -> Option<Uuid>,
-    names: &'a mut HashMap<Uuid, Vec<u8>>,
-    /// The largest size of `out`.
+    topic_id: &'a dyn Fn(&str) -> Option<Uuid>,
+    names: HashMap<Uuid, Vec<u8>>,
+    /// The maximum size of `out` and `names` together.
     limit: usize,
-    out: &'a mut BytesMut,
+    out: BytesMut,
 }
 
 impl<'a> Walk<'a> {
     fn fields(&mut self, fields: &[Field]) -> Result<(), GuardError> {
+        let form = self.from;
+        let mut dropped: &[u8] = &[];
         for field in fields {
-            let before = self.out.len();
-            match (field.versions.contains(&self.from.version), field.versions.contains(&self.to)) {
-                (true, true) => self.value(&field.shape)?,
-                (true, false) => {
-                    self.value(&field.shape)?;
-                    self.out.truncate(before);
-                }
-                (false, true) => self.out.put_slice(field.default),
+            match (field.is_untagged_in(form.version), field.is_untagged_in(self.to)) {
+                (true, true) => self.keep(field)?,
+                (true, false) => dropped = field.shape.skip(form, &mut self.input)?,
+                (false, true) => self.add(field, dropped)?,
                 (false, false) => {}
             }
         }
-        Ok(())
-    }
-
-    fn value(&mut self, shape: &Shape) -> Result<(), GuardError> {
-        match *shape {
-            Shape::Fixed(size) => self.copy(|input| input.bytes(size).map(drop))?,
-            Shape::Str => {
-                let form = self.from;
-                self.copy(|input| text(input, form).map(drop))?;
-            }
-            Shape::List(element) => {
-                let form = self.from;
-                for _ in 0..self.copy(|input| input.length(form, false))?.unwrap_or(0) {
-                    self.fields(element)?;
-                    let memory = self.out.len() + self.names.len() * size_of::<(Uuid, Vec<u8>)>();
-                    if memory > self.limit {
-                        return Err(GuardError::Amplified { len: self.out.len(), decoded_bytes: memory });
-                    }
-                }
-            }
-            Shape::Tags => self.copy(Reader::skip_tagged)?,
-            Shape::Is(wanted) => {
-                let [value] = self.input.array()?;
-                self.out.put_u8((value == wanted).into());
-            }
-            Shape::Code(older) => {
-                let code = i16::from_be_bytes(self.input.array()?);
-                let known = older.iter().find(|(new, _)| new.code() == code);
-                self.out.put_i16(known.map_or(code, |(_, old)| old.code()));
-            }
-            Shape::NameToId => self.name_to_id()?,
-            Shape::IdToName => {
-                let id = Uuid::from_bytes(self.input.array()?);
-                self.out.put_slice(self.names.get(&id).ok_or(GuardError::Undecodable)?);
-            }
+        self.copy(|input| input.end_struct(form))?;
+        let memory = self.out.len() + self.names.len() * size_of::<(Uuid, Vec<u8>)>();
+        if memory > self.limit {
+            return Err(GuardError::Amplified { len: self.out.len(), decoded_bytes: memory });
         }
         Ok(())
     }
 
-    fn name_to_id(&mut self) -> Result<(), DecodeError> {
-        let before = self.input.rest();
-        let name = str::from_utf8(text(&mut self.input, self.from)?).map_err(|_| DecodeError::NotUtf8)?;
-        // An unknown topic gets an id that no topic has: random ids have their version in the upper half.
-        let id = (self.id_of)(name).unwrap_or(Uuid::from_u64_pair(1, self.names.len() as u64));
-        self.names.insert(id, before[..before.len() - self.input.left()].to_vec());
-        self.out.put_slice(id.as_bytes());
+    /// Copies a field that both versions have.
+    fn keep(&mut self, field: &Field) -> Result<(), GuardError> {
+        let form = self.from;
+        if let Shape::Structs(fields, _) = field.shape {
+            for _ in 0..self.copy(|input| input.length(form, false))?.unwrap_or(0) {
+                self.fields(fields)?;
+            }
+        } else if (self.key, field.id) == (ApiKey::ALTER_PARTITION, ERROR_CODE) {
+            let known_to_client = match ErrorCode(self.input.i16()?) {
+                ErrorCode::UNKNOWN_TOPIC_ID => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+                ErrorCode::INELIGIBLE_REPLICA => ErrorCode::OPERATION_NOT_ATTEMPTED,
+                ErrorCode::NEW_LEADER_ELECTED => ErrorCode::FENCED_LEADER_EPOCH,
+                other => other,
+            };
+            self.out.put_i16(known_to_client.code());
+        } else {
+            self.out.put_slice(field.shape.skip(form, &mut self.input)?);
+        }
         Ok(())
     }
 
-    /// Appends the bytes that `read` passes.
+    /// Writes a field that the source lacks. In the schemas, an old field directly precedes the one that replaced it.
+    fn add(&mut self, field: &Field, previous: &[u8]) -> Result<(), GuardError> {
+        let mut next = self.input;
+        match (field.id, field.shape) {
+            (TOPIC_ID, _) => {
+                let name = Reader::new(previous).nullable_string(self.from)?.unwrap_or_default();
+                // An unknown topic gets an id that no topic has: random ids have their version in the upper half.
+                let id = (self.topic_id)(name).unwrap_or(Uuid::from_u64_pair(1, self.names.len() as u64));
+                self.names.insert(id, previous.to_vec());
+                self.out.put_slice(id.as_bytes());
+            }
+            (TOPIC_NAME, _) => {
+                self.out.put_slice(self.names.get(&next.uuid()?).ok_or(GuardError::Undecodable)?)
+            }
+            (IS_DEFAULT, _) => self.out.put_u8((next.array()? == [DEFAULT_CONFIG]).into()),
+            (_, Shape::Fixed(size @ ..=8)) => self.out.put_int(field.default.into(), size),
+            (_, Shape::Str) if !self.from.flexible => self.out.put_i16(field.default as i16),
+            // No old version lacks a field of another type.
+            _ => return Err(GuardError::Undecodable),
+        }
+        Ok(())
+    }
+
+    /// Appends the bytes that `read` consumes.
     fn copy<T>(
         &mut self,
         read: impl FnOnce(&mut Reader<'a>) -> Result<T, DecodeError>,
@@ -184,10 +190,4 @@ impl<'a> Walk<'a> {
         self.out.put_slice(&before[..before.len() - self.input.left()]);
         Ok(value)
     }
-}
-
-/// Reads a string. Null counts as empty.
-fn text<'a>(input: &mut Reader<'a>, form: Form) -> Result<&'a [u8], DecodeError> {
-    let len = input.length(form, true)?.unwrap_or(0);
-    input.bytes(len)
 }

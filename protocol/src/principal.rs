@@ -7,19 +7,8 @@ use std::fmt;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+pub use crate::generated::records::principal::*;
 use crate::wire::{DecodeError, Reader};
-
-message! {
-    /// A principal, in the words of Kafka's `DefaultPrincipalData`.
-    pub struct Principal(0..=0, flexible 0..) {
-        /// `User`, if no custom builder makes principals.
-        kind: String = "User".to_owned();
-        /// The name, such as `alice` or `CN=alice,O=example`.
-        name: String = "ANONYMOUS".to_owned();
-        /// Whether a delegation token proved the name.
-        token_authenticated: bool = false;
-    }
-}
 
 impl Eq for Principal {}
 
@@ -52,7 +41,7 @@ impl Principal {
     /// Reads the form in an Envelope.
     pub fn from_envelope(bytes: &[u8]) -> Result<Principal, DecodeError> {
         let mut input = Reader::new(bytes);
-        let version = i16::from_be_bytes(input.array()?);
+        let version = input.i16()?;
         Self::decode(version, &mut input)
     }
 }

@@ -3,68 +3,11 @@
 //! The value of a record has the frame version (1), the key of the record type, its version, and the fields in the
 //! flexible encoding. The three numbers are unsigned variable-length integers. An unknown number is an error: to skip
 //! a record would silently lose metadata. Kafka's `MetadataRecordSerde` does the same.
-//!
-//! Each record type has its own file with its fields and their versions.
 
 use bytes::BytesMut;
 
+pub use crate::generated::records::metadata::*;
 use crate::wire::{DecodeError, EncodeError, Reader, put_uvarint};
-
-mod abort_transaction;
-mod access_control_entry;
-mod begin_transaction;
-mod broker_registration_change;
-mod clear_elr;
-mod client_quota;
-mod config;
-mod delegation_token;
-mod end_transaction;
-mod feature_level;
-mod fence_broker;
-mod no_op;
-mod partition;
-mod partition_change;
-mod producer_ids;
-mod register_broker;
-mod register_controller;
-mod remove_access_control_entry;
-mod remove_delegation_token;
-mod remove_topic;
-mod remove_user_scram_credential;
-mod topic;
-mod unfence_broker;
-mod unregister_broker;
-mod unregister_controller;
-mod user_scram_credential;
-mod zk_migration_state;
-
-pub use abort_transaction::AbortTransactionRecord;
-pub use access_control_entry::AccessControlEntryRecord;
-pub use begin_transaction::BeginTransactionRecord;
-pub use broker_registration_change::BrokerRegistrationChangeRecord;
-pub use clear_elr::ClearElrRecord;
-pub use client_quota::{ClientQuotaRecord, QuotaEntity};
-pub use config::ConfigRecord;
-pub use delegation_token::DelegationTokenRecord;
-pub use end_transaction::EndTransactionRecord;
-pub use feature_level::FeatureLevelRecord;
-pub use fence_broker::FenceBrokerRecord;
-pub use no_op::NoOpRecord;
-pub use partition::PartitionRecord;
-pub use partition_change::{LEADER_UNCHANGED, PartitionChangeRecord};
-pub use producer_ids::ProducerIdsRecord;
-pub use register_broker::{BrokerEndpoint, BrokerFeature, RegisterBrokerRecord};
-pub use register_controller::{ControllerEndpoint, ControllerFeature, RegisterControllerRecord};
-pub use remove_access_control_entry::RemoveAccessControlEntryRecord;
-pub use remove_delegation_token::RemoveDelegationTokenRecord;
-pub use remove_topic::RemoveTopicRecord;
-pub use remove_user_scram_credential::RemoveUserScramCredentialRecord;
-pub use topic::TopicRecord;
-pub use unfence_broker::UnfenceBrokerRecord;
-pub use unregister_broker::UnregisterBrokerRecord;
-pub use unregister_controller::UnregisterControllerRecord;
-pub use user_scram_credential::UserScramCredentialRecord;
-pub use zk_migration_state::ZkMigrationStateRecord;
 
 const FRAME_VERSION: u32 = 1;
 

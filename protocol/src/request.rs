@@ -45,15 +45,15 @@ impl HeaderView {
     /// Reads the header at the start of a frame (without its size field).
     pub fn parse(frame: &[u8]) -> Result<Self, DecodeError> {
         let mut input = Reader::new(frame);
-        let api_key = i16::from_be_bytes(input.array()?);
-        let api_version = i16::from_be_bytes(input.array()?);
-        let correlation_id = i32::from_be_bytes(input.array()?);
+        let api_key = input.i16()?;
+        let api_version = input.i16()?;
+        let correlation_id = input.i32()?;
         if !has_client_id(api_key, api_version) {
             let body_start = frame.len() - input.left();
             return Ok(Self { api_key, api_version, correlation_id, client_id: None, body_start });
         }
         // The client id has no compact length, not even in header version 2. Any negative length means null.
-        let client_id = match usize::try_from(i16::from_be_bytes(input.array()?)) {
+        let client_id = match usize::try_from(input.i16()?) {
             Ok(len) => {
                 input.bytes(len)?;
                 let end = frame.len() - input.left();
@@ -133,7 +133,7 @@ pub fn parse_response_header(
     frame: &[u8],
 ) -> Result<(i32, usize), DecodeError> {
     let mut input = Reader::new(frame);
-    let correlation_id = i32::from_be_bytes(input.array()?);
+    let correlation_id = input.i32()?;
     if response_header_version(api_key, api_version) == 1 {
         input.skip_tagged()?;
     }

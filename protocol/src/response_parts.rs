@@ -68,7 +68,7 @@ pub struct Part<'a> {
 /// Passes each part of a response body that has an error or an offset to `found`. It stops at malformed bytes.
 pub fn find(api_key: i16, version: i16, body: &[u8], found: &mut dyn FnMut(Part<'_>)) {
     if let Some(api) = api(api_key) {
-        let form = Form { version, flexible: version >= api.first_flexible };
+        let form = api.form(version);
         let _ = walk(api.response, form, &mut Reader::new(body), Part::default(), found);
     }
 }
@@ -96,15 +96,9 @@ fn walk<'a>(
                 }
             }
             (Shape::Fixed(1), RESOURCE_TYPE) => resource_type = i8::from_be_bytes(input.array()?),
-            (Shape::Fixed(2), id) if ERROR.contains(&id) => {
-                part.error = ErrorCode(i16::from_be_bytes(input.array()?))
-            }
-            (Shape::Fixed(4), id) if PARTITION.contains(&id) => {
-                part.scope.partition = Some(i32::from_be_bytes(input.array()?))
-            }
-            (Shape::Fixed(8), id) if OFFSET.contains(&id) => {
-                part.offset = Some(i64::from_be_bytes(input.array()?))
-            }
+            (Shape::Fixed(2), id) if ERROR.contains(&id) => part.error = ErrorCode(input.i16()?),
+            (Shape::Fixed(4), id) if PARTITION.contains(&id) => part.scope.partition = Some(input.i32()?),
+            (Shape::Fixed(8), id) if OFFSET.contains(&id) => part.offset = Some(input.i64()?),
             (Shape::Fixed(16), TOPIC_ID) => part.topic_id = Some(Uuid::from_bytes(input.array()?)),
             (shape, _) => _ = shape.skip(form, input)?,
         }
@@ -112,7 +106,7 @@ fn walk<'a>(
     if part.error.is_error() || part.offset.is_some() {
         found(part);
     }
-    if form.flexible { input.skip_tagged() } else { Ok(()) }
+    input.end_struct(form)
 }
 
 fn set_name<'a>(scope: &mut Scope<'a>, field: u32, resource_type: i8, name: &'a str) {

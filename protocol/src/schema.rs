@@ -1,17 +1,17 @@
 //! Apache Kafka's message schemas as data: the APIs with their versions, and the fields of each request and response.
 //!
-//! `cargo xtask codegen` writes the tables. The guard, the translation of newer versions and the throttle times walk them.
+//! `cargo xtask codegen` writes the tables. The guard, the translation of old versions and the throttle times walk them.
 
 pub(crate) mod field;
 #[rustfmt::skip]
 pub(crate) mod requests;
 #[rustfmt::skip]
 pub(crate) mod responses;
-mod each_request;
 
 use std::ops::RangeInclusive;
 
 use self::field::Field;
+use crate::wire::Form;
 
 /// The kind of listener: brokers and controllers serve different APIs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -45,6 +45,12 @@ pub struct Api {
     pub(crate) response: &'static [Field],
 }
 
+impl Api {
+    pub(crate) fn form(&self, version: i16) -> Form {
+        Form { version, flexible: version >= self.first_flexible }
+    }
+}
+
 impl std::fmt::Debug for Api {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         out.write_str(self.name)
@@ -52,7 +58,7 @@ impl std::fmt::Debug for Api {
 }
 
 macro_rules! apis {
-    ($($constant:ident = $key:literal $name:ident, versions $min:literal..=$max:literal $(, flexible $flexible:literal)?,
+    ($($constant:ident = $key:literal $name:ident($request:ident), versions $min:literal..=$max:literal $(, flexible $flexible:literal)?,
         on [$($listener:ident),*] $(, zookeeper ..=$zookeeper:literal)?;)+) => {
         use super::{Api, ApiKey, Listener, requests, responses};
 
@@ -63,7 +69,7 @@ macro_rules! apis {
             )+
         }
 
-        /// Every API, at the place of its key. They are advertised in this order.
+        /// Every API, indexed by its key. They are advertised in this order.
         pub static APIS: &[Api] = &[
             $(Api {
                 key: $key,
@@ -77,8 +83,16 @@ macro_rules! apis {
                 response: responses::$constant,
             },)+
         ];
+
+        /// Calls the macro `$then` with `KEY => Request,` for every request. `KEY` is the constant of
+        /// [`ApiKey`](crate::versions::ApiKey), and `Request` is the type in [`messages`](crate::messages).
+        #[macro_export]
+        macro_rules! each_request {
+            ($then:ident) => { $then! { $($constant => $request,)+ } };
+        }
     };
 }
 
+#[macro_use]
 mod apis;
 pub use apis::APIS;

@@ -1,17 +1,17 @@
-//! Where a response says how long the broker will not read from the connection (KIP-219).
+//! Finds the throttle time field in an encoded response (KIP-219).
 
 pub mod rate;
 
 use crate::schema::field::id_of;
 use crate::versions::api;
-use crate::wire::{Form, Reader};
+use crate::wire::Reader;
 
 /// The position of the throttle time in the body of a response. `None` if this version has no such field.
 pub fn position(api_key: i16, version: i16, body: &[u8]) -> Option<usize> {
     const THROTTLE_TIME: u32 = id_of("ThrottleTimeMs");
     // The response to an unknown version has another form.
     let api = api(api_key).filter(|api| version <= *api.versions.end())?;
-    let form = Form { version, flexible: version >= api.first_flexible };
+    let form = api.form(version);
     let at = api.response.iter().position(|field| field.id == THROTTLE_TIME && field.is_in(version))?;
     let mut input = Reader::new(body);
     for field in api.response[..at].iter().filter(|field| field.is_untagged_in(version)) {
@@ -83,7 +83,7 @@ mod tests {
                 })+
             };
         }
-        crate::each_request!(check);
+        each_request!(check);
         assert!(checked > 150, "{checked}");
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! Traps:
 //! - Listeners also serve the older versions of Kafka 3.9 ([`crate::old_versions`]).
-//! - `kafka-protocol` lacks the highest versions of some APIs ([`crate::newer_versions`]).
 //! - The response to ApiVersions always has header version 0. If the version of the request is unknown, the response
 //!   has version 0 and lists only ApiVersions (KIP-35, KIP-511).
 //! - The keys 4 to 7 exist only in ZooKeeper mode, up to Kafka 3.9. Older versions than here have no topic ids. A cluster
@@ -49,10 +48,7 @@ pub fn is_flexible(key: i16, version: i16) -> bool {
 
 /// The version of the request header: 0 has no client id, 1 has one, and 2 has tagged fields too.
 pub(crate) fn request_header_version(key: i16, version: i16) -> i16 {
-    match is_flexible(key, version) {
-        true => 2,
-        false => i16::from((key, version) != (ApiKey::CONTROLLED_SHUTDOWN, 0)),
-    }
+    if is_flexible(key, version) { 2 } else { i16::from((key, version) != (ApiKey::CONTROLLED_SHUTDOWN, 0)) }
 }
 
 /// The version of the response header. Version 0 has only the correlation id; version 1 has tagged fields too.

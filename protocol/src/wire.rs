@@ -1,15 +1,23 @@
-//! The basic encodings of the fields in records and headers.
+//! The encodings of single fields, for the generated structs and for the hand-written Produce and Fetch.
 //!
 //! A message is read and written in a [`Form`]: its version, and whether that version is "flexible". Flexible
 //! versions have compact lengths and tagged fields (KIP-482). Reading never allocates more than the remaining bytes
 //! justify, whatever a count or length claims.
 
+mod writer;
+
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::messages::{BrokerId, GroupId, ProducerId, TopicName, TransactionalId};
+use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
+pub use self::writer::{FieldWriter, put_uvarint};
 use crate::id::base64_id;
+
+/// The maximum length of a string in a request, even where its length field could hold more.
+pub const MAX_STRING_LEN: usize = 0x7fff;
 
 /// Why a message cannot be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -76,14 +84,17 @@ pub struct Form {
 }
 
 /// A value with a Kafka encoding.
-pub trait Wire: Sized {
+pub trait Wire {
     /// Whether a tagged field with its default value is left out.
-    const OMIT_DEFAULT: bool = true;
-
+    fn omits_default(&self) -> bool {
+        true
+    }
     /// Appends the value to `out`.
     fn put(&self, form: Form, out: &mut BytesMut) -> Result<(), EncodeError>;
     /// Reads the value from the front of `input`.
-    fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError>;
+    fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError>
+    where
+        Self: Sized;
     /// Appends the value as JSON, in the form that Apache Kafka's tools print.
     fn show(&self, form: Form, out: &mut String);
 }
@@ -111,6 +122,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the next `len` bytes.
+    #[inline]
     pub fn bytes(&mut self, len: usize) -> Result<&'a [u8], DecodeError> {
         let (taken, rest) = self.rest.split_at_checked(len).ok_or(DecodeError::Truncated)?;
         self.rest = rest;
@@ -118,13 +130,39 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads the next `N` bytes. Used for big-endian integers.
+    #[inline]
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         let (taken, rest) = self.rest.split_first_chunk::<N>().ok_or(DecodeError::Truncated)?;
         self.rest = rest;
         Ok(*taken)
     }
 
+    /// Reads an INT16.
+    #[inline]
+    pub fn i16(&mut self) -> Result<i16, DecodeError> {
+        self.array().map(i16::from_be_bytes)
+    }
+
+    /// Reads an INT32.
+    #[inline]
+    pub fn i32(&mut self) -> Result<i32, DecodeError> {
+        self.array().map(i32::from_be_bytes)
+    }
+
+    /// Reads an INT64.
+    #[inline]
+    pub fn i64(&mut self) -> Result<i64, DecodeError> {
+        self.array().map(i64::from_be_bytes)
+    }
+
+    /// Reads a UUID.
+    #[inline]
+    pub fn uuid(&mut self) -> Result<Uuid, DecodeError> {
+        self.array().map(Uuid::from_bytes)
+    }
+
     /// Reads an unsigned variable-length integer of at most 32 bits.
+    #[inline]
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
         let mut value = 0u32;
         for shift in [0, 7, 14, 21, 28] {
@@ -144,20 +182,54 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads past the tagged fields at the end of a struct or a header.
+    #[inline]
     pub(crate) fn skip_tagged(&mut self) -> Result<(), DecodeError> {
         (0..self.uvarint()?).try_for_each(|_| self.tagged().map(drop))
     }
 
-    /// Reads the length of a string, byte string or list; `None` for null.
-    ///
-    /// In versions that are not flexible, the length field has 2 bytes if `short` is set
-    /// (strings), otherwise 4 bytes.
-    pub(crate) fn length(&mut self, form: Form, short: bool) -> Result<Option<usize>, DecodeError> {
-        let len = match (form.flexible, short) {
+    /// Skips the tagged fields at the end of a struct, if the version has them.
+    #[inline]
+    pub fn end_struct(&mut self, form: Form) -> Result<(), DecodeError> {
+        if form.flexible { self.skip_tagged() } else { Ok(()) }
+    }
+
+    /// Reads the number of elements of an array that cannot be null.
+    #[inline]
+    pub fn count(&mut self, form: Form) -> Result<usize, DecodeError> {
+        self.length(form, false)?.ok_or(DecodeError::Null)
+    }
+
+    /// Reads a string of a request without copying it. As in Apache Kafka, any negative length means null.
+    #[inline]
+    pub fn nullable_string(&mut self, form: Form) -> Result<Option<&'a str>, DecodeError> {
+        let Ok(len) = usize::try_from(self.length_field(form, true)?) else { return Ok(None) };
+        if len > MAX_STRING_LEN {
+            return Err(DecodeError::Length(len as i64));
+        }
+        str::from_utf8(self.bytes(len)?).map(Some).map_err(|_| DecodeError::NotUtf8)
+    }
+
+    /// Reads a byte string without copying it. Any negative length means null.
+    #[inline]
+    pub fn nullable_bytes(&mut self, form: Form) -> Result<Option<&'a [u8]>, DecodeError> {
+        let Ok(len) = usize::try_from(self.length_field(form, false)?) else { return Ok(None) };
+        self.bytes(len).map(Some)
+    }
+
+    /// In versions that are not flexible, the field has 2 bytes if `short` is set (strings), and otherwise 4.
+    #[inline]
+    fn length_field(&mut self, form: Form, short: bool) -> Result<i64, DecodeError> {
+        Ok(match (form.flexible, short) {
             (true, _) => i64::from(self.uvarint()?) - 1,
-            (false, true) => i64::from(i16::from_be_bytes(self.array()?)),
-            (false, false) => i64::from(i32::from_be_bytes(self.array()?)),
-        };
+            (false, true) => self.i16()?.into(),
+            (false, false) => self.i32()?.into(),
+        })
+    }
+
+    /// Reads the length of a string, byte string or list; `None` for null.
+    #[inline]
+    pub(crate) fn length(&mut self, form: Form, short: bool) -> Result<Option<usize>, DecodeError> {
+        let len = self.length_field(form, short)?;
         match usize::try_from(len) {
             // Every element has at least one byte.
             Ok(len) if len <= self.left() => Ok(Some(len)),
@@ -167,27 +239,31 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Appends an unsigned variable-length integer.
-pub fn put_uvarint(mut value: u32, out: &mut BytesMut) {
-    while value >= 0x80 {
-        out.put_u8((value as u8 & 0x7f) | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
-}
-
 fn put_length(len: Option<usize>, short: bool, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
-    let too_long = || EncodeError::TooLong(len.unwrap_or(0));
-    if form.flexible {
-        let plus_one = len.map_or(Ok(0), |len| u32::try_from(len + 1)).map_err(|_| too_long())?;
-        put_uvarint(plus_one, out);
-    } else if short {
-        out.put_i16(len.map_or(Ok(-1), i16::try_from).map_err(|_| too_long())?);
-    } else {
-        out.put_i32(len.map_or(Ok(-1), i32::try_from).map_err(|_| too_long())?);
+    let max = if short && !form.flexible { MAX_STRING_LEN } else { i32::MAX as usize };
+    if let Some(len) = len.filter(|len| *len > max) {
+        return Err(EncodeError::TooLong(len));
     }
+    FieldWriter::new(out, form.flexible).length(len, short);
     Ok(())
 }
+
+macro_rules! newtypes {
+    ($($type:ty),+) => {$(
+        impl Wire for $type {
+            fn put(&self, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
+                self.0.put(form, out)
+            }
+            fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+                Wire::take(form, input).map(Self)
+            }
+            fn show(&self, form: Form, out: &mut String) {
+                self.0.show(form, out);
+            }
+        }
+    )+};
+}
+newtypes!(BrokerId, GroupId, ProducerId, TopicName, TransactionalId);
 
 macro_rules! integers {
     ($($type:ty),+) => {$(
@@ -285,18 +361,23 @@ macro_rules! nullable {
         }
     )+};
 }
-nullable!([] String, [] Bytes, [<T: Wire>] Vec<T>);
+nullable!([] String, [] StrBytes, [] Bytes, [<T: Wire>] Vec<T>);
 
-impl Nullable for String {
+/// The string types: `String` in plain structs, and `StrBytes` in those that replace a struct of `kafka-protocol`.
+trait Text: std::ops::Deref<Target = str> + From<String> {}
+impl Text for String {}
+impl Text for StrBytes {}
+
+impl<T: Text> Nullable for T {
     fn put_some(value: Option<&Self>, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
-        put_length(value.map(String::len), true, form, out)?;
-        out.put_slice(value.map_or(&[], String::as_bytes));
+        put_length(value.map(|text| text.len()), true, form, out)?;
+        out.put_slice(value.map_or(&[], |text| text.as_bytes()));
         Ok(())
     }
     fn take_some(form: Form, input: &mut Reader<'_>) -> Result<Option<Self>, DecodeError> {
         let Some(len) = input.length(form, true)? else { return Ok(None) };
         let text = std::str::from_utf8(input.bytes(len)?).map_err(|_| DecodeError::NotUtf8)?;
-        Ok(Some(text.to_owned()))
+        Ok(Some(text.to_owned().into()))
     }
     fn show_some(&self, _: Form, out: &mut String) {
         show_text(self, out);
@@ -328,7 +409,11 @@ impl<T: Wire> Nullable for Vec<T> {
         // A false count costs no more memory than there are bytes. A list of larger elements grows as they are read.
         let room = (input.left() / size_of::<T>().max(1)).max(16);
         let mut items = Vec::with_capacity(count.min(room));
-        for _ in 0..count {
+        for read in 0..count {
+            // The guard budgets for `count` elements, so the capacity must not exceed that.
+            if read == items.capacity() {
+                items.reserve_exact(read.min(count - read));
+            }
             items.push(T::take(form, input)?);
         }
         Ok(Some(items))
@@ -359,6 +444,18 @@ mod tests {
         assert_eq!(String::take(CLASSIC, &mut Reader::new(&[0xff, 0xfe])), Err(DecodeError::Length(-2)));
         assert_eq!(String::take(CLASSIC, &mut Reader::new(&[0xff, 0xff])), Err(DecodeError::Null));
         assert_eq!(Reader::new(&[0xff; 6]).uvarint(), Err(DecodeError::VarintTooLong));
+    }
+
+    #[test]
+    fn an_array_must_not_be_null() {
+        for (bytes, form, count) in [
+            (&[0, 0, 0, 0][..], CLASSIC, Some(0)),
+            (&[0xff, 0xff, 0xff, 0xff], CLASSIC, None),
+            (&[1], FLEXIBLE, Some(0)),
+            (&[0], FLEXIBLE, None),
+        ] {
+            assert_eq!(Reader::new(bytes).count(form).ok(), count, "{bytes:?}");
+        }
     }
 
     #[test]

@@ -20,7 +20,6 @@ use protocol::messages::{
     BrokerId, CreateTopicsRequest, DeleteTopicsRequest, DescribeLogDirsRequest, FetchRequest,
     InitProducerIdRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest, ProducerId, TopicName,
 };
-use protocol::newer_versions::{self, Layout};
 use protocol::request::{RequestHeader, parse_response_header};
 use protocol::{Decodable, Encodable, ErrorCode, Request, StrBytes};
 use tokio::net::TcpSocket;
@@ -118,8 +117,7 @@ impl Wire {
         self.scratch.clear();
         self.scratch.put_i32(0);
         RequestHeader::put(R::KEY, version, self.correlation_id, Some("wire"), &mut self.scratch);
-        newer_versions::encode(Layout::Request(R::KEY), version, request, &mut self.scratch)
-            .map_err(io::Error::other)?;
+        request.encode(&mut self.scratch, version).map_err(io::Error::other)?;
         let size = self.scratch.len() as i32 - 4;
         self.scratch[..4].copy_from_slice(&size.to_be_bytes());
         self.stream.write_all(&self.scratch)?;
@@ -139,7 +137,7 @@ impl Wire {
         assert_eq!(answered, correlation_id, "answers come in the order of the requests");
         let mut body = Bytes::from(frame);
         body.advance(start);
-        protocol::guard::decode_checked(Layout::Response(R::KEY), version, body).map_err(io::Error::other)
+        protocol::guard::decode_checked(version, body).map_err(io::Error::other)
     }
 
     /// Sends a request and reads its answer.

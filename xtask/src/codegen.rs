@@ -1,9 +1,12 @@
-//! `cargo xtask codegen`: writes the tables of `protocol/src/schema/` from the message schemas in Apache Kafka's jars.
+//! `cargo xtask codegen`: generates `protocol/src/generated/` and the tables in `protocol/src/schema/` from the message
+//! schemas in Apache Kafka's jars.
 //!
-//! The tables have names, types, versions and defaults, and none of the schemas' prose.
+//! The output has the schemas' names, types, versions and defaults, but none of their prose.
 
-mod render;
+mod modules;
 mod schemas;
+mod structs;
+mod tables;
 
 use std::fs;
 
@@ -16,19 +19,27 @@ use crate::shell::{Failed, Shell};
 const KRAFT: &str = "4.4.0";
 /// The release whose APIs ZooKeeper mode has.
 const ZOOKEEPER: &str = "3.9.2";
+/// The jars that contain schemas.
+const JARS: [&str; 5] = [
+    "kafka-clients",
+    "kafka-metadata",
+    "kafka-group-coordinator",
+    "kafka-transaction-coordinator",
+    "kafka-share-coordinator",
+];
 
-/// Writes the tables.
+/// Writes the generated files.
 pub(crate) fn run(shell: &Shell) -> Result<(), Failed> {
     setup::programs(shell, &[Need::Java])?;
     setup::meet(shell, Need::Java)?;
-    tables(shell)?.into_iter().try_for_each(|(path, text)| {
+    files(shell)?.into_iter().try_for_each(|(path, text)| {
         fs::write(shell.root().join(&path), text).map_err(|e| Failed(format!("{path}: {e}")))
     })
 }
 
-/// Fails if a table in the repository is not what [`run`] writes. The jars must be there.
+/// Fails if a file in the repository is not what [`run`] writes. The jars must be there.
 pub(crate) fn check(shell: &Shell) -> Result<(), Failed> {
-    for (path, text) in tables(shell)? {
+    for (path, text) in files(shell)? {
         if fs::read_to_string(shell.root().join(&path)).ok() != Some(text) {
             return Err(Failed(format!("{path} is not current: run `cargo xtask codegen`")));
         }
@@ -36,15 +47,18 @@ pub(crate) fn check(shell: &Shell) -> Result<(), Failed> {
     Ok(())
 }
 
-/// The path and the text of each table.
-fn tables(shell: &Shell) -> Result<Vec<(String, String)>, Failed> {
-    let (kraft, zookeeper) = (Schemas::of_release(shell, KRAFT)?, Schemas::of_release(shell, ZOOKEEPER)?);
+/// The path and the text of each file.
+fn files(shell: &Shell) -> Result<Vec<(String, String)>, Failed> {
+    let zookeeper = Schemas::of_release(shell, ZOOKEEPER, &["kafka-clients"])?;
+    let mut kraft = Schemas::of_release(shell, KRAFT, &JARS)?;
+    kraft.add_old_versions(&zookeeper);
     let source = format!(
         "//!\n//! `cargo xtask codegen` writes this file from the schemas of Apache Kafka {KRAFT} and {ZOOKEEPER}.\n"
     );
-    let files = render::files(&kraft, &zookeeper).map_err(Failed)?.into_iter();
+    let tables = tables::files(&kraft, &zookeeper).map_err(Failed)?;
+    let structs = structs::files(&kraft, &zookeeper).map_err(Failed)?;
     let file = |(name, purpose, body)| {
-        (format!("protocol/src/schema/{name}.rs"), format!("//! {purpose}\n{source}\n{body}"))
+        (format!("protocol/src/{name}.rs"), format!("//! {purpose}\n{source}\n{body}"))
     };
-    Ok(files.map(file).collect())
+    Ok(tables.into_iter().chain(structs).map(file).collect())
 }

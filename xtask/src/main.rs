@@ -29,7 +29,7 @@ use shell::{Failed, Shell};
 const USAGE: &str = "\
 cargo xtask setup                     download what the tests need into target/test-setup (only missing parts)
 cargo xtask tidy                      formatting, lints, sizes, layers, and the links of rustdoc
-cargo xtask codegen                   write the tables of protocol/src/schema from Apache Kafka's schemas
+cargo xtask codegen                   generate the protocol's tables and structs from Apache Kafka's schemas
 cargo xtask run [ARGUMENTS]           run a node that is not optimised: after a change, it is built in seconds
 cargo xtask check [NAME...]           tidy without rustdoc, and every test that needs only Rust; with names, only those tests
 cargo xtask test [NAME...]            the same, and all that can be set up here: other clients, Kafka's tools, the image

@@ -7,14 +7,12 @@
 use bytes::BytesMut;
 use net::{Outbox, RequestOutcome};
 use protocol::api_versions::{
-    FeaturesAnswer, is_valid, meant_for, put_api_versions, put_api_versions_error,
-    put_api_versions_unsupported,
+    FeaturesAnswer, is_valid, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
 };
 use protocol::features::{FEATURES, FinalizedFeature};
 use protocol::messages::ApiVersionsRequest;
-use protocol::newer_versions::{self, Layout};
-use protocol::versions::{ApiKey, Listener};
-use protocol::{ErrorCode, guard};
+use protocol::versions::Listener;
+use protocol::{Encodable, ErrorCode, guard};
 
 use crate::api::{Request, served};
 use crate::connection_state::Release;
@@ -36,9 +34,9 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
         Err(e) => return RequestOutcome::Close(format!("undecodable ApiVersions request: {e}")),
     };
     let mut answer = BytesMut::new();
-    let error = match meant_for(header.api_version, &request) {
+    let error = match request.cluster_id.as_deref() {
         _ if !is_valid(header.api_version, &request) => ErrorCode::INVALID_REQUEST,
-        (Some(cluster), Some(node)) if cluster != ctx.config.cluster_id || node != ctx.config.node_id => {
+        Some(cluster) if cluster != ctx.config.cluster_id || request.node_id != ctx.config.node_id => {
             ErrorCode::REBOOTSTRAP_REQUIRED
         }
         _ => ErrorCode::NONE,
@@ -83,7 +81,7 @@ fn narrow(release: Release, version: i16, answer: &mut BytesMut) -> Option<()> {
     let body = answer.split_off(size_of::<i32>()).freeze();
     let mut response = guard::decode_response::<ApiVersionsRequest>(version, body).ok()?;
     release.narrow(&mut response);
-    newer_versions::encode(Layout::Response(ApiKey::API_VERSIONS), version, &response, answer).ok()
+    response.encode(answer, version).ok()
 }
 
 fn push(answer: &[u8], out: &mut Outbox) {

@@ -1,4 +1,4 @@
-//! One request of a client: its way to the handler, and the way of the response to the client.
+//! Decodes and authorizes a request, calls its handler, and encodes the response.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -12,9 +12,8 @@ use metadata::authorizer::{Access, Checked, Completion, Requester, Resource};
 use metadata::image::BrokerRegistration;
 use net::{Outbox, RequestOutcome};
 use protocol::acl::Operation;
-use protocol::newer_versions::{self, Layout};
 use protocol::request::{HeaderView, parse_response_header};
-use protocol::{Decodable, Encodable, ErrorCode, Message, guard, versions};
+use protocol::{Decodable, Encodable, ErrorCode, guard, versions};
 
 use crate::api::authorize;
 use crate::api::control_requests::ControlContext;
@@ -45,7 +44,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Who it is, and its client id: rights and quotas depend on them. `None` if this node itself asks.
+    /// Who it is, and its client id: permissions and quotas depend on them. `None` if this node itself asks.
     pub(crate) fn asker(&self) -> Option<(&Requester, &str)> {
         Some((self.access.requester()?, self.client_id.as_str()))
     }
@@ -97,7 +96,7 @@ impl Request<'_> {
         let Request { ctx, connection, header, frame } = self;
         Call {
             ctx: ctx.clone(),
-            place: Place {
+            responder: Responder {
                 key: header.api_key,
                 version: header.api_version,
                 correlation_id: header.correlation_id,
@@ -120,7 +119,7 @@ impl Request<'_> {
 /// A request with a copy of its frame. Each method below is one way to get the response.
 pub(super) struct Call {
     ctx: Arc<Context>,
-    place: Place,
+    responder: Responder,
     client: Client,
     refusal: Option<Arc<Refusal>>,
     /// The whole frame: header and body.
@@ -129,7 +128,7 @@ pub(super) struct Call {
 }
 
 /// A decoded request, without the parts that the client may not ask for.
-pub(super) struct Asked<Req, Res> {
+pub(super) struct Decoded<Req, Res> {
     call: Call,
     /// An error closes the connection.
     request: Result<(Req, Checked<Res>), String>,
@@ -137,34 +136,31 @@ pub(super) struct Asked<Req, Res> {
 
 impl Call {
     /// Decodes the request, and checks whether the client may ask for it.
-    pub(super) fn check<Req: Decodable + Message, Res>(
-        self,
-        check: authorize::Check<Req, Res>,
-    ) -> Asked<Req, Res> {
+    pub(super) fn check<Req: Decodable, Res>(self, check: authorize::Check<Req, Res>) -> Decoded<Req, Res> {
         self.decoded().check(check)
     }
 
     /// Decodes a request that may have ids of topics. `then` gets it with their names, and the response gets the ids again.
     pub(super) fn with_names<Req, Res>(
         self,
-        then: impl FnOnce(Asked<Req, Res>) -> Asked<Req, Res>,
-    ) -> Asked<Req, Res>
+        then: impl FnOnce(Decoded<Req, Res>) -> Decoded<Req, Res>,
+    ) -> Decoded<Req, Res>
     where
         Req: TopicIds<Response = Res>,
         Res: 'static,
     {
-        let mut asked = self.decoded::<Req, Res>();
-        let version = asked.call.client.version;
-        let (Ok((request, _)), true) = (&mut asked.request, Req::ID.is_in(version)) else {
-            return then(asked);
+        let mut decoded = self.decoded::<Req, Res>();
+        let version = decoded.call.client.version;
+        let (Ok((request, _)), true) = (&mut decoded.request, version >= Req::FIRST_VERSION) else {
+            return then(decoded);
         };
-        let image = asked.call.ctx.metadata.image();
-        request.set_names(&image, version);
-        then(asked).and(|_| Box::new(move |response| Req::set_ids(response, &image, version)))
+        let image = decoded.call.ctx.metadata.image();
+        request.set_names(&image);
+        then(decoded).and(|_| Box::new(move |response| Req::set_ids(response, &image)))
     }
 
-    fn decoded<Req: Decodable + Message, Res>(self) -> Asked<Req, Res> {
-        Asked { request: self.decode().map(|request| (request, Checked::Allowed)), call: self }
+    fn decoded<Req: Decodable, Res>(self) -> Decoded<Req, Res> {
+        Decoded { request: self.decode().map(|request| (request, Checked::Allowed)), call: self }
     }
 
     /// Answers with an error, and does nothing else. `fill` gets the request and its version, and an empty response.
@@ -176,11 +172,11 @@ impl Call {
     ) -> RequestOutcome {
         let mut response = Req::Response::default();
         match self.decode() {
-            Ok(request) => fill(request, self.place.version, &mut response, code),
+            Ok(request) => fill(request, self.responder.version, &mut response, code),
             Err(reason) => return RequestOutcome::Close(reason),
         }
         error_codes::note(code);
-        self.place.answer(&response, |_, _| {}, out)
+        self.responder.answer(&response, |_, _| {}, out)
     }
 
     pub(super) fn listener(&self) -> versions::Listener {
@@ -188,11 +184,11 @@ impl Call {
     }
 
     pub(super) fn correlation_id(&self) -> i32 {
-        self.place.correlation_id
+        self.responder.correlation_id
     }
 }
 
-impl<Req, Res> Asked<Req, Res> {
+impl<Req, Res> Decoded<Req, Res> {
     /// Checks whether the client may ask for the request.
     pub(super) fn check(mut self, check: authorize::Check<Req, Res>) -> Self {
         let Client { access, version, .. } = &self.call.client;
@@ -232,7 +228,7 @@ impl<Req, Res> Asked<Req, Res> {
     }
 }
 
-impl<Req, Res: Encodable + Message> Asked<Req, Res> {
+impl<Req, Res: Encodable> Decoded<Req, Res> {
     /// The handler returns the response at once.
     pub(super) fn now(
         self,
@@ -240,10 +236,10 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
         codes: CodesOf<Res>,
         out: &mut Outbox,
     ) -> RequestOutcome {
-        let Call { ctx, client, place, .. } = &self.call;
+        let Call { ctx, client, responder, .. } = &self.call;
         match self.request {
             Ok((request, checked)) => {
-                place.answer(&checked.answer_with(|| handler(ctx, client, request)), codes, out)
+                responder.answer(&checked.answer_with(|| handler(ctx, client, request)), codes, out)
             }
             Err(reason) => RequestOutcome::Close(reason),
         }
@@ -260,10 +256,10 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
         Res: 'static,
         Fut: Future<Output = Res> + Send + 'static,
     {
-        let Call { ctx, client, place, .. } = self.call;
+        let Call { ctx, client, responder, .. } = self.call;
         match self.request {
             Ok((request, Checked::Allowed)) => {
-                place.answer_when_ready(handler(&ctx, client, request), codes, out)
+                responder.answer_when_ready(handler(&ctx, client, request), codes, out)
             }
             Ok((request, Checked::Partly(complete))) => {
                 let response = handler(&ctx, client, request);
@@ -272,9 +268,9 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
                     complete(&mut response);
                     response
                 };
-                place.answer_when_ready(completed, codes, out)
+                responder.answer_when_ready(completed, codes, out)
             }
-            Ok((_, Checked::Refused(response))) => place.answer(&response, codes, out),
+            Ok((_, Checked::Refused(response))) => responder.answer(&response, codes, out),
             Err(reason) => RequestOutcome::Close(reason),
         }
     }
@@ -289,7 +285,7 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
     where
         Res: Send + 'static,
     {
-        let Call { ctx, client, place, .. } = self.call;
+        let Call { ctx, client, responder, .. } = self.call;
         let who = client.context();
         let answer = |request| handler(&ctx.groups, client.version, who, request);
         let reply = match self.request {
@@ -302,9 +298,9 @@ impl<Req, Res: Encodable + Message> Asked<Req, Res> {
             Err(reason) => return RequestOutcome::Close(reason),
         };
         match reply {
-            Reply::Ready(Some(response)) => place.answer(&response, codes, out),
+            Reply::Ready(Some(response)) => responder.answer(&response, codes, out),
             Reply::Ready(None) => RequestOutcome::Close("cannot respond to the request".to_owned()),
-            Reply::Later(later) => place.answer_when_ready(later, codes, out),
+            Reply::Later(later) => responder.answer_when_ready(later, codes, out),
         }
     }
 
@@ -330,10 +326,7 @@ impl Call {
     /// Forwards the unchanged frame to the controller (KIP-590). The response goes to the
     /// client after this broker has applied the change. So a client that has created a topic
     /// can use it here at once. If no controller can be reached, the connection is closed.
-    pub(super) fn controller<Res: Decodable + Message + 'static>(
-        self,
-        codes: CodesOf<Res>,
-    ) -> RequestOutcome {
+    pub(super) fn controller<Res: Decodable + 'static>(self, codes: CodesOf<Res>) -> RequestOutcome {
         let answer = self.ctx.controller.call(
             self.client.access.requester().cloned().map_or(Origin::Broker, Origin::Client),
             self.frame.clone(),
@@ -342,7 +335,7 @@ impl Call {
     }
 
     /// Another broker sends this to the controller in this process (only in ZooKeeper mode). It needs ClusterAction.
-    pub(super) fn controller_here<Res: Decodable + Message + Encodable + 'static>(
+    pub(super) fn controller_here<Res: Decodable + Encodable + 'static>(
         self,
         refuse: fn(i16) -> Res,
         codes: CodesOf<Res>,
@@ -350,30 +343,30 @@ impl Call {
     ) -> RequestOutcome {
         if !self.client.access.may(Operation::ClusterAction, Resource::CLUSTER) {
             let refused = refuse(ErrorCode::CLUSTER_AUTHORIZATION_FAILED.code());
-            return self.place.answer(&refused, codes, out);
+            return self.responder.answer(&refused, codes, out);
         }
         let answer = self.ctx.controller.answer_here(self.frame.clone());
         self.forwarded(answer, codes)
     }
 
-    fn forwarded<Res: Decodable + Message + 'static>(
+    fn forwarded<Res: Decodable + 'static>(
         self,
         answer: ControllerCall,
         codes: CodesOf<Res>,
     ) -> RequestOutcome {
-        let Self { ctx, place, .. } = self;
+        let Self { ctx, responder, .. } = self;
         RequestOutcome::Exclusive(Box::pin(async move {
             let answer = match answer.await {
                 Ok(answer) => answer,
                 Err(e) => {
-                    tracing::warn!("cannot forward request {}: {e}", place.correlation_id);
+                    tracing::warn!("cannot forward request {}: {e}", responder.correlation_id);
                     return None;
                 }
             };
             ctx.metadata.wait_for(answer.committed_offset).await;
-            error_codes::note_frame(place.key, place.version, &answer.response, codes);
-            if let Ok((_, body)) = parse_response_header(place.key, place.version, &answer.response) {
-                results::note_body(place.key, place.version, &answer.response[body..]);
+            error_codes::note_frame(responder.key, responder.version, &answer.response, codes);
+            if let Ok((_, body)) = parse_response_header(responder.key, responder.version, &answer.response) {
+                results::note_body(responder.key, responder.version, &answer.response[body..]);
             }
             let mut out = Outbox::new();
             let mark = out.begin_frame();
@@ -383,29 +376,24 @@ impl Call {
         }))
     }
 
-    fn decode<Req: Decodable + Message>(&self) -> Result<Req, String> {
-        let Place { key, version, .. } = self.place;
-        guard::decode_checked(Layout::Request(key), version, self.frame.slice(self.body..))
+    fn decode<Req: Decodable>(&self) -> Result<Req, String> {
+        let Responder { key, version, .. } = self.responder;
+        guard::decode_checked(version, self.frame.slice(self.body..))
             .map_err(|e| format!("undecodable request: API key {key} version {version}: {e}"))
     }
 }
 
-/// The data for the frame of a response, without the response itself.
+/// Frames and encodes the response to one request.
 #[derive(Clone, Copy)]
-struct Place {
+struct Responder {
     key: i16,
     version: i16,
     correlation_id: i32,
 }
 
-impl Place {
+impl Responder {
     /// Writes the response now.
-    fn answer<R: Encodable + Message>(
-        self,
-        response: &R,
-        codes: CodesOf<R>,
-        out: &mut Outbox,
-    ) -> RequestOutcome {
+    fn answer<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome {
         match self.encode(response, codes, out) {
             Ok(()) => RequestOutcome::Answered,
             Err(reason) => RequestOutcome::Close(reason),
@@ -415,7 +403,7 @@ impl Place {
     /// Polls the response once. Most responses are ready then, and are written at once. Otherwise parks the request.
     fn answer_when_ready<R, F>(self, response: F, codes: CodesOf<R>, out: &mut Outbox) -> RequestOutcome
     where
-        R: Encodable + Message + 'static,
+        R: Encodable + 'static,
         F: Future<Output = R> + Send + 'static,
     {
         let mut response = Box::pin(response);
@@ -437,18 +425,13 @@ impl Place {
     }
 
     /// Writes the response of a generated message as one frame.
-    fn encode<R: Encodable + Message>(
-        self,
-        response: &R,
-        codes: CodesOf<R>,
-        out: &mut Outbox,
-    ) -> Result<(), String> {
+    fn encode<R: Encodable>(self, response: &R, codes: CodesOf<R>, out: &mut Outbox) -> Result<(), String> {
         let Self { key, version, correlation_id } = self;
         error_codes::note_answer(response, codes);
         let flexible = versions::response_header_version(key, version) == 1;
         let mark = begin_response(out, correlation_id, flexible);
         let start = out.buffer().len();
-        let encoded = newer_versions::encode(Layout::Response(key), version, response, out.buffer());
+        let encoded = response.encode(out.buffer(), version);
         let failed = match encoded {
             Ok(()) if out.buffer().len() - start <= MAX_RESPONSE_BYTES => {
                 results::note_body(key, version, &out.buffer()[start..]);
@@ -456,7 +439,7 @@ impl Place {
                 return Ok(());
             }
             Ok(()) => "it is too large".to_owned(),
-            Err(e) => e,
+            Err(e) => e.to_string(),
         };
         out.cancel_frame(mark);
         Err(format!("API key {key} version {version}: the response cannot be encoded: {failed}"))

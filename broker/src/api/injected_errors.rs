@@ -1,4 +1,4 @@
-//! The response that refuses a request with an error that a test has chosen, for each API.
+//! The response of each API for an error that a fault injection rule has chosen.
 //!
 //! A row of the table of APIs takes the constant with the name of its key from here, so no API can lack one. The error is in
 //! the fields where Apache Kafka puts it when a request fails as a whole (`getErrorResponse`). Metadata and Fetch differ,
@@ -9,58 +9,16 @@ use std::collections::{BTreeSet, HashMap};
 use ::metadata::authorizer::{Checked, Completion, split_off};
 use net::{Outbox, RequestOutcome};
 use protocol::messages::*;
-use protocol::newer_versions::{TOPIC_ID, TXN_TOPIC_ID};
 use protocol::{ErrorCode, StrBytes};
 
 use super::call::Call;
+use super::fill::{fill, push_default};
 use super::{api_versions, metadata};
 use crate::connection_state::{Refusal, WHOLE_TOPIC};
 use crate::wire::TopicKey;
 
 /// Answers a request with an error. `None` if the handler of the API looks at the [`Refusal`] itself.
 pub(super) type Refuse = Option<fn(Call, ErrorCode, &mut Outbox) -> RequestOutcome>;
-
-/// Sets fields of the struct `$to`. Each entry ends with a semicolon:
-///
-/// - `code` sets `error_code`, or with `in` another field; `error` also sets `error_message`;
-/// - `field = value`;
-/// - `list[element in elements] { entries }` adds a struct to the list for each element;
-/// - `if (condition) { entries }`.
-macro_rules! fill {
-    ($to:ident, $code:ident,) => {};
-    ($to:ident, $code:ident, code; $($rest:tt)*) => {
-        fill!($to, $code, code in error_code; $($rest)*);
-    };
-    ($to:ident, $code:ident, code in $field:ident; $($rest:tt)*) => {
-        fill!($to, $code, $field = $code.code(); $($rest)*);
-    };
-    ($to:ident, $code:ident, error; $($rest:tt)*) => {
-        fill!($to, $code, code; error_message = Some($code.message().into()); $($rest)*);
-    };
-    ($to:ident, $code:ident, if ($condition:expr) { $($inner:tt)* }; $($rest:tt)*) => {
-        if $condition {
-            fill!($to, $code, $($inner)*);
-        }
-        fill!($to, $code, $($rest)*);
-    };
-    ($to:ident, $code:ident, $field:ident = $value:expr; $($rest:tt)*) => {
-        $to.$field = $value;
-        fill!($to, $code, $($rest)*);
-    };
-    ($to:ident, $code:ident, $list:ident[$element:pat in $elements:expr] { $($inner:tt)* }; $($rest:tt)*) => {
-        for $element in $elements {
-            let added = push_default(&mut $to.$list);
-            fill!(added, $code, $($inner)*);
-        }
-        fill!($to, $code, $($rest)*);
-    };
-}
-
-fn push_default<T: Default>(list: &mut Vec<T>) -> &mut T {
-    let at = list.len();
-    list.push(T::default());
-    &mut list[at]
-}
 
 /// A row has the key, the type of the request, names for the request and its version, and the entries for `fill!`.
 macro_rules! refusals {
@@ -167,9 +125,9 @@ refusals! {
         if (version < 4) { node_id = BrokerId(-1); port = -1; error; };
         coordinators[key in r.coordinator_keys] { key = key; node_id = BrokerId(-1); port = -1; error; };
     }
-    OFFSET_COMMIT: OffsetCommitRequest(r, version) {
+    OFFSET_COMMIT: OffsetCommitRequest(r, _) {
         topics[t in r.topics] {
-            topic_id = TOPIC_ID.get(version, &t.unknown_tagged_fields).unwrap_or_default();
+            topic_id = t.topic_id;
             name = t.name; partitions[p in t.partitions] { partition_index = p.partition_index; code; };
         };
     }
@@ -250,9 +208,9 @@ refusals! {
             topics[t in m.topics] { name = t.name; partitions[p in t.partition_indexes] { partition_index = p; code; }; };
         };
     }
-    TXN_OFFSET_COMMIT: TxnOffsetCommitRequest(r, version) {
+    TXN_OFFSET_COMMIT: TxnOffsetCommitRequest(r, _) {
         topics[t in r.topics] {
-            if (TXN_TOPIC_ID.is_in(version)) { unknown_tagged_fields = t.unknown_tagged_fields; };
+            topic_id = t.topic_id;
             name = t.name; partitions[p in t.partitions] { partition_index = p.partition_index; code; };
         };
     }
@@ -262,7 +220,7 @@ refusals! {
     LIST_TRANSACTIONS: ListTransactionsRequest(_, _) { code; }
 }
 
-// Logins, rights and quotas.
+// Logins, permissions and quotas.
 refusals! {
     SASL_HANDSHAKE: SaslHandshakeRequest(_, _) { code; }
     SASL_AUTHENTICATE: SaslAuthenticateRequest(_, _) { error; }

@@ -25,6 +25,7 @@ use protocol::batch::{batches, message_set};
 use protocol::compress::{CLIENT_RATIO, max_decompressed};
 use protocol::request::HeaderView;
 use protocol::response_parts::{Part, Scope};
+use protocol::wire::FieldWriter;
 use storage::validate::{self, ValidateError};
 use storage::{AppendOrigin, ProducerArgs, VerificationGuard};
 
@@ -40,7 +41,7 @@ use crate::replica::acks::PendingAck;
 use crate::replica::own_append::writable;
 use crate::replica::partition::Partition;
 use crate::verification::permits::{Permit, Permits};
-use crate::wire::{FieldWriter, Leaders, begin_response};
+use crate::wire::{Leaders, begin_response, put_node_endpoints};
 
 /// The first version that has only batches, and a transactional id.
 const BATCHES: i16 = 3;
@@ -437,7 +438,7 @@ pub(crate) fn encode(
         w.i32(0);
     }
     let endpoints = if version >= 10 { leaders.node_endpoints(&leads_elsewhere) } else { Vec::new() };
-    w.node_endpoints(&endpoints);
+    put_node_endpoints(&mut w, &endpoints);
     out.end_frame(mark);
 }
 

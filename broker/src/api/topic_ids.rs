@@ -1,14 +1,13 @@
 //! The newest versions of OffsetCommit, OffsetFetch and TxnOffsetCommit have the ids of topics, and not their names (KIP-848,
-//! KIP-1319). Rights and handlers know only names. So a request gets them first, and its response gets the ids last.
+//! KIP-1319). Authorization and handlers know only names. So a request gets them first, and its response gets the ids last.
 //!
-//! An unknown id stands in the place of a name, behind a character that no topic has.
+//! An unknown id gets a placeholder name, which starts with a character that is illegal in topic names.
 
 use metadata::MetadataImage;
 use protocol::messages::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, TopicName,
     TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
-use protocol::newer_versions::{Carried, TOPIC_ID, TXN_TOPIC_ID};
 use protocol::{ErrorCode, StrBytes, base64_id, parse_base64_id};
 use uuid::Uuid;
 
@@ -16,17 +15,16 @@ const UNKNOWN: char = '/';
 
 /// A request that has ids of topics from some version on.
 pub(crate) trait TopicIds: protocol::Request {
-    /// The field with the id.
-    const ID: Carried<Uuid>;
+    /// The first version with ids.
+    const FIRST_VERSION: i16;
 
     /// Gives each topic of the request its name.
-    fn set_names(&mut self, image: &MetadataImage, version: i16);
+    fn set_names(&mut self, image: &MetadataImage);
     /// Gives each topic of the response its id. `image` is the one that the names are from.
-    fn set_ids(response: &mut Self::Response, image: &MetadataImage, version: i16);
+    fn set_ids(response: &mut Self::Response, image: &MetadataImage);
 }
 
-fn name_of(image: &MetadataImage, id: Option<Uuid>) -> TopicName {
-    let id = id.unwrap_or_default();
+fn name_of(image: &MetadataImage, id: Uuid) -> TopicName {
     let name = image
         .topics
         .by_id(id)
@@ -49,15 +47,15 @@ fn id_of<'a>(image: &MetadataImage, name: &str, codes: impl Iterator<Item = &'a 
 }
 
 impl TopicIds for OffsetCommitRequest {
-    const ID: Carried<Uuid> = TOPIC_ID;
+    const FIRST_VERSION: i16 = 10;
 
-    fn set_names(&mut self, image: &MetadataImage, version: i16) {
+    fn set_names(&mut self, image: &MetadataImage) {
         for topic in &mut self.topics {
-            topic.name = name_of(image, Self::ID.get(version, &topic.unknown_tagged_fields));
+            topic.name = name_of(image, topic.topic_id);
         }
     }
 
-    fn set_ids(response: &mut OffsetCommitResponse, image: &MetadataImage, _: i16) {
+    fn set_ids(response: &mut OffsetCommitResponse, image: &MetadataImage) {
         for topic in &mut response.topics {
             let codes = topic.partitions.iter_mut().map(|partition| &mut partition.error_code);
             topic.topic_id = id_of(image, &topic.name, codes).unwrap_or_default();
@@ -66,33 +64,32 @@ impl TopicIds for OffsetCommitRequest {
 }
 
 impl TopicIds for TxnOffsetCommitRequest {
-    const ID: Carried<Uuid> = TXN_TOPIC_ID;
+    const FIRST_VERSION: i16 = 6;
 
-    fn set_names(&mut self, image: &MetadataImage, version: i16) {
+    fn set_names(&mut self, image: &MetadataImage) {
         for topic in &mut self.topics {
-            topic.name = name_of(image, Self::ID.get(version, &topic.unknown_tagged_fields));
+            topic.name = name_of(image, topic.topic_id);
         }
     }
 
-    fn set_ids(response: &mut TxnOffsetCommitResponse, image: &MetadataImage, version: i16) {
+    fn set_ids(response: &mut TxnOffsetCommitResponse, image: &MetadataImage) {
         for topic in &mut response.topics {
             let codes = topic.partitions.iter_mut().map(|partition| &mut partition.error_code);
-            let id = id_of(image, &topic.name, codes).unwrap_or_default();
-            Self::ID.set(version, &mut topic.unknown_tagged_fields, &id);
+            topic.topic_id = id_of(image, &topic.name, codes).unwrap_or_default();
         }
     }
 }
 
 impl TopicIds for OffsetFetchRequest {
-    const ID: Carried<Uuid> = TOPIC_ID;
+    const FIRST_VERSION: i16 = 10;
 
-    fn set_names(&mut self, image: &MetadataImage, version: i16) {
+    fn set_names(&mut self, image: &MetadataImage) {
         for topic in self.groups.iter_mut().flat_map(|group| group.topics.iter_mut().flatten()) {
-            topic.name = name_of(image, Self::ID.get(version, &topic.unknown_tagged_fields));
+            topic.name = name_of(image, topic.topic_id);
         }
     }
 
-    fn set_ids(response: &mut OffsetFetchResponse, image: &MetadataImage, _: i16) {
+    fn set_ids(response: &mut OffsetFetchResponse, image: &MetadataImage) {
         for group in &mut response.groups {
             // The order of Apache Kafka.
             group.topics.sort_by_key(|topic| topic.name.starts_with(UNKNOWN));

@@ -8,7 +8,6 @@ use std::pin::Pin;
 
 use bytes::{Bytes, BytesMut};
 use metadata::authorizer::Requester;
-use protocol::newer_versions::{self, Layout};
 use protocol::request::{RequestHeader, parse_response_header};
 use protocol::{Encodable, ErrorCode, Request, guard};
 
@@ -93,8 +92,7 @@ where
     let malformed = |e: &dyn std::fmt::Display| CallError::Malformed(e.to_string());
     let mut bytes = BytesMut::new();
     RequestHeader::put(Req::KEY, version, 0, Some(client_id), &mut bytes);
-    newer_versions::encode(Layout::Request(Req::KEY), version, request, &mut bytes)
-        .map_err(|e| malformed(&e))?;
+    request.encode(&mut bytes, version).map_err(|e| malformed(&e))?;
     let answer = channel.call(origin, bytes.freeze()).await?;
     let (_, start) = parse_response_header(Req::KEY, version, &answer.response).map_err(|e| malformed(&e))?;
     let decoded = guard::decode_response::<Req>(version, answer.response.slice(start..));

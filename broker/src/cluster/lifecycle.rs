@@ -19,7 +19,6 @@ use metadata::image::MetadataImage;
 use parking_lot::Mutex;
 use protocol::messages::broker_registration_request::{Feature, Listener};
 use protocol::messages::{BrokerHeartbeatRequest, BrokerId, BrokerRegistrationRequest};
-use protocol::newer_versions::CORDONED_LOG_DIRS;
 use protocol::{StrBytes, features};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -239,16 +238,12 @@ impl Lifecycle {
     }
 
     async fn send_heartbeat(&self, want_shut_down: bool) -> Result<LifecycleInput, CallError> {
-        let mut request = heartbeat(self.node_id, self.epoch(), &self.metadata, want_shut_down)
-            .with_offline_log_dirs(self.replicas.offline_dirs());
+        let request = heartbeat(self.node_id, self.epoch(), &self.metadata, want_shut_down)
+            .with_offline_log_dirs(self.replicas.offline_dirs())
+            .with_cordoned_log_dirs(Some(self.replicas.cordoned_dirs()));
         // With that level, every controller has version 2.
         let version =
             1 + i16::from(self.metadata.image().features.metadata_version().is_cordoned_log_dirs_supported());
-        CORDONED_LOG_DIRS.set(
-            version,
-            &mut request.unknown_tagged_fields,
-            &Some(self.replicas.cordoned_dirs()),
-        );
         let client_id = self.node_id.to_string();
         let (response, _) = send(&*self.channel, Origin::Broker, version, &client_id, &request).await?;
         let is_accepted = response.error_code == 0 && !response.is_fenced;

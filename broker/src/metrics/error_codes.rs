@@ -6,7 +6,6 @@
 use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
-use protocol::newer_versions::Layout;
 use protocol::{Decodable, ErrorCode, request};
 
 /// The codes of one response.
@@ -92,16 +91,10 @@ pub(crate) fn note_answer<R>(answer: &R, codes: CodesOf<R>) {
 }
 
 /// Notes the codes of a response that the controller encoded. `frame` is the frame without the size field.
-pub(crate) fn note_frame<R: Decodable + protocol::Message>(
-    api_key: i16,
-    version: i16,
-    frame: &Bytes,
-    codes: CodesOf<R>,
-) {
+pub(crate) fn note_frame<R: Decodable>(api_key: i16, version: i16, frame: &Bytes, codes: CodesOf<R>) {
     if is_watched()
         && let Ok((_, body)) = request::parse_response_header(api_key, version, frame)
-        && let Ok(answer) =
-            protocol::guard::decode_checked(Layout::Response(api_key), version, frame.slice(body..))
+        && let Ok(answer) = protocol::guard::decode_checked(version, frame.slice(body..))
     {
         note_answer(&answer, codes);
     }

@@ -7,9 +7,9 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use net::client::Outgoing;
-use protocol::wire::put_uvarint;
+use protocol::wire::FieldWriter;
 
 use crate::client::timeout_ms;
 use crate::config::Acks;
@@ -34,56 +34,23 @@ pub(super) fn put_produce(
     terms: &Terms,
     topics: &[(&str, Vec<(i32, Bytes)>)],
 ) {
-    let form = Form { flexible: version >= FLEXIBLE };
-    match &terms.transactional_id {
-        Some(id) => form.text(id, out.out()),
-        None => form.nothing(out.out()),
-    }
-    out.out().put_i16(terms.acks as i16);
-    out.out().put_i32(timeout_ms(terms.timeout));
-    form.count(topics.len(), out.out());
+    let flexible = version >= FLEXIBLE;
+    let mut fields = FieldWriter::new(out.out(), flexible);
+    fields.nullable_string(terms.transactional_id.as_deref());
+    fields.i16(terms.acks as i16);
+    fields.i32(timeout_ms(terms.timeout));
+    fields.array(topics.len());
     for (topic, partitions) in topics {
-        form.text(topic, out.out());
-        form.count(partitions.len(), out.out());
+        fields.string(topic);
+        fields.array(partitions.len());
         for (partition, batch) in partitions {
-            out.out().put_i32(*partition);
-            form.count(batch.len(), out.out());
+            fields.i32(*partition);
+            fields.bytes_length(batch.len());
             out.push(batch.clone());
-            form.end(out.out());
+            fields = FieldWriter::new(out.out(), flexible);
+            fields.no_tags();
         }
-        form.end(out.out());
+        fields.no_tags();
     }
-    form.end(out.out());
-}
-
-#[derive(Clone, Copy)]
-struct Form {
-    flexible: bool,
-}
-
-impl Form {
-    /// A string that is null.
-    fn nothing(self, out: &mut BytesMut) {
-        if self.flexible { out.put_u8(0) } else { out.put_i16(-1) }
-    }
-
-    fn count(self, count: usize, out: &mut BytesMut) {
-        if self.flexible { put_uvarint(count as u32 + 1, out) } else { out.put_i32(count as i32) }
-    }
-
-    fn text(self, text: &str, out: &mut BytesMut) {
-        if self.flexible {
-            put_uvarint(text.len() as u32 + 1, out)
-        } else {
-            out.put_i16(text.len() as i16)
-        }
-        out.put_slice(text.as_bytes());
-    }
-
-    /// There are no tagged fields.
-    fn end(self, out: &mut BytesMut) {
-        if self.flexible {
-            out.put_u8(0);
-        }
-    }
+    fields.no_tags();
 }

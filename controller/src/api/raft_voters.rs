@@ -11,7 +11,6 @@ use protocol::messages::{
     AddRaftVoterRequest, AddRaftVoterResponse, BrokerId, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
     UpdateRaftVoterRequest, UpdateRaftVoterResponse,
 };
-use protocol::newer_versions::ACK_WHEN_COMMITTED;
 use protocol::request::RequestHeader;
 use protocol::{ErrorCode, StrBytes};
 use raft::ReplicaKey;
@@ -36,9 +35,7 @@ pub(super) async fn add(
         timeout_ms: request.timeout_ms,
         voter: ReplicaKey::new(request.voter_id, request.voter_directory_id),
         endpoints: endpoints!(request.listeners),
-        ack_when_committed: ACK_WHEN_COMMITTED
-            .get(header.api_version, &request.unknown_tagged_fields)
-            .unwrap_or(true),
+        ack_when_committed: request.ack_when_committed,
     };
     let answer = match ask(controller, listener, Request::AddVoter(asked)).await {
         Ok(Response::AddVoter(answer)) => answer,

@@ -13,7 +13,6 @@
 use metadata::image::BrokerRegistration;
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use protocol::messages::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use protocol::newer_versions::CORDONED_LOG_DIRS;
 use protocol::records::{BrokerRegistrationChangeRecord, FenceBrokerRecord, Record, UnfenceBrokerRecord};
 use uuid::Uuid;
 
@@ -60,11 +59,7 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
         changes.is_last = offline.is_last;
     }
     if changes.is_last {
-        changes.records.extend(cordon(
-            view,
-            broker,
-            CORDONED_LOG_DIRS.get(version, &request.unknown_tagged_fields).flatten(),
-        ));
+        changes.records.extend(cordon(view, broker, request.cordoned_log_dirs.clone()));
     }
     let metadata_offset = request.current_metadata_offset;
     let touch = |fenced| LivenessUpdate::Touch { broker: id, fenced, metadata_offset };

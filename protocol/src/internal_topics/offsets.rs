@@ -7,45 +7,11 @@
 
 use bytes::{BufMut, BytesMut};
 
-use crate::wire::{DecodeError, EncodeError, Form, Reader, Wire};
-
-mod classic;
-mod consumer;
-mod share;
-mod streams;
-
-pub use classic::{GroupMember, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
-pub use consumer::{
-    ClassicMemberMetadata, ClassicProtocol, ConsumerGroupCurrentMemberAssignmentKey,
-    ConsumerGroupCurrentMemberAssignmentValue, ConsumerGroupMemberMetadataKey,
-    ConsumerGroupMemberMetadataValue, ConsumerGroupMetadataKey, ConsumerGroupMetadataValue,
-    ConsumerGroupPartitionMetadataKey, ConsumerGroupPartitionMetadataValue,
-    ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue,
-    ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue,
-    ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue, PartitionRacks,
-    TopicMetadata, TopicPartitions,
-};
-pub use share::{
-    ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue,
-    ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue, ShareGroupMetadataKey,
-    ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue,
-    ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue,
-    ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue, TopicInfo,
-    TopicPartitionsInfo,
-};
-pub use streams::{
-    AssignedTaskIds, CopartitionGroup, KeyValue, StreamsGroupCurrentMemberAssignmentKey,
-    StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataKey, StreamsGroupMemberMetadataValue,
-    StreamsGroupMetadataKey, StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMemberKey,
-    StreamsGroupTargetAssignmentMemberValue, StreamsGroupTargetAssignmentMetadataKey,
-    StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyKey, StreamsGroupTopologyValue,
-    StreamsTopicInfo, Subtopology, TaskIds, UserEndpoint,
-};
+pub use crate::generated::records::offsets::*;
+use crate::wire::{DecodeError, EncodeError, Form, Reader, Wire, put_uvarint};
 
 /// The name of the topic.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-const KEY_FORM: Form = Form { version: 0, flexible: false };
 
 macro_rules! offsets_records {
     ($($kind:literal $(| $old:literal)? => $name:ident($key:ident, $value:ident),)+) => {
@@ -73,12 +39,12 @@ macro_rules! offsets_records {
             pub fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Self, DecodeError> {
                 let mut key = Reader::new(key);
                 let mut value = value.map(Reader::new);
-                match i16::take(KEY_FORM, &mut key)? {
+                match key.i16()? {
                     $(
                         $kind $(| $old)? => {
                             let key = $key::decode(0, &mut key)?;
                             let value = value.as_mut().map(|input| {
-                                let version = i16::take(KEY_FORM, input)?;
+                                let version = input.i16()?;
                                 $value::decode(version, input)
                             });
                             Ok(Self::$name(key, value.transpose()?))
@@ -172,6 +138,30 @@ impl OffsetsRecord {
             Self::OffsetCommit(..) => 4,
             Self::Group(..) => 3,
             _ => 0,
+        }
+    }
+}
+
+/// Encodes a nullable struct in a tagged field: 0 for null, otherwise 1 and the struct.
+impl Wire for Option<ClassicMemberMetadata> {
+    // Kafka's default for this field is an empty struct, not null. So null must be written too.
+    fn omits_default(&self) -> bool {
+        false
+    }
+    fn put(&self, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
+        put_uvarint(u32::from(self.is_some()), out);
+        self.iter().try_for_each(|metadata| metadata.put(form, out))
+    }
+    fn take(form: Form, input: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        match input.uvarint()? {
+            0 => Ok(None),
+            _ => ClassicMemberMetadata::take(form, input).map(Some),
+        }
+    }
+    fn show(&self, form: Form, out: &mut String) {
+        match self {
+            Some(metadata) => metadata.show(form, out),
+            None => out.push_str("null"),
         }
     }
 }

@@ -6,8 +6,8 @@ use crate::messages::{
     AlterPartitionRequest, AlterPartitionResponse, DeleteAclsRequest, OffsetCommitRequest,
 };
 use crate::request::RequestHeader;
-use crate::versions::APIS;
-use crate::{Encodable, ErrorCode, Request};
+use crate::versions::{APIS, is_flexible};
+use crate::{Encodable, Request};
 
 const KNOWN: Uuid = Uuid::from_u128(u128::MAX);
 
@@ -30,9 +30,9 @@ fn brokers_serve_clients_from_version_0_on() {
             assert_eq!(lowest > 0, needs_topic_ids && listener == Listener::ZooKeeperBroker, "{}", api.name);
         }
     }
-    for old in OLD {
-        assert_eq!(*range(Listener::ZooKeeperBroker, old.key).unwrap().start(), old.target);
-        assert_eq!(is_flexible(old.key, 0), is_flexible(old.key, old.target));
+    for old in APIS.iter().filter(|api| has_old_version(api, 0)) {
+        assert_eq!(*range(Listener::ZooKeeperBroker, old.key).unwrap().start(), *old.versions.start());
+        assert_eq!(is_flexible(old.key, 0), is_flexible(old.key, *old.versions.start()));
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) struct Field {
     pub(crate) default: i32,
     min: i16,
     max: i16,
+    is_removed: bool,
 }
 
 /// A field's type.
@@ -40,8 +41,6 @@ pub(crate) enum Shape {
 
 /// The default of a field that is null unless it is set.
 pub(super) const NULL: i32 = -1;
-/// Every id of a field is at least this, and no tag of Kafka is.
-pub(crate) const LOWEST_ID: u32 = 1 << 30;
 
 /// The number that stands for the name of a field (FNV-1a). So the program holds no names, and compares no texts.
 pub(crate) const fn id_of(name: &str) -> u32 {
@@ -50,11 +49,11 @@ pub(crate) const fn id_of(name: &str) -> u32 {
         hash = (hash ^ name.as_bytes()[at] as u32).wrapping_mul(0x0100_0193);
         at += 1;
     }
-    LOWEST_ID | (hash % LOWEST_ID)
+    hash
 }
 
 const fn field(name: &str, shape: Shape) -> Field {
-    Field { shape, tag: None, id: id_of(name), default: 0, min: 0, max: i16::MAX }
+    Field { shape, tag: None, id: id_of(name), default: 0, min: 0, max: i16::MAX, is_removed: false }
 }
 
 macro_rules! simple_types {
@@ -106,6 +105,11 @@ impl Field {
         Self { min, max, ..self }
     }
 
+    /// The field exists only in versions that Kafka 4 has removed, so the decoded struct lacks it.
+    pub(super) const fn removed(self) -> Self {
+        Self { is_removed: true, ..self }
+    }
+
     /// The field is a tagged one with this tag.
     pub(super) const fn tag(self, tag: u8) -> Self {
         Self { tag: Some(tag), ..self }
@@ -144,10 +148,10 @@ impl Shape {
             Self::Structs(fields, _) => Self::skip_list(fields, form, input)?,
             Self::NullableObject(_) if input.array()? != [1] => {}
             Self::Object(fields) | Self::NullableObject(fields) => {
-                skip_untagged(fields, form, input)?;
-                if form.flexible {
-                    input.skip_tagged()?;
+                for field in fields.iter().filter(|field| field.is_untagged_in(form.version)) {
+                    field.shape.skip(form, input)?;
                 }
+                input.end_struct(form)?;
             }
         }
         Ok(&before[..before.len() - input.left()])
@@ -170,18 +174,14 @@ impl Shape {
     }
 }
 
-/// Reads a struct up to its tagged fields.
-pub(crate) fn skip_untagged(fields: &[Field], form: Form, input: &mut Reader<'_>) -> Result<(), DecodeError> {
-    let mut present = fields.iter().filter(|field| field.is_untagged_in(form.version));
-    present.try_for_each(|field| field.shape.skip(form, input).map(drop))
-}
-
 /// Sums up the fields, the map of unknown tagged fields, and padding.
 const fn struct_memory(fields: &[Field]) -> usize {
     let mut size = 24;
     let mut at = 0;
     while at < fields.len() {
-        size += fields[at].shape.memory();
+        if !fields[at].is_removed {
+            size += fields[at].shape.memory();
+        }
         at += 1;
     }
     size.next_multiple_of(8)

@@ -38,6 +38,7 @@ pub(crate) const LIST_OFFSETS: &[Field] = &[
         string("Name"),
         structs("Partitions", &[
             int32("PartitionIndex"), int32("CurrentLeaderEpoch").since(4).or(-1), int64("Timestamp"),
+            int32("MaxNumOffsets").only(0, 0).removed().or(1),
         ]),
     ]),
     int32("TimeoutMs").since(10),
@@ -115,7 +116,7 @@ pub(crate) const OFFSET_COMMIT: &[Field] = &[
         string("Name").only(0, 9), uuid("TopicId").since(10),
         structs("Partitions", &[
             int32("PartitionIndex"), int64("CommittedOffset"), int32("CommittedLeaderEpoch").since(6).or(-1),
-            string("CommittedMetadata"),
+            int64("CommitTimestamp").only(1, 1).removed().or(-1), string("CommittedMetadata"),
         ]),
     ]),
 ];
@@ -372,7 +373,7 @@ pub(crate) const DESCRIBE_QUORUM: &[Field] = &[
 pub(crate) const ALTER_PARTITION: &[Field] = &[
     int32("BrokerId"), int64("BrokerEpoch").or(-1),
     structs("Topics", &[
-        uuid("TopicId").since(2),
+        string("TopicName").only(0, 1).removed(), uuid("TopicId").since(2),
         structs("Partitions", &[
             int32("PartitionIndex"), int32("LeaderEpoch"), list("NewIsr", &INT32).only(0, 2),
             structs("NewIsrWithEpochs", &[

@@ -51,8 +51,8 @@ pub(crate) const LIST_OFFSETS: &[Field] = &[
     structs("Topics", &[
         string("Name"),
         structs("Partitions", &[
-            int32("PartitionIndex"), int16("ErrorCode"), int64("Timestamp").since(1).or(-1),
-            int64("Offset").since(1).or(-1), int32("LeaderEpoch").since(4).or(-1),
+            int32("PartitionIndex"), int16("ErrorCode"), list("OldStyleOffsets", &INT64).only(0, 0).removed(),
+            int64("Timestamp").since(1).or(-1), int64("Offset").since(1).or(-1), int32("LeaderEpoch").since(4).or(-1),
         ]),
     ]),
 ];
@@ -282,8 +282,8 @@ pub(crate) const DESCRIBE_CONFIGS: &[Field] = &[
     structs("Results", &[
         int16("ErrorCode"), string("ErrorMessage"), int8("ResourceType"), string("ResourceName"),
         structs("Configs", &[
-            string("Name"), string("Value"), bool("ReadOnly"), int8("ConfigSource").since(1).or(-1),
-            bool("IsSensitive"),
+            string("Name"), string("Value"), bool("ReadOnly"), bool("IsDefault").only(0, 0).removed(),
+            int8("ConfigSource").since(1).or(-1), bool("IsSensitive"),
             structs("Synonyms", &[
                 string("Name").since(1), string("Value").since(1), int8("Source").since(1),
             ]).since(1),
@@ -480,7 +480,7 @@ pub(crate) const DESCRIBE_QUORUM: &[Field] = &[
 pub(crate) const ALTER_PARTITION: &[Field] = &[
     int32("ThrottleTimeMs"), int16("ErrorCode"),
     structs("Topics", &[
-        uuid("TopicId").since(2),
+        string("TopicName").only(0, 1).removed(), uuid("TopicId").since(2),
         structs("Partitions", &[
             int32("PartitionIndex"), int16("ErrorCode"), int32("LeaderId"), int32("LeaderEpoch"), list("Isr", &INT32),
             int8("LeaderRecoveryState").since(1), int32("PartitionEpoch"),

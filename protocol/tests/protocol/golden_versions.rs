@@ -9,7 +9,6 @@ use minikafka_protocol::api_versions::{
 };
 use minikafka_protocol::features::{FEATURES, FinalizedFeature, MetadataVersion, feature};
 use minikafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
-use minikafka_protocol::newer_versions::{self, Layout};
 use minikafka_protocol::records::{
     PartitionChangeRecord, PartitionRecord, Record, RegisterBrokerRecord, RegisterControllerRecord,
 };
@@ -60,7 +59,7 @@ fn with_old(listener: Listener, version: i16, theirs: &Bytes) -> BytesMut {
     let mut answer = guard::decode_response::<ApiVersionsRequest>(version, theirs.slice(4..)).unwrap();
     let encoded = |answer: &ApiVersionsResponse| {
         let mut out = BytesMut::from(&theirs[..4]);
-        newer_versions::encode(Layout::Response(ApiKey::API_VERSIONS), version, answer, &mut out).unwrap();
+        minikafka_protocol::Encodable::encode(answer, &mut out, version).unwrap();
         out
     };
     assert_eq!(encoded(&answer), theirs, "the encoder changes nothing else");

@@ -7,7 +7,6 @@ use protocol::messages::describe_log_dirs_response::{
     DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
 };
 use protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName};
-use protocol::newer_versions::IS_CORDONED;
 use protocol::{ErrorCode, StrBytes};
 
 use crate::blocking::blocking;
@@ -71,7 +70,7 @@ fn describe<'a>(
 ) -> Option<DescribeLogDirsResult> {
     let mut result =
         DescribeLogDirsResult::default().with_log_dir(StrBytes::from_string(dir.absolute_path()));
-    IS_CORDONED.set(version, &mut result.unknown_tagged_fields, &dir.is_cordoned());
+    result.is_cordoned = dir.is_cordoned();
     if dir.is_offline() {
         return None;
     }

@@ -17,6 +17,7 @@ use net::{Outbox, Reservation};
 use protocol::ErrorCode;
 use protocol::batch::message_set::{self, MessageSet};
 use protocol::batch::{PREFIX_SIZE, batch_size};
+use protocol::wire::FieldWriter;
 use storage::LogSlice;
 
 use crate::api::fetch::read::{Limits, ReadResult, read_loaded};
@@ -27,7 +28,7 @@ use crate::fetch_session::PartitionRequest;
 use crate::limits::client_quotas::{Consumer, Limited, Muting};
 use crate::limits::conversion::{LIGHT_BYTES, light_part};
 use crate::limits::heavy_requests::aside;
-use crate::wire::{FieldWriter, PartitionKey, TopicKey, begin_response};
+use crate::wire::{PartitionKey, TopicKey, begin_response};
 
 /// The first version that gets batches as they are.
 pub(super) const BATCHES: i16 = 4;

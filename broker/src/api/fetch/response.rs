@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use net::{FileRange, FileSource, Outbox, SENDFILE_MIN_BYTES};
 use protocol::ErrorCode;
+use protocol::wire::FieldWriter;
 use storage::SegmentFile;
 
 use crate::api::fetch::read::{Owner, ReadResult};
 use crate::fetch_session::NO_SESSION;
 use crate::hooks::results::note_partition;
-use crate::wire::{FieldWriter, LeaderHint, Leaders, TopicKey, begin_response};
+use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response, put_node_endpoints};
 
 /// The first version with compact fields and tagged fields.
 const FLEXIBLE: i16 = 12;
@@ -73,7 +74,7 @@ pub(crate) fn encode(
     }
     let mut w = FieldWriter::new(out.buffer(), flexible);
     let endpoints = if version >= 16 { leaders.node_endpoints(&named) } else { Vec::new() };
-    w.node_endpoints(&endpoints);
+    put_node_endpoints(&mut w, &endpoints);
     out.end_frame(mark);
 }
 

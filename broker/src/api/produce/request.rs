@@ -10,12 +10,12 @@ use compact_str::CompactString;
 use protocol::ErrorCode;
 use protocol::guard;
 use protocol::request::HeaderView;
+use protocol::wire::{Form, Reader};
 use smallvec::SmallVec;
 use uuid::Uuid;
 
 use super::{BATCHES, FLEXIBLE};
 use crate::replica::acks::AckPlace;
-use crate::wire::FieldReader;
 
 /// A Produce request, with the results of its batches.
 pub(crate) struct ProduceRequest {
@@ -62,30 +62,36 @@ impl ProduceRequest {
     /// Reads a request. `None` if it is malformed, or if it would take too much memory for its length.
     pub(crate) fn read(header: &HeaderView, frame: &[u8]) -> Option<Self> {
         let version = header.api_version;
-        let mut fields = FieldReader::new(frame, header.body_start, version >= FLEXIBLE);
-        let id_len = if version >= BATCHES { fields.string()?.map(str::len) } else { None };
-        let id = id_len.map(|len| fields.position() - len..fields.position());
-        let acks = fields.i16()?;
-        let timeout = Duration::from_millis(u64::try_from(fields.i32()?).unwrap_or(0));
+        let form = Form { version, flexible: version >= FLEXIBLE };
+        let mut fields = Reader::new(frame.get(header.body_start..)?);
+        let last_read = |fields: Reader<'_>, len: usize| {
+            let end = frame.len() - fields.left();
+            end - len..end
+        };
+        let id_len = if version >= BATCHES { fields.nullable_string(form).ok()?.map(str::len) } else { None };
+        let id = id_len.map(|len| last_read(fields, len));
+        let acks = fields.i16().ok()?;
+        let timeout = Duration::from_millis(u64::try_from(fields.i32().ok()?).unwrap_or(0));
         let mut spare = guard::max_decoded(frame.len() - header.body_start);
         let mut topics = Topics::new();
-        for _ in 0..fields.array()? {
+        for _ in 0..fields.count(form).ok()? {
             spare = spare.checked_sub(size_of::<TopicResult>())?;
             let topic = match version {
-                13.. => ProducedTopic::Id(fields.uuid()?),
-                _ => ProducedTopic::Name(CompactString::from(fields.string()??)),
+                13.. => ProducedTopic::Id(fields.uuid().ok()?),
+                _ => ProducedTopic::Name(CompactString::from(fields.nullable_string(form).ok()??)),
             };
             let mut partitions = SmallVec::new();
-            for _ in 0..fields.array()? {
+            for _ in 0..fields.count(form).ok()? {
                 spare = spare.checked_sub(size_of::<PartitionResult>())?;
-                let (index, records) = (fields.i32()?, fields.bytes_range()?);
-                fields.tags()?;
+                let index = fields.i32().ok()?;
+                let records = fields.nullable_bytes(form).ok()?.map(|bytes| last_read(fields, bytes.len()));
+                fields.end_struct(form).ok()?;
                 partitions.push(PartitionResult { records, ..PartitionResult::new(index) });
             }
-            fields.tags()?;
+            fields.end_struct(form).ok()?;
             topics.push(TopicResult { topic, partitions });
         }
-        fields.tags()?;
+        fields.end_struct(form).ok()?;
         Some(Self { id, acks, timeout, topics })
     }
 

@@ -9,17 +9,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use metadata::MetadataImage;
 use protocol::messages::*;
-use protocol::newer_versions::{TOPIC_ID, TXN_TOPIC_ID};
-use protocol::old_versions::{Translation, is_old};
+use protocol::old_versions::{Translation, is_old, list_offsets_v0};
 use protocol::request::HeaderView;
 use protocol::response_parts::{GROUP_CONFIG, TOPIC_CONFIG};
 use protocol::versions::{ApiKey, is_flexible};
+use protocol::wire::{Form, Reader};
 use protocol::{Request, guard};
 use uuid::Uuid;
 
 use crate::context::Context;
 use crate::share::Member;
-use crate::wire::{FieldReader, TopicKey};
+use crate::wire::TopicKey;
 
 /// Something that a request is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,8 +69,13 @@ enum Named<'a> {
 }
 
 impl<'a> Named<'a> {
-    fn read(fields: &mut FieldReader<'a>, has_ids: bool) -> Option<Self> {
-        Some(if has_ids { Self::Id(fields.uuid()?) } else { Self::Name(fields.string()??) })
+    fn read(fields: &mut Reader<'a>, form: Form) -> Option<Self> {
+        let has_ids = form.version >= 13;
+        Some(if has_ids {
+            Self::Id(fields.uuid().ok()?)
+        } else {
+            Self::Name(fields.nullable_string(form).ok()??)
+        })
     }
 }
 
@@ -91,13 +96,18 @@ pub(super) fn find(
     let (key, version) = (header.api_key, header.api_version);
     let load = || ctx.metadata.image();
     let mut finder = Finder { ctx, image: LazyCell::new(&load), found };
-    let mut fields = FieldReader::new(frame, header.body_start, is_flexible(key, version));
+    let form = Form { version, flexible: is_flexible(key, version) };
+    let mut fields = Reader::new(frame.get(header.body_start..)?);
     match key {
-        ApiKey::PRODUCE => finder.produce(&mut fields, version),
-        ApiKey::FETCH => finder.fetch(&mut fields, version),
+        ApiKey::PRODUCE => finder.produce(&mut fields, form),
+        ApiKey::FETCH => finder.fetch(&mut fields, form),
         ApiKey::LIST_OFFSETS if version == 0 => {
-            fields.i32()?;
-            finder.in_place(&mut fields, false, |fields| fields.take(12).map(|_| None))
+            let request: list_offsets_v0::ListOffsetsRequest = guard::decode(0, fields.rest()).ok()?;
+            request
+                .topics
+                .iter()
+                .for_each(|t| finder.named(&t.name, t.partitions.iter().map(|p| p.partition_index)));
+            Some(())
         }
         _ if is_old(ctx.listeners, key, version) => {
             let id_of = |name: &str| finder.image.topics.by_name(name).map(|topic| topic.id);
@@ -168,58 +178,59 @@ impl Finder<'_> {
     /// Reads a list of topics with their partitions. `rest` reads the fields after the index, and returns the offset if any.
     fn in_place(
         &mut self,
-        fields: &mut FieldReader<'_>,
-        has_ids: bool,
-        rest: impl Fn(&mut FieldReader<'_>) -> Option<Option<i64>>,
+        fields: &mut Reader<'_>,
+        form: Form,
+        rest: impl Fn(&mut Reader<'_>) -> Option<Option<i64>>,
     ) -> Option<()> {
-        for _ in 0..fields.array()? {
-            let (topic, mut left) = (Named::read(fields, has_ids)?, fields.array()?);
+        for _ in 0..fields.count(form).ok()? {
+            let (topic, mut left) = (Named::read(fields, form)?, fields.count(form).ok()?);
             let indexes = (0..left).map_while(|_| {
-                let index = fields.i32()?;
+                let index = fields.i32().ok()?;
                 let offset = rest(fields)?;
-                fields.tags()?;
+                fields.end_struct(form).ok()?;
                 left -= 1;
                 Some((index, offset))
             });
             self.with_offsets(topic, indexes);
-            (left == 0).then(|| fields.tags())??;
+            (left == 0).then(|| fields.end_struct(form).ok())??;
         }
         Some(())
     }
 
-    fn produce(&mut self, fields: &mut FieldReader<'_>, version: i16) -> Option<()> {
-        if version >= 3
-            && let Some(id) = fields.string()?
+    fn produce(&mut self, fields: &mut Reader<'_>, form: Form) -> Option<()> {
+        if form.version >= 3
+            && let Some(id) = fields.nullable_string(form).ok()?
         {
             self.transaction(id);
         }
         // The acks and the timeout.
-        fields.take(6)?;
-        self.in_place(fields, version >= 13, |fields| fields.bytes_range().map(|_| None))
+        fields.bytes(6).ok()?;
+        self.in_place(fields, form, |fields| fields.nullable_bytes(form).ok().map(|_| None))
     }
 
-    fn fetch(&mut self, fields: &mut FieldReader<'_>, version: i16) -> Option<()> {
-        let since = |first: i16, bytes: usize| if version >= first { bytes } else { 0 };
+    fn fetch(&mut self, fields: &mut Reader<'_>, form: Form) -> Option<()> {
+        let since = |first: i16, bytes: usize| if form.version >= first { bytes } else { 0 };
         // The replica id up to version 14, the wait, two sizes and the isolation level.
-        fields.take(12 - since(15, 4) + since(3, 4) + since(4, 1))?;
-        let (session, epoch) = if version >= 7 { (fields.i32()?, fields.i32()?) } else { (0, -1) };
-        self.in_place(fields, version >= 13, |fields| {
+        fields.bytes(12 - since(15, 4) + since(3, 4) + since(4, 1)).ok()?;
+        let (session, epoch) =
+            if form.version >= 7 { (fields.i32().ok()?, fields.i32().ok()?) } else { (0, -1) };
+        self.in_place(fields, form, |fields| {
             // The leader epoch comes before the offset. The last fetched epoch, the log start and the size follow it.
-            fields.take(since(9, 4))?;
-            let offset = fields.i64()?;
-            fields.take(since(12, 4) + since(5, 8) + 4).map(|_| Some(offset))
+            fields.bytes(since(9, 4)).ok()?;
+            let offset = fields.i64().ok()?;
+            fields.bytes(since(12, 4) + since(5, 8) + 4).ok().map(|_| Some(offset))
         })?;
         let Some(session) = (epoch > 0).then(|| self.ctx.sessions.find(session)).flatten() else {
             return Some(());
         };
         let mut forgotten = HashSet::new();
-        for _ in 0..fields.array()? {
-            let topic = Named::read(fields, version >= 13)?;
-            for _ in 0..fields.array()? {
-                forgotten.insert((topic, fields.i32()?));
+        for _ in 0..fields.count(form).ok()? {
+            let topic = Named::read(fields, form)?;
+            for _ in 0..fields.count(form).ok()? {
+                forgotten.insert((topic, fields.i32().ok()?));
                 (forgotten.len() <= MOST_FORGOTTEN).then_some(())?;
             }
-            fields.tags()?;
+            fields.end_struct(form).ok()?;
         }
         for requested in session.lock().requested() {
             let (topic, index) = &requested.key;
@@ -287,11 +298,10 @@ macro_rules! subjects {
 
 /// Finds the subjects that OffsetCommit and TxnOffsetCommit have in common.
 macro_rules! commit {
-    ($finder:ident, $request:ident, $version:ident) => {
+    ($finder:ident, $request:ident, $has_ids:expr) => {
         $finder.member(&$request.group_id, &$request.member_id);
         for t in &$request.topics {
-            // Both carry the id under one tag. A version with the name has no id.
-            let id = TXN_TOPIC_ID.get($version, &t.unknown_tagged_fields).filter(|_| t.name.is_empty());
+            let id = $has_ids.then_some(t.topic_id);
             let offsets = t.partitions.iter().map(|p| (p.partition_index, Some(p.committed_offset)));
             $finder.with_offsets(id.map_or(Named::Name(&t.name), Named::Id), offsets);
         }
@@ -355,10 +365,10 @@ subjects! {
         f.member(&r.group_id, if r.member_epoch > 0 { &r.member_id } else { "" });
     }
     LeaveGroupRequest | StreamsGroupTopologyDescriptionUpdateRequest [groups] => { f.group(&r.group_id); }
-    OffsetCommitRequest [groups, members, topics, partitions] => { commit!(f, r, version); }
+    OffsetCommitRequest [groups, members, topics, partitions] => { commit!(f, r, version >= 10); }
     TxnOffsetCommitRequest [transactions, groups, members, topics, partitions] => {
         f.transaction(&r.transactional_id);
-        commit!(f, r, version);
+        commit!(f, r, version >= 6);
     }
     InitProducerIdRequest [transactions] => { r.transactional_id.iter().for_each(|id| f.transaction(id)); }
     AddOffsetsToTxnRequest [transactions, groups] => {
@@ -379,7 +389,7 @@ subjects! {
         for g in r.groups {
             f.member(&g.group_id, g.member_id.as_deref().unwrap_or_default());
             for t in g.topics.into_iter().flatten() {
-                let id = TOPIC_ID.get(version, &t.unknown_tagged_fields);
+                let id = (version >= 10).then_some(t.topic_id);
                 f.of(id.map_or(Named::Name(&t.name), Named::Id), t.partition_indexes);
             }
         }

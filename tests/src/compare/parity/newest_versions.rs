@@ -7,7 +7,6 @@ use protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use protocol::messages::*;
-use protocol::newer_versions::{CLUSTER_ID, IS_CORDONED, NODE_ID, TOPIC_ID, TXN_TOPIC_ID};
 use uuid::Uuid;
 
 use super::alter::change;
@@ -56,8 +55,8 @@ fn addressed_api_versions(session: &mut ParitySession) {
         let mut request = ApiVersionsRequest::default()
             .with_client_software_name(s("parity"))
             .with_client_software_version(s("1"));
-        CLUSTER_ID.set(5, &mut request.unknown_tagged_fields, &cluster.map(str::to_owned));
-        NODE_ID.set(5, &mut request.unknown_tagged_fields, &node);
+        request.cluster_id = cluster.map(s);
+        request.node_id = node;
         for (lane, who) in [(0, "broker"), (CONTROLLER, "controller")] {
             session.send(lane, 5, &request);
             session.receive::<ApiVersionsRequest>(lane, 5, &format!("{label}, {who}"), |r| {
@@ -75,12 +74,12 @@ fn offsets_by_id(session: &mut ParitySession, topic: Uuid) {
         let offset =
             OffsetCommitRequestPartition::default().with_partition_index(partition).with_committed_offset(7);
         let mut committed = OffsetCommitRequestTopic::default().with_partitions(vec![offset]);
-        TOPIC_ID.set(10, &mut committed.unknown_tagged_fields, &id);
+        committed.topic_id = id;
         let request =
             OffsetCommitRequest::default().with_group_id(GroupId(s("by-id"))).with_topics(vec![committed]);
         session.ask(10, label, &request);
         let mut asked = OffsetFetchRequestTopics::default().with_partition_indexes(vec![partition]);
-        TOPIC_ID.set(10, &mut asked.unknown_tagged_fields, &id);
+        asked.topic_id = id;
         session.ask(10, label, &fetch(Some(vec![asked])));
     }
     session.ask(10, "all", &fetch(None));
@@ -108,7 +107,7 @@ fn transactional_offsets_by_id(session: &mut ParitySession, topic: Uuid) {
         let mut committed = TxnOffsetCommitRequestTopic::default()
             .with_name(topic_name(TOPIC))
             .with_partitions(vec![TxnOffsetCommitRequestPartition::default()]);
-        TXN_TOPIC_ID.set(version, &mut committed.unknown_tagged_fields, &topic);
+        committed.topic_id = topic;
         let request = TxnOffsetCommitRequest::default()
             .with_transactional_id(id.clone())
             .with_group_id(GroupId(s(label)))
@@ -118,8 +117,7 @@ fn transactional_offsets_by_id(session: &mut ParitySession, topic: Uuid) {
             .with_topics(vec![committed]);
         session.ask_with(version, &format!("newest {label}"), &request, |r| {
             for answered in &mut r.topics {
-                let is_same = TXN_TOPIC_ID.get(version, &std::mem::take(&mut answered.unknown_tagged_fields))
-                    == Some(topic);
+                let is_same = std::mem::take(&mut answered.topic_id) == topic;
                 answered.name = topic_name(&format!("same id: {is_same}"));
             }
         });
@@ -153,9 +151,7 @@ fn cordon(session: &mut ParitySession, log_dir: &str) {
     set(session, BROKER, "", "cordoned.log.dirs", "*");
     set(session, BROKER, "1", "cordoned.log.dirs", "/no/such/directory");
     set(session, BROKER, "1", "cordoned.log.dirs", "*");
-    let described = session.until(5, &DescribeLogDirsRequest::default(), |r| {
-        IS_CORDONED.get(5, &r.results[0].unknown_tagged_fields) == Some(true)
-    });
+    let described = session.until(5, &DescribeLogDirsRequest::default(), |r| r.results[0].is_cordoned);
     assert_eq!(described.results[0].log_dir.as_str(), log_dir);
     let topic = create_topics_request::CreatableTopic::default().with_name(topic_name("cordoned"));
     let placed = topic.clone().with_num_partitions(1).with_replication_factor(1);

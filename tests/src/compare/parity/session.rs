@@ -6,9 +6,8 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use protocol::newer_versions::{self, Layout};
 use protocol::request::{RequestHeader, parse_response_header};
-use protocol::{Decodable, Encodable, Message, Request, StrBytes};
+use protocol::{Decodable, Encodable, Request, StrBytes};
 
 use super::normal::Normal;
 use crate::node::Node;
@@ -124,7 +123,8 @@ impl ParitySession {
     /// Sends a request. [`ParitySession::receive`] reads its answer.
     pub(crate) fn send<R: Request + Encodable>(&mut self, lane: usize, version: i16, request: &R) {
         let mut body = BytesMut::new();
-        newer_versions::encode(Layout::Request(R::KEY), version, request, &mut body)
+        request
+            .encode(&mut body, version)
             .unwrap_or_else(|e| panic!("{} v{version} cannot be sent: {e}", api::<R>()));
         self.send_body(lane, R::KEY, version, &body);
     }
@@ -204,10 +204,6 @@ impl ParitySession {
         let (_, start) =
             parse_response_header(R::KEY, version, &frame).map_err(|_| "bad header".to_owned())?;
         let mut body = frame.slice(start..);
-        if version > R::Response::VERSIONS.max {
-            return protocol::guard::decode_response::<R>(version, body)
-                .map_err(|e| format!("undecodable: {e}"));
-        }
         let answer = R::Response::decode(&mut body, version).map_err(|e| format!("undecodable: {e}"))?;
         if body.has_remaining() {
             return Err(format!("{} bytes too many", body.remaining()));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use net::Outbox;
 use protocol::ErrorCode;
+use protocol::wire::FieldWriter;
 use uuid::Uuid;
 
 use crate::api::fetch::read::ReadResult;
@@ -11,7 +12,7 @@ use crate::api::fetch::response::encode_records;
 use crate::hooks::results::note_partition;
 use crate::metrics::error_codes;
 use crate::share::{AcknowledgeError, AcquiredRange, TopicPartition};
-use crate::wire::{FieldWriter, LeaderHint, Leaders, TopicKey, begin_response};
+use crate::wire::{LeaderHint, Leaders, TopicKey, begin_response};
 
 /// What a member gets from one partition.
 pub(super) struct Found {

@@ -2,61 +2,52 @@
 
 use serde_json::Value;
 
-use super::schemas::{Schemas, is_on_listener, stable_versions, text_of, versions_of};
+use super::schemas::{
+    Schemas, default_of, fields_of, is_on_listener, snake_case, stable_versions, struct_of, text_of,
+    versions_of,
+};
 
-/// The codec of these APIs is ours, and it also has the versions that only ZooKeeper's last release has.
-const WITH_OLD_VERSIONS: [&str; 1] = ["WriteTxnMarkers"];
 /// Messages that travel as bytes inside of requests.
 const EMBEDDED: [&str; 2] = ["ConsumerProtocolSubscription", "ConsumerProtocolAssignment"];
 const WIDTH: usize = 120;
 
-/// The name, the purpose and the source of each table.
+/// The path, the purpose and the source of each table.
 pub(super) fn files(
     kraft: &Schemas,
     zookeeper: &Schemas,
-) -> Result<[(&'static str, &'static str, String); 4], String> {
+) -> Result<[(&'static str, &'static str, String); 3], String> {
     let (new, old) = (kraft.requests(), zookeeper.requests());
     let mut all = old.clone();
     all.extend(&new);
-    let (mut apis, mut each) = (String::new(), String::new());
+    let mut apis = String::new();
     let mut requests = String::from("use super::field::*;\n\n");
     let mut responses = requests.clone();
     for (key, request) in all {
         let name = text_of(request, "name").trim_end_matches("Request");
         let constant = constant_of(name);
         let schemas = if new.contains_key(&key) { kraft } else { zookeeper };
-        let row = row(name, request, new.contains_key(&key), old.get(&key).copied())?;
-        apis.push_str(&format!("    {constant} = {key} {name}, {row};\n"));
-        each.push_str(&format!("            {constant} => {name}Request,\n"));
+        let row = row(request, new.contains_key(&key), old.get(&key).copied())?;
+        apis.push_str(&format!("    {constant} = {key} {name}({name}Request), {row};\n"));
         requests.push_str(&message(&constant, request)?);
         responses.push_str(&message(&constant, schemas.get(&format!("{name}Response"))?)?);
     }
     for name in EMBEDDED {
         requests.push_str(&message(&constant_of(name), kraft.get(name)?)?);
     }
-    let each = format!(
-        "/// Calls the macro `$then` with `KEY => Request,` for every request. `KEY` is the constant of\n\
-         /// [`ApiKey`](crate::versions::ApiKey), and `Request` is the type in [`messages`](crate::messages).\n\
-         #[macro_export]\nmacro_rules! each_request {{\n    ($then:ident) => {{\n        $then! {{\n{each}        }}\n    }};\n}}\n"
-    );
     Ok([
-        ("apis", "Every API, with its versions and listeners.", format!("apis! {{\n{apis}}}\n")),
-        ("each_request", "The type of each request, for code that knows only its key.", each),
+        ("schema/apis", "Every API, with its versions and listeners.", format!("apis! {{\n{apis}}}\n")),
         (
-            "requests",
+            "schema/requests",
             "The fields of every request, and of the messages that are embedded in requests.",
             requests,
         ),
-        ("responses", "The fields of every response.", responses),
+        ("schema/responses", "The fields of every response.", responses),
     ])
 }
 
 /// The versions and the listeners of an API. `old` is its request in ZooKeeper's last release.
-fn row(name: &str, request: &Value, is_in_kraft: bool, old: Option<&Value>) -> Result<String, String> {
-    let (mut min, max) = stable_versions(request)?;
-    if let Some(old) = old.filter(|_| WITH_OLD_VERSIONS.contains(&name)) {
-        min = stable_versions(old)?.0;
-    }
+fn row(request: &Value, is_in_kraft: bool, old: Option<&Value>) -> Result<String, String> {
+    let (min, max) = stable_versions(request)?;
     let mut row = format!("versions {min}..={max}");
     if request["flexibleVersions"] != "none" {
         row.push_str(&format!(", flexible {}", versions_of(request, "flexibleVersions")?.0));
@@ -72,10 +63,7 @@ fn row(name: &str, request: &Value, is_in_kraft: bool, old: Option<&Value>) -> R
 
 /// `LIST_OFFSETS` for `ListOffsets`.
 fn constant_of(name: &str) -> String {
-    let word = |(at, c): (usize, char)| {
-        (at > 0 && c.is_ascii_uppercase()).then_some('_').into_iter().chain([c.to_ascii_uppercase()])
-    };
-    name.chars().enumerate().flat_map(word).collect()
+    snake_case(name).to_ascii_uppercase()
 }
 
 fn message(constant: &str, schema: &Value) -> Result<String, String> {
@@ -85,8 +73,7 @@ fn message(constant: &str, schema: &Value) -> Result<String, String> {
 
 /// The fields of a struct. Simple ones share their lines, and a short struct stays on the line where it begins.
 fn fields(schema: &Value, of: &Value, depth: usize) -> Result<String, String> {
-    let all = of["fields"].as_array().into_iter().flatten();
-    let all = all.map(|one| field(schema, one, depth)).collect::<Result<Vec<_>, _>>()?;
+    let all = fields_of(of).map(|one| field(schema, one, depth)).collect::<Result<Vec<_>, _>>()?;
     let joined = all.join(", ");
     if joined.len() <= WIDTH / 2 && !joined.contains('\n') {
         return Ok(joined);
@@ -110,9 +97,8 @@ fn field(schema: &Value, field: &Value, depth: usize) -> Result<String, String> 
     let unknown = |what: &str| format!("{}, field {name}: {what} is not known", schema["name"]);
     let (is_list, kind) = kind.strip_prefix("[]").map_or((false, kind), |kind| (true, kind));
     let mut text = if kind.starts_with(char::is_uppercase) {
-        let mut common = schema["commonStructs"].as_array().into_iter().flatten();
-        let of = if field["fields"].is_array() { Some(field) } else { common.find(|of| of["name"] == kind) };
-        let fields = fields(schema, of.ok_or_else(|| unknown("its struct"))?, depth + 1)?;
+        let fields =
+            fields(schema, struct_of(schema, field).ok_or_else(|| unknown("its struct"))?, depth + 1)?;
         let function = match (is_list, field["nullableVersions"].is_string()) {
             (true, _) => "structs",
             (false, false) => "object",
@@ -129,6 +115,9 @@ fn field(schema: &Value, field: &Value, depth: usize) -> Result<String, String> 
         (min, i16::MAX) => text.push_str(&format!(".since({min})")),
         (min, max) => text.push_str(&format!(".only({min}, {max})")),
     }
+    if field["removed"] == true {
+        text.push_str(".removed()");
+    }
     if !field["tag"].is_null() {
         if versions_of(field, "taggedVersions")? != versions_of(field, "versions")? {
             return Err(unknown("a tag in some of its versions"));
@@ -138,14 +127,14 @@ fn field(schema: &Value, field: &Value, depth: usize) -> Result<String, String> 
     if !field["flexibleVersions"].is_null() {
         return Err(unknown("a form of its own"));
     }
-    match field.get("default").map(Value::to_string).as_deref().map(|text| text.trim_matches('"')) {
-        None | Some("" | "0" | "0.0" | "false") => {}
+    match default_of(field).as_str() {
+        "" | "0" | "0.0" | "false" => {}
         // A tagged field with its default is left out.
-        Some(_) if !field["tag"].is_null() => {}
-        Some("null") => text.push_str(".or(NULL)"),
-        Some("true") => text.push_str(".or(1)"),
-        Some(number) if kind.starts_with("int") => text.push_str(&format!(".or({number})")),
-        Some(_) => return Err(unknown("its default")),
+        _ if !field["tag"].is_null() => {}
+        "null" => text.push_str(".or(NULL)"),
+        "true" => text.push_str(".or(1)"),
+        number if kind.starts_with("int") => text.push_str(&format!(".or({number})")),
+        _ => return Err(unknown("its default")),
     }
     Ok(text)
 }
