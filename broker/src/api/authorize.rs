@@ -1,6 +1,6 @@
-//! What a client needs for each request: one function for each API, named in the table of [`crate::api`].
+//! Authorizes requests, with one function for each API, named in the table of [`crate::api`].
 //!
-//! A function takes what the client may not ask for out of the request, and adds the errors to the response afterwards. So
+//! A function removes the unauthorized parts from the request, and adds the errors to the response afterwards. So
 //! the handlers know nothing of ACLs. Produce, Fetch, Metadata and those that describe topics ask [`Access`] themselves.
 //!
 //! Source: Kafka's `KafkaApis`.
@@ -43,8 +43,8 @@ fn whole<R>(is_allowed: bool, refused: impl FnOnce() -> R) -> Checked<R> {
     if is_allowed { Checked::Allowed } else { Checked::Refused(refused()) }
 }
 
-/// Functions for requests that need one right. The error is at the top of the response.
-macro_rules! one_right {
+/// Functions for requests that need one permission. The error is at the top of the response.
+macro_rules! one_permission {
     ($($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty: $operation:ident,
         |$asked:ident| $resource:expr, $code:ident;)+) => {$(
         $(#[$doc])*
@@ -57,4 +57,4 @@ macro_rules! one_right {
         }
     )+};
 }
-use one_right;
+use one_permission;

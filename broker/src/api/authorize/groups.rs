@@ -1,41 +1,29 @@
-//! Rights on groups.
+//! Authorization of requests about groups.
 
 use metadata::authorizer::{Access, Checked, Resource, split_off};
 use protocol::acl::Operation;
-use protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
-use protocol::messages::delete_groups_response::DeletableGroupResult;
-use protocol::messages::describe_groups_response::DescribedGroup;
-use protocol::messages::find_coordinator_response::Coordinator;
-use protocol::messages::offset_commit_response::{OffsetCommitResponsePartition, OffsetCommitResponseTopic};
-use protocol::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
-use protocol::messages::{
-    BrokerId, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatRequest,
-    ConsumerGroupHeartbeatResponse, DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest,
-    DescribeGroupsResponse, FindCoordinatorRequest, FindCoordinatorResponse, HeartbeatRequest,
-    HeartbeatResponse, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse,
-    ListGroupsRequest, ListGroupsResponse, OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest,
-    OffsetDeleteResponse, SyncGroupRequest, SyncGroupResponse,
-};
+use protocol::messages::*;
 use protocol::{ErrorCode, StrBytes};
 
-use super::{CLUSTER, GROUP, TOPIC, TRANSACTIONAL_ID, one_right, whole};
+use super::{CLUSTER, GROUP, TOPIC, TRANSACTIONAL_ID, one_permission, whole};
+use crate::api::fill::fill;
 
-one_right! {
+one_permission! {
     /// Read on the group.
-    heartbeat(HeartbeatRequest) -> HeartbeatResponse: Read, |asked| Resource::group(&asked.group_id), GROUP;
+    heartbeat(HeartbeatRequest) -> HeartbeatResponse: Read, |request| Resource::group(&request.group_id), GROUP;
     /// Read on the group.
-    leave_group(LeaveGroupRequest) -> LeaveGroupResponse: Read, |asked| Resource::group(&asked.group_id), GROUP;
+    leave_group(LeaveGroupRequest) -> LeaveGroupResponse: Read, |request| Resource::group(&request.group_id), GROUP;
     /// Read on the group.
-    sync_group(SyncGroupRequest) -> SyncGroupResponse: Read, |asked| Resource::group(&asked.group_id), GROUP;
+    sync_group(SyncGroupRequest) -> SyncGroupResponse: Read, |request| Resource::group(&request.group_id), GROUP;
 }
 
 /// Read on the group.
 pub(crate) fn join_group(
     access: &Access,
     version: i16,
-    asked: &mut JoinGroupRequest,
+    request: &mut JoinGroupRequest,
 ) -> Checked<JoinGroupResponse> {
-    whole(access.may(Operation::Read, Resource::group(&asked.group_id)), || {
+    whole(access.may(Operation::Read, Resource::group(&request.group_id)), || {
         // Before version 7, the name of the protocol cannot be null.
         let protocol = (version < 7).then(StrBytes::default);
         JoinGroupResponse::default()
@@ -49,23 +37,18 @@ pub(crate) fn join_group(
 pub(crate) fn offset_commit(
     access: &Access,
     _version: i16,
-    asked: &mut OffsetCommitRequest,
+    request: &mut OffsetCommitRequest,
 ) -> Checked<OffsetCommitResponse> {
-    let is_member = access.may(Operation::Read, Resource::group(&asked.group_id));
+    let is_member = access.may(Operation::Read, Resource::group(&request.group_id));
     let code = if is_member { TOPIC } else { GROUP };
-    let refused = split_off(&mut asked.topics, |topic| {
+    let refused = split_off(&mut request.topics, |topic| {
         is_member && access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut OffsetCommitResponse| {
-        response.topics.extend(refused.into_iter().map(|topic| {
-            let partitions = topic.partitions.iter().map(|partition| {
-                OffsetCommitResponsePartition::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_error_code(code)
-            });
-            let partitions = partitions.collect();
-            OffsetCommitResponseTopic::default().with_name(topic.name).with_partitions(partitions)
-        }));
+        fill!(response, code, topics[t in refused] {
+            name = t.name;
+            partitions[p in t.partitions] { partition_index = p.partition_index; code; };
+        };);
     })
 }
 
@@ -73,24 +56,19 @@ pub(crate) fn offset_commit(
 pub(crate) fn offset_delete(
     access: &Access,
     _version: i16,
-    asked: &mut OffsetDeleteRequest,
+    request: &mut OffsetDeleteRequest,
 ) -> Checked<OffsetDeleteResponse> {
-    if !access.may(Operation::Delete, Resource::group(&asked.group_id)) {
+    if !access.may(Operation::Delete, Resource::group(&request.group_id)) {
         return Checked::Refused(OffsetDeleteResponse::default().with_error_code(GROUP));
     }
-    let refused = split_off(&mut asked.topics, |topic| {
+    let refused = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut OffsetDeleteResponse| {
-        response.topics.extend(refused.into_iter().map(|topic| {
-            let partitions = topic.partitions.iter().map(|partition| {
-                OffsetDeleteResponsePartition::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_error_code(TOPIC)
-            });
-            let partitions = partitions.collect();
-            OffsetDeleteResponseTopic::default().with_name(topic.name).with_partitions(partitions)
-        }));
+        fill!(response, TOPIC, topics[t in refused] {
+            name = t.name;
+            partitions[p in t.partitions] { partition_index = p.partition_index; code; };
+        };);
     })
 }
 
@@ -98,14 +76,12 @@ pub(crate) fn offset_delete(
 pub(crate) fn delete_groups(
     access: &Access,
     _version: i16,
-    asked: &mut DeleteGroupsRequest,
+    request: &mut DeleteGroupsRequest,
 ) -> Checked<DeleteGroupsResponse> {
-    let refused = split_off(&mut asked.groups_names, |id| access.may(Operation::Delete, Resource::group(id)));
+    let refused =
+        split_off(&mut request.groups_names, |id| access.may(Operation::Delete, Resource::group(id)));
     Checked::partly(move |response: &mut DeleteGroupsResponse| {
-        let refused = refused.into_iter();
-        response.results.extend(
-            refused.map(|id| DeletableGroupResult::default().with_group_id(id).with_error_code(GROUP)),
-        );
+        fill!(response, GROUP, results[id in refused] { group_id = id; code; };);
     })
 }
 
@@ -113,18 +89,15 @@ pub(crate) fn delete_groups(
 pub(crate) fn describe_groups(
     access: &Access,
     _version: i16,
-    asked: &mut DescribeGroupsRequest,
+    request: &mut DescribeGroupsRequest,
 ) -> Checked<DescribeGroupsResponse> {
-    let refused = split_off(&mut asked.groups, |id| access.may(Operation::Describe, Resource::group(id)));
+    let refused = split_off(&mut request.groups, |id| access.may(Operation::Describe, Resource::group(id)));
     let access = access.clone();
     Checked::partly(move |response: &mut DescribeGroupsResponse| {
         for group in response.groups.iter_mut().filter(|group| group.authorized_operations != i32::MIN) {
             group.authorized_operations = access.operations(Resource::group(&group.group_id));
         }
-        let refused = refused.into_iter();
-        response
-            .groups
-            .extend(refused.map(|id| DescribedGroup::default().with_group_id(id).with_error_code(GROUP)));
+        fill!(response, GROUP, groups[id in refused] { group_id = id; code; };);
     })
 }
 
@@ -132,7 +105,7 @@ pub(crate) fn describe_groups(
 pub(crate) fn list_groups(
     access: &Access,
     _version: i16,
-    _asked: &mut ListGroupsRequest,
+    _request: &mut ListGroupsRequest,
 ) -> Checked<ListGroupsResponse> {
     if access.may_also(Operation::Describe, Resource::CLUSTER) {
         return Checked::Allowed;
@@ -165,10 +138,10 @@ pub(super) fn may_join<'a>(
 pub(crate) fn consumer_group_heartbeat(
     access: &Access,
     _version: i16,
-    asked: &mut ConsumerGroupHeartbeatRequest,
+    request: &mut ConsumerGroupHeartbeatRequest,
 ) -> Checked<ConsumerGroupHeartbeatResponse> {
-    let topics = asked.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
-    match may_join(access, &asked.group_id, topics) {
+    let topics = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
+    match may_join(access, &request.group_id, topics) {
         Ok(()) => Checked::Allowed,
         Err(code) => Checked::Refused(ConsumerGroupHeartbeatResponse::default().with_error_code(code)),
     }
@@ -180,8 +153,8 @@ macro_rules! described_groups {
     ($(#[$doc:meta])* $name:ident($request:ty) -> $response:ty, $described:ty,
         |$group:ident| $topics:expr, $hidden:literal;) => {
         $(#[$doc])*
-        pub(crate) fn $name(access: &Access, _version: i16, asked: &mut $request) -> Checked<$response> {
-            let refused = metadata::authorizer::split_off(&mut asked.group_ids, |id| {
+        pub(crate) fn $name(access: &Access, _version: i16, request: &mut $request) -> Checked<$response> {
+            let refused = metadata::authorizer::split_off(&mut request.group_ids, |id| {
                 access.may(Operation::Describe, Resource::group(id))
             });
             let access = access.clone();
@@ -199,11 +172,7 @@ macro_rules! described_groups {
                         $group.authorized_operations = access.operations(Resource::group(&$group.group_id));
                     }
                 }
-                response.groups.extend(refused.into_iter().map(|id| {
-                    let mut group = <$described>::default();
-                    (group.group_id, group.error_code) = (id, GROUP);
-                    group
-                }));
+                fill!(response, GROUP, groups[id in refused] { group_id = id; code; };);
             })
         }
     };
@@ -212,7 +181,8 @@ pub(super) use described_groups;
 
 described_groups! {
     /// Describe on each group, and on all topics of its members.
-    consumer_group_describe(ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse, DescribedConsumerGroup,
+    consumer_group_describe(ConsumerGroupDescribeRequest) -> ConsumerGroupDescribeResponse,
+        consumer_group_describe_response::DescribedGroup,
         |group| group.members.iter().flat_map(|member| [&member.assignment, &member.target_assignment])
             .flat_map(|assignment| &assignment.topic_partitions).map(|topic| &topic.topic_name),
         "The group has described topic(s) that the client is not authorized to describe.";
@@ -226,14 +196,14 @@ const OF_TRANSACTION: i8 = 1;
 pub(crate) fn find_coordinator(
     access: &Access,
     version: i16,
-    asked: &mut FindCoordinatorRequest,
+    request: &mut FindCoordinatorRequest,
 ) -> Checked<FindCoordinatorResponse> {
-    let (code, kind) = match asked.key_type {
+    let (code, kind) = match request.key_type {
         OF_GROUP => (GROUP, ErrorCode::GROUP_AUTHORIZATION_FAILED),
         OF_TRANSACTION => (TRANSACTIONAL_ID, ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED),
         _ => (CLUSTER, ErrorCode::CLUSTER_AUTHORIZATION_FAILED),
     };
-    let key_type = asked.key_type;
+    let key_type = request.key_type;
     let may = |key: &StrBytes| match key_type {
         OF_GROUP => access.may(Operation::Describe, Resource::group(key)),
         OF_TRANSACTION => access.may(Operation::Describe, Resource::transactional_id(key)),
@@ -242,17 +212,20 @@ pub(crate) fn find_coordinator(
     };
     let message = Some(StrBytes::from_static_str(kind.message()));
     if version < 4 {
-        return whole(may(&asked.key), || {
+        return whole(may(&request.key), || {
             let message = message.filter(|_| version >= 1);
             let nowhere = FindCoordinatorResponse::default().with_node_id(BrokerId(-1)).with_port(-1);
             nowhere.with_error_code(code).with_error_message(message)
         });
     }
-    let refused = split_off(&mut asked.coordinator_keys, may).into_iter().map(move |key| {
-        let nowhere = Coordinator::default().with_key(key).with_node_id(BrokerId(-1)).with_port(-1);
+    let refused = split_off(&mut request.coordinator_keys, may).into_iter().map(move |key| {
+        let nowhere = find_coordinator_response::Coordinator::default()
+            .with_key(key)
+            .with_node_id(BrokerId(-1))
+            .with_port(-1);
         nowhere.with_error_code(code).with_error_message(message.clone())
     });
-    if asked.coordinator_keys.is_empty() {
+    if request.coordinator_keys.is_empty() {
         return Checked::Refused(FindCoordinatorResponse::default().with_coordinators(refused.collect()));
     }
     Checked::partly(move |response: &mut FindCoordinatorResponse| response.coordinators.extend(refused))

@@ -1,4 +1,4 @@
-//! Rights on streams groups. The handler of StreamsGroupHeartbeat asks for the right to create the internal topics.
+//! Authorization of requests about streams groups. The handler of StreamsGroupHeartbeat authorizes the creation of the internal topics.
 
 use metadata::authorizer::{Access, Checked, Resource};
 use protocol::acl::Operation;
@@ -13,15 +13,16 @@ use protocol::messages::{
 
 use super::groups::{described_groups, may_join};
 use super::{GROUP, TOPIC};
+use crate::api::fill::fill;
 
 /// Read on the group, and Describe on every topic of the topology. If one is missing, the whole request fails.
 pub(crate) fn streams_group_heartbeat(
     access: &Access,
     _version: i16,
-    asked: &mut StreamsGroupHeartbeatRequest,
+    request: &mut StreamsGroupHeartbeatRequest,
 ) -> Checked<StreamsGroupHeartbeatResponse> {
-    let topics = asked.topology.iter().flat_map(topics_of);
-    match may_join(access, &asked.group_id, topics) {
+    let topics = request.topology.iter().flat_map(topics_of);
+    match may_join(access, &request.group_id, topics) {
         Ok(()) => Checked::Allowed,
         Err(error_code) => {
             Checked::Refused(StreamsGroupHeartbeatResponse { error_code, ..Default::default() })
@@ -33,9 +34,9 @@ pub(crate) fn streams_group_heartbeat(
 pub(crate) fn streams_group_topology_description_update(
     access: &Access,
     _version: i16,
-    asked: &mut StreamsGroupTopologyDescriptionUpdateRequest,
+    request: &mut StreamsGroupTopologyDescriptionUpdateRequest,
 ) -> Checked<StreamsGroupTopologyDescriptionUpdateResponse> {
-    super::whole(access.may(Operation::Read, Resource::group(&asked.group_id)), || {
+    super::whole(access.may(Operation::Read, Resource::group(&request.group_id)), || {
         StreamsGroupTopologyDescriptionUpdateResponse { error_code: GROUP, ..Default::default() }
     })
 }

@@ -1,38 +1,26 @@
-//! Rights on topics.
+//! Authorization of requests about topics.
 
 use metadata::authorizer::{Access, Checked, Resource, split_off};
 use protocol::acl::Operation;
-use protocol::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
-use protocol::messages::describe_producers_response::{PartitionResponse, TopicResponse};
-use protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-use protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
-use protocol::messages::{
-    DeleteRecordsRequest, DeleteRecordsResponse, DescribeConfigsRequest, DescribeConfigsResponse,
-    DescribeProducersRequest, DescribeProducersResponse, ListOffsetsRequest, ListOffsetsResponse,
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
-};
+use protocol::messages::*;
 
 use super::TOPIC;
+use crate::api::fill::fill;
 
 /// Describe on each topic.
 pub(crate) fn list_offsets(
     access: &Access,
     _version: i16,
-    asked: &mut ListOffsetsRequest,
+    request: &mut ListOffsetsRequest,
 ) -> Checked<ListOffsetsResponse> {
-    let refused = split_off(&mut asked.topics, |topic| {
+    let refused = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Describe, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut ListOffsetsResponse| {
-        response.topics.extend(refused.into_iter().map(|topic| {
-            let partitions = topic.partitions.iter().map(|partition| {
-                ListOffsetsPartitionResponse::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_error_code(TOPIC)
-            });
-            let partitions = partitions.collect();
-            ListOffsetsTopicResponse::default().with_name(topic.name).with_partitions(partitions)
-        }));
+        fill!(response, TOPIC, topics[t in refused] {
+            name = t.name;
+            partitions[p in t.partitions] { partition_index = p.partition_index; code; };
+        };);
     })
 }
 
@@ -40,22 +28,16 @@ pub(crate) fn list_offsets(
 pub(crate) fn delete_records(
     access: &Access,
     _version: i16,
-    asked: &mut DeleteRecordsRequest,
+    request: &mut DeleteRecordsRequest,
 ) -> Checked<DeleteRecordsResponse> {
-    let refused = split_off(&mut asked.topics, |topic| {
+    let refused = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Delete, Resource::topic(&topic.name), topic.partitions.len())
     });
     Checked::partly(move |response: &mut DeleteRecordsResponse| {
-        response.topics.extend(refused.into_iter().map(|topic| {
-            let partitions = topic.partitions.iter().map(|partition| {
-                DeleteRecordsPartitionResult::default()
-                    .with_partition_index(partition.partition_index)
-                    .with_low_watermark(-1)
-                    .with_error_code(TOPIC)
-            });
-            let partitions = partitions.collect();
-            DeleteRecordsTopicResult::default().with_name(topic.name).with_partitions(partitions)
-        }));
+        fill!(response, TOPIC, topics[t in refused] {
+            name = t.name;
+            partitions[p in t.partitions] { partition_index = p.partition_index; low_watermark = -1; code; };
+        };);
     })
 }
 
@@ -63,23 +45,19 @@ pub(crate) fn delete_records(
 pub(crate) fn offset_for_leader_epoch(
     access: &Access,
     _version: i16,
-    asked: &mut OffsetForLeaderEpochRequest,
+    request: &mut OffsetForLeaderEpochRequest,
 ) -> Checked<OffsetForLeaderEpochResponse> {
     if access.may_also(Operation::ClusterAction, Resource::CLUSTER) {
         return Checked::Allowed;
     }
-    let refused = split_off(&mut asked.topics, |topic| {
+    let refused = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Describe, Resource::topic(&topic.topic), topic.partitions.len())
     });
     Checked::partly(move |response: &mut OffsetForLeaderEpochResponse| {
-        response.topics.extend(refused.into_iter().map(|topic| {
-            let partitions = topic
-                .partitions
-                .iter()
-                .map(|p| EpochEndOffset::default().with_partition(p.partition).with_error_code(TOPIC));
-            let partitions = partitions.collect();
-            OffsetForLeaderTopicResult::default().with_topic(topic.topic).with_partitions(partitions)
-        }));
+        fill!(response, TOPIC, topics[t in refused] {
+            topic = t.topic;
+            partitions[p in t.partitions] { partition = p.partition; code; };
+        };);
     })
 }
 
@@ -87,19 +65,16 @@ pub(crate) fn offset_for_leader_epoch(
 pub(crate) fn describe_producers(
     access: &Access,
     _version: i16,
-    asked: &mut DescribeProducersRequest,
+    request: &mut DescribeProducersRequest,
 ) -> Checked<DescribeProducersResponse> {
-    let refused = split_off(&mut asked.topics, |topic| {
+    let refused = split_off(&mut request.topics, |topic| {
         access.may_each(Operation::Read, Resource::topic(&topic.name), topic.partition_indexes.len())
     });
     Checked::partly(move |response: &mut DescribeProducersResponse| {
-        response.topics.extend(refused.into_iter().map(|topic| {
-            let partitions = topic
-                .partition_indexes
-                .iter()
-                .map(|p| PartitionResponse::default().with_partition_index(*p).with_error_code(TOPIC));
-            TopicResponse::default().with_name(topic.name).with_partitions(partitions.collect())
-        }));
+        fill!(response, TOPIC, topics[t in refused] {
+            name = t.name;
+            partitions[p in t.partition_indexes] { partition_index = p; code; };
+        };);
     })
 }
 
@@ -107,7 +82,7 @@ pub(crate) fn describe_producers(
 pub(crate) fn describe_configs(
     access: &Access,
     _version: i16,
-    asked: &mut DescribeConfigsRequest,
+    request: &mut DescribeConfigsRequest,
 ) -> Checked<DescribeConfigsResponse> {
-    access.describe_configs(asked)
+    access.describe_configs(request)
 }
