@@ -1,4 +1,4 @@
-//! The words of Kafka's access control: kinds of resources, operations, patterns of names, permissions. Each has a code
+//! The enums of Kafka's ACLs: resource types, operations, pattern types and permission types. Each has a code
 //! in requests and records, and a name in logs and tools.
 
 /// Makes an enum from a list of codes and names.

@@ -1,4 +1,4 @@
-//! SCRAM credentials (RFC 5802, KIP-84): computes from a salted password what the cluster stores.
+//! SCRAM credentials (RFC 5802, KIP-84): derives the stored key and the server key from a salted password.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! ListOffsets (key 2), versions 1-10.
+//! ListOffsets (key 2), versions 1-11.
 //!
 //! A timestamp below zero means a position: -1 the end of the log for this reader, -2 the log start,
 //! -3 the record with the largest timestamp (v7), -4 the local log start (v8), -5 the last tiered

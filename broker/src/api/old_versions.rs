@@ -1,6 +1,6 @@
-//! Serves the request versions that Apache Kafka 3.9 has and the codec lacks.
+//! Serves the request versions that Apache Kafka 3.9 has and Kafka 4 has removed.
 //!
-//! Most requests are translated ([`protocol::old_versions`]), and then take the way of any other: guard, ACLs, handler
+//! Most requests are translated ([`protocol::old_versions`]), and are then treated like any other: guard, ACLs, handler
 //! or controller. Quotas, metrics and the request log see the request and the response of the client.
 
 pub(super) mod list_offsets;
@@ -31,17 +31,22 @@ pub(super) fn translated(
     };
     let header = HeaderView::parse(&frame).unwrap_or_else(|_| header.clone());
     let muting = connection.muting.clone();
-    let back =
-        WayBack { ctx: ctx.clone(), muting, key: header.api_key, version: header.api_version, translation };
+    let translator = ResponseTranslator {
+        ctx: ctx.clone(),
+        muting,
+        key: header.api_key,
+        version: header.api_version,
+        translation,
+    };
     let mut response = Outbox::new();
     match serve(Request { ctx, connection, header: &header, frame: &mut frame }, &mut response) {
-        RequestOutcome::Answered => match back.put(response, out) {
+        RequestOutcome::Answered => match translator.put(response, out) {
             Some(()) => RequestOutcome::Answered,
             None => RequestOutcome::Close("cannot convert the response to the requested version".to_owned()),
         },
-        RequestOutcome::Pending(answer) => RequestOutcome::Pending(back.later(answer)),
-        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(back.later(answer)),
-        RequestOutcome::Last(answer) => RequestOutcome::Last(back.later(answer)),
+        RequestOutcome::Pending(answer) => RequestOutcome::Pending(translator.later(answer)),
+        RequestOutcome::Exclusive(answer) => RequestOutcome::Exclusive(translator.later(answer)),
+        RequestOutcome::Last(answer) => RequestOutcome::Last(translator.later(answer)),
         other @ (RequestOutcome::Unanswered | RequestOutcome::Early(_) | RequestOutcome::Close(_)) => other,
     }
 }
@@ -53,7 +58,7 @@ pub(super) fn malformed(header: &HeaderView, cause: impl std::fmt::Display) -> R
 }
 
 /// What the response to a translated request needs.
-struct WayBack {
+struct ResponseTranslator {
     ctx: Arc<Context>,
     muting: Arc<Muting>,
     key: i16,
@@ -62,7 +67,7 @@ struct WayBack {
     translation: Translation,
 }
 
-impl WayBack {
+impl ResponseTranslator {
     fn later(self, answer: PendingResponse) -> PendingResponse {
         Box::pin(async move {
             let (response, mut out) = (answer.await?, Outbox::new());

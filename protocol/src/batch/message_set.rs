@@ -1,7 +1,7 @@
 //! Converts between batches and the message sets of old clients, which have the formats 0 and 1 ([`super::legacy`]).
 //!
 //! Invariants: nothing gets a new checksum before its old one was checked. The codec stays. The caller limits what is
-//! decompressed, and a message set grows by at most one piece beyond its room.
+//! decompressed, and a message set grows by at most one chunk beyond its size limit.
 //! Source: Kafka's `LogValidator` and `RecordsUtil.downConvert` in 3.9.
 
 use bytes::{BufMut, BytesMut};

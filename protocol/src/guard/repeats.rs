@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::hash::Hash;
 
 /// Number of repeats that are answered like any other name, as in Kafka.
-const ALLOWED: usize = 100;
+const MAX_REPEATS: usize = 100;
 
 /// The names in a request so far.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ impl<K: Hash + Eq> Default for Repeats<K> {
 impl<K: Hash + Eq> Repeats<K> {
     /// Begins a request without names.
     pub fn new() -> Self {
-        Self { seen: HashSet::new(), left: ALLOWED }
+        Self { seen: HashSet::new(), left: MAX_REPEATS }
     }
 
     /// Whether `key` should be answered: it is new, or the request has few repeats so far.
@@ -44,7 +44,7 @@ mod tests {
     fn what_is_new_is_always_allowed() {
         let mut repeats = Repeats::new();
         assert!(repeats.allow(0));
-        assert_eq!((0..1000).filter(|_| repeats.allow(0)).count(), ALLOWED);
+        assert_eq!((0..1000).filter(|_| repeats.allow(0)).count(), MAX_REPEATS);
         assert!(repeats.allow(1));
     }
 }

@@ -1,13 +1,13 @@
 //! AlterConfigs (key 33), versions 0-2, and IncrementalAlterConfigs (key 44), versions
 //! 0-1 (KIP-339): the checks of the broker before the controller gets the request.
 //!
-//! - Nothing is checked for a broker resource before the client has shown its right: the checks open files, and their errors
-//!   tell of this node. The controller asks for the rights on all other resources; its ACLs are newer.
+//! - Nothing is checked for a broker resource before the client is authorized: the checks open files, and their errors
+//!   reveal details of this node. The controller authorizes all other resources, because its ACLs are newer.
 //! - If a request names a resource twice, both entries fail. The same applies
 //!   to a key that is named twice, and to a null value for a key that is set.
 //! - A change to a broker's configuration must be valid for this
 //!   broker. A request for another broker's id is refused here.
-//! - A new key store must fit the listener. That is left to the caller ([`Verdict::IfStoresFit`]): no file is opened here.
+//! - A new keystore must fit the listener. That is left to the caller ([`Verdict::IfStoresFit`]): no file is opened here.
 //! - The request to the controller does not contain the refused resources.
 //!   The response has both the controller's results and the refusals.
 

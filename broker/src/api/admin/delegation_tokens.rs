@@ -1,6 +1,6 @@
 //! CreateDelegationToken, RenewDelegationToken, ExpireDelegationToken and DescribeDelegationToken (keys 38 to 41), KIP-48.
 //!
-//! The controller changes tokens. This broker first checks how the client has proved its name: a controller of Apache Kafka
+//! The controller changes tokens. This broker first checks how the client has authenticated: a controller of Apache Kafka
 //! does not.
 
 use std::sync::Arc;

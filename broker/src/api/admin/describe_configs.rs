@@ -1,6 +1,6 @@
 //! DescribeConfigs: the configurations of topics and brokers, with the origin of each value.
 //!
-//! In ZooKeeper mode, this broker may not have heard of the newest change yet. So it first reads the configurations again.
+//! In ZooKeeper mode, this broker may not have been notified of the newest change yet. So it first reads the configurations again.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848): v1 patterns for topics (RE2), and member ids that the
-//! clients make (KIP-1082).
+//! ConsumerGroupHeartbeat (key 68), versions 0-1 (KIP-848): v1 regex subscriptions (RE2), and member ids that the
+//! clients generate (KIP-1082).
 //!
 //! One request does what JoinGroup, SyncGroup, Heartbeat and LeaveGroup do in the classic protocol. A field that is
 //! null has not changed since the last request.

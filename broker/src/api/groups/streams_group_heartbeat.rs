@@ -68,10 +68,10 @@ pub(crate) fn handle(
             Err(refused) => Some(format!("Unauthorized to CREATE on topics {}.", refused.join(", "))),
             Ok(()) => {
                 let missing = beat.missing.into_iter().map(creatable).collect();
-                let patience =
+                let max_wait =
                     CREATE_TOPICS_TIMEOUT.min(millis(beat.response.heartbeat_interval_ms.into()) / 4);
                 // If it takes longer, the members get their tasks with a later heartbeat.
-                let refused = timeout(patience, topics.create_or_explain(client.asker(), missing)).await;
+                let refused = timeout(max_wait, topics.create_or_explain(client.asker(), missing)).await;
                 creation_failure(&refused.unwrap_or_default())
             }
         };

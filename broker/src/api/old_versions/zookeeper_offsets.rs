@@ -46,12 +46,13 @@ impl Store {
             for partition in topic.partitions {
                 let index = partition.partition_index;
                 let written = async {
-                    let (znodes, path) = self.place(&request.group_id, &topic.name, index)?;
+                    let (znodes, path) = self.znode_path(&request.group_id, &topic.name, index)?;
                     let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
                     if metadata.encode_utf16().count() > self.metadata_max {
                         return Err(ErrorCode::OFFSET_METADATA_TOO_LARGE);
                     }
-                    self.in_time(|| znodes.write(path, partition.committed_offset.to_string())).await?
+                    self.before_deadline(|| znodes.write(path, partition.committed_offset.to_string()))
+                        .await?
                 };
                 let code = written.await.err().unwrap_or(ErrorCode::NONE).code();
                 partitions.push(
@@ -88,13 +89,19 @@ impl Store {
     }
 
     async fn offset(&self, group: &str, topic: &str, index: i32) -> Result<i64, ErrorCode> {
-        let (znodes, path) = self.place(group, topic, index)?;
-        let znode = self.in_time(|| znodes.read(vec![path])).await?.pop().and_then(|(_, znode)| znode);
+        let (znodes, path) = self.znode_path(group, topic, index)?;
+        let znode =
+            self.before_deadline(|| znodes.read(vec![path])).await?.pop().and_then(|(_, znode)| znode);
         let data = znode.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?.data;
         str::from_utf8(&data).ok().and_then(|text| text.parse().ok()).ok_or(ErrorCode::UNKNOWN_SERVER_ERROR)
     }
 
-    fn place(&self, group: &str, topic: &str, index: i32) -> Result<(&dyn ZnodeReader, String), ErrorCode> {
+    fn znode_path(
+        &self,
+        group: &str,
+        topic: &str,
+        index: i32,
+    ) -> Result<(&dyn ZnodeReader, String), ErrorCode> {
         let znodes = self.znodes.as_deref().ok_or(ErrorCode::UNSUPPORTED_VERSION)?;
         let partition = self.image.topics.by_name(topic).and_then(|topic| topic.partition(index));
         partition.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
@@ -104,7 +111,7 @@ impl Store {
         Ok((znodes, format!("/consumers/{group}/offsets/{topic}/{index}")))
     }
 
-    async fn in_time<F: Future>(&self, ask: impl FnOnce() -> F) -> Result<F::Output, ErrorCode> {
+    async fn before_deadline<F: Future>(&self, ask: impl FnOnce() -> F) -> Result<F::Output, ErrorCode> {
         if Instant::now() >= self.deadline {
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }

@@ -1,4 +1,4 @@
-//! AlterShareGroupOffsets (key 91), version 0 (KIP-932): lets a share group without members begin elsewhere.
+//! AlterShareGroupOffsets (key 91), version 0 (KIP-932): resets the start offsets of an empty share group.
 //!
 //! It creates a group that does not exist, so that its first member begins there.
 

@@ -1,4 +1,4 @@
-//! DeleteShareGroupOffsets (key 92), version 0 (KIP-932): a share group without members forgets topics.
+//! DeleteShareGroupOffsets (key 92), version 0 (KIP-932): deletes an empty share group's offsets for some topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,6 +1,6 @@
-//! DescribeShareGroupOffsets (key 90), versions 0-1 (KIP-932): how far share groups are.
+//! DescribeShareGroupOffsets (key 90), versions 0-1 (KIP-932): the start offsets of share groups.
 //!
-//! v1 how many records a group has not finished (KIP-1226). The leader of each partition tells where it ends.
+//! v1 adds the lag (KIP-1226), for which each partition's leader is asked for its end offset.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! ShareAcknowledge (key 79), versions 1-2 (KIP-932): a member tells what it has done with records.
+//! ShareAcknowledge (key 79), versions 1-2 (KIP-932): a member accepts, releases or rejects records.
 //!
-//! ShareFetch can carry the same news. Both take effect at once, and are answered when the share coordinator knows them.
-//! v2 a member that needs more time keeps its records for longer (KIP-1222).
+//! ShareFetch can carry acknowledgements too. They take effect at once, and the response waits until they are persisted.
+//! v2 lets a member renew its acquisition locks (KIP-1222).
 
 use std::future::Future;
 use std::sync::Arc;

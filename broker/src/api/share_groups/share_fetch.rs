@@ -1,8 +1,8 @@
-//! ShareFetch (key 78), versions 1-2 (KIP-932): a member of a share group gets records that nobody else has.
+//! ShareFetch (key 78), versions 1-2 (KIP-932): a member of a share group acquires records.
 //!
 //! The records go from the file to the socket, as with Fetch. Only the headers of the batches are read, because the response has
-//! whole batches. If there is nothing for the member, it waits for new records and for those that other members give back.
-//! v2 a member can get exactly as many records as it asks for (KIP-1206), and can keep those that it has for longer (KIP-1222).
+//! whole batches. If there is nothing for the member, it waits for new records and for those that other members release.
+//! v2 adds a strict record limit (KIP-1206) and the renewal of acquisition locks (KIP-1222).
 
 mod response;
 mod scan;

@@ -1,6 +1,6 @@
 //! ShareGroupHeartbeat (key 76), version 1 (KIP-932): a member of a share group joins, stays or leaves.
 //!
-//! If the group reads new partitions, the share coordinator must begin to keep their state. Usually this takes a few
+//! If the group reads new partitions, the share coordinator must initialize their state. Usually this takes a few
 //! milliseconds, and the member gets the partitions in the same response. With Apache Kafka, they come with the next heartbeat.
 
 use std::collections::BTreeSet;
@@ -63,8 +63,8 @@ pub(crate) fn handle(
                 let group: Arc<str> = request.group_id.as_str().into();
                 let begun =
                     tokio::spawn(begin_states(groups.clone(), shares, group, epoch, initialize, added));
-                let patience = STATE_INIT_TIMEOUT.min(millis(response.heartbeat_interval_ms.into()) / 4);
-                if timeout(patience, begun).await.is_err() {
+                let max_wait = STATE_INIT_TIMEOUT.min(millis(response.heartbeat_interval_ms.into()) / 4);
+                if timeout(max_wait, begun).await.is_err() {
                     return response;
                 }
                 let again =
