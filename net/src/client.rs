@@ -13,6 +13,7 @@
 //! If this node gives up a connection, the system drops what is still to be sent. Otherwise it would go on to send it for
 //! minutes. A request could then arrive after a newer one on another connection, and undo it.
 
+mod backoff;
 mod issued;
 mod login;
 mod outage;
@@ -37,6 +38,7 @@ use tokio::net::tcp;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
+pub use self::backoff::Backoff;
 use self::login::SessionEnd;
 pub use self::login::{ClientSecurity, Login};
 use self::outgoing::Frame;
@@ -631,34 +633,5 @@ fn take_frame(buffer: &mut BytesMut, limit: usize) -> io::Result<Option<Bytes>> 
             Ok(Some(buffer.split_to(size).freeze()))
         }
         _ => Ok(None),
-    }
-}
-
-/// Computes the pauses between attempts to reach a peer (`reconnect.backoff.ms`,
-/// `reconnect.backoff.max.ms`). Each failure in a row doubles the pause. A random change of up to 20 %
-/// prevents that many nodes connect at the same moment.
-#[derive(Clone, Debug)]
-pub struct Backoff {
-    min: Duration,
-    max: Duration,
-    failures: u32,
-}
-
-impl Backoff {
-    /// Begins without a failure.
-    pub fn new(min: Duration, max: Duration) -> Self {
-        Self { min, max, failures: 0 }
-    }
-
-    /// Begins again with the shortest pause.
-    pub fn reset(&mut self) {
-        self.failures = 0;
-    }
-
-    /// Notes a failure and returns the pause before the next attempt. `random` is any random number.
-    pub fn pause(&mut self, random: u32) -> Duration {
-        let doubled = self.min.saturating_mul(1 << self.failures.min(16)).min(self.max);
-        self.failures = self.failures.saturating_add(1);
-        doubled.mul_f64(0.8 + 0.4 * f64::from(random) / f64::from(u32::MAX))
     }
 }

@@ -1,4 +1,5 @@
-//! A small HTTP client, for the servers that issue tokens and their keys: one request on a connection of its own.
+//! The HTTP client, with one connection for each request. [`Endpoint`] adds TLS and redirects to [`send`], for OAuth token
+//! endpoints and JWKS servers.
 //!
 //! Invariants: credentials go only to the scheme, host and port that the operator has named. No redirect leads from `https:` to
 //! `http:`.
@@ -6,9 +7,9 @@
 mod location;
 pub(crate) mod site;
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
@@ -16,7 +17,7 @@ use hyper::client::conn::http1;
 use hyper::header::{ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_TYPE, HOST, LOCATION};
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use tokio_util::task::AbortOnDropHandle;
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::location::Location;
 use crate::dns::connect;
@@ -24,7 +25,7 @@ use crate::tls::{TlsClient, TlsSettings};
 use crate::transport::Transport;
 
 /// The largest answer that is read.
-const ANSWER_BYTES: usize = 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 /// How much of a response with an error the log shows.
 const SHOWN_CHARACTERS: usize = 300;
 /// The most redirects of one request.
@@ -173,32 +174,45 @@ async fn exchange(
             .header(CACHE_CONTROL, "no-cache")
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
     }
-    let request = request.body(Full::new(Bytes::from(question.form.unwrap_or_default().to_owned())))?;
+    let request = request.body(Bytes::from(question.form.unwrap_or_default().to_owned()))?;
     let socket = connect(&at.host, at.port).await?;
-    let transport = match tls {
+    let mut transport = match tls {
         None => Transport::Plain(socket),
         Some(tls) => Transport::Tls(Box::new(tls.connect(&at.host, socket).await?)),
     };
-    let (mut sender, connection) = http1::handshake(TokioIo::new(transport)).await?;
-    let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-    let (head, body) = sender.send_request(request).await?.into_parts();
-    let body = Limited::new(body, ANSWER_BYTES).collect().await?;
-    Ok(Response::from_parts(head, body.to_bytes()))
+    Ok(Box::pin(send(&mut transport, request, MAX_RESPONSE_BYTES)).await?)
 }
 
-/// Pauses between attempts: each is twice as long as the last one.
-#[derive(Clone, Copy, Debug)]
-pub struct Backoff {
-    /// The first pause.
-    pub first: Duration,
-    /// The longest pause. Also the time after which a caller that waits gives up.
-    pub most: Duration,
-}
+/// Any connection that can carry HTTP. As a trait object, it lets hyper be compiled only once.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl Backoff {
-    /// The pause after this number of failures.
-    pub fn after(self, failures: u32) -> Duration {
-        self.first.saturating_mul(1 << failures.saturating_sub(1).min(20)).min(self.most)
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// Sends one HTTP/1.1 request and reads the whole response. The caller sets `Host` and applies a timeout.
+///
+/// # Errors
+///
+/// The connection fails, the response is not HTTP, or its body is incomplete or larger than `max_body_bytes`.
+pub async fn send(
+    stream: &mut dyn Stream,
+    request: Request<Bytes>,
+    max_body_bytes: usize,
+) -> io::Result<Response<Bytes>> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    let response = async {
+        let (head, body) =
+            sender.send_request(request.map(Full::new)).await.map_err(io::Error::other)?.into_parts();
+        let body = Limited::new(body, max_body_bytes).collect().await.map_err(io::Error::other)?;
+        Ok(Response::from_parts(head, body.to_bytes()))
+    };
+    let drive_connection = async {
+        // A failure also reaches the response, whose body may still be unread when the connection ends.
+        let _ = connection.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        response = response => response,
+        never = drive_connection => never,
     }
 }
 
@@ -310,10 +324,16 @@ mod tests {
         assert!(new("ftp://a/x").is_err() && new("a").is_err() && new("").is_err());
     }
 
-    #[test]
-    fn pauses_grow() {
-        let backoff = Backoff { first: Duration::from_millis(100), most: Duration::from_secs(1) };
-        let pauses = [1, 2, 3, 9, 99].map(|failures| backoff.after(failures).as_millis());
-        assert_eq!(pauses, [100, 200, 400, 1000, 1000]);
+    #[tokio::test]
+    async fn a_body_ends_in_three_ways() {
+        let body = async |rest: &str| answer(format!("HTTP/1.1 200 OK\r\n{rest}").leak()).await.0.ok();
+        assert_eq!(body("\r\nabc").await.unwrap(), "abc");
+        assert_eq!(body("content-length: 2\r\n\r\nabc").await.unwrap(), "ab");
+        assert_eq!(
+            body("Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n2;x\r\nbc\r\n0\r\n\r\n").await.unwrap(),
+            "abc"
+        );
+        assert_eq!(body("Content-Length: 4\r\n\r\nabc").await, None);
+        assert_eq!(body("Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n").await, None);
     }
 }

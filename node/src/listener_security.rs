@@ -26,8 +26,8 @@ use metadata::config::listener_keys::ListenerKeys;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::node::NodeConfig;
 use metadata::config::{Layers, StaticConfig, Value};
-use net::client::{ClientSecurity, Login};
-use net::http::{Backoff, Endpoint};
+use net::client::{Backoff, ClientSecurity, Login};
+use net::http::Endpoint;
 use net::tls::{ClientAuth, TlsClient, TlsListener, TlsSettings, rehearse};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
@@ -272,7 +272,7 @@ impl Listener<'_> {
             let ms = self.number(&key, Some(Mechanism::OauthBearer))?;
             Ok::<_, String>(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))
         };
-        let backoff = Backoff { first: ms("retry.backoff")?, most: ms("retry.backoff.max")? };
+        let backoff = Backoff::new(ms("retry.backoff")?, ms("retry.backoff.max")?);
         let endpoint = Endpoint::new(url, &tls, TOKEN_KEYS_TIME)?;
         Ok(Arc::new(KeyServer::open(endpoint, ms("refresh")?, backoff)?))
     }

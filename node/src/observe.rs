@@ -13,7 +13,7 @@ mod broker_metrics;
 mod controller_metrics;
 mod coordination_metrics;
 mod health;
-mod http;
+pub(crate) mod http;
 mod process_metrics;
 mod text;
 

@@ -18,7 +18,8 @@ use security::sasl::client::{ClientLogin, parse_token_answer, token_end_ms};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::http::{Backoff, Endpoint};
+use super::backoff::Backoff;
+use crate::http::Endpoint;
 use crate::tls::{Lookup, TlsSettings, read_small_file};
 use crate::wall_ms;
 
@@ -157,10 +158,10 @@ impl TokenIssuer {
             endpoint: Endpoint::new(url, &tls, timeout).map_err(|error| format!("{URL}: {error}"))?,
             authorization: format!("Basic {}", STANDARD.encode(login)),
             form,
-            backoff: Backoff {
-                first: millis(get, "sasl.login.retry.backoff.ms", 100)?,
-                most: millis(get, "sasl.login.retry.backoff.max.ms", 10_000)?,
-            },
+            backoff: Backoff::new(
+                millis(get, "sasl.login.retry.backoff.ms", 100)?,
+                millis(get, "sasl.login.retry.backoff.max.ms", 10_000)?,
+            ),
         })
     }
 
@@ -254,14 +255,13 @@ impl Supply {
             return Err("no token endpoint is configured".to_owned());
         };
         let begun = Instant::now();
-        let mut failures = 0;
+        let mut backoff = backoff.clone();
         let answer = loop {
             match endpoint.post(authorization, form).await {
                 Ok(answer) => break answer,
                 Err(error) => {
-                    failures += 1;
-                    let pause = backoff.after(failures);
-                    if !error.is_worth_a_try || begun.elapsed() + pause >= backoff.most {
+                    let pause = backoff.pause_without_jitter();
+                    if !error.is_worth_a_try || begun.elapsed() + pause >= backoff.max() {
                         return Err(format!("cannot get a token: {error}"));
                     }
                     tokio::time::sleep(pause).await;

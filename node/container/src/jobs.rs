@@ -85,8 +85,7 @@ fn with_admin(file: &Path, job: impl AsyncFnOnce(&Admin) -> Outcome) -> Result<(
     for (key, value) in &properties {
         config.set(key, value).map_err(|e| ContainerError::file(file, &e))?;
     }
-    let outcome = wait::block_on(async { job(&Client::new(config)?.admin()).await });
-    let outcome = outcome.unwrap_or_else(|| Err("the runtime cannot be started".into()));
+    let outcome = wait::block_on(async { job(&Client::new(config)?.admin()).await })?;
     outcome.map_err(|error| ContainerError::Refused(error.to_string()))
 }
 

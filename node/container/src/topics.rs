@@ -52,7 +52,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
             tokio::time::sleep(PAUSE).await;
         }
     });
-    created.unwrap_or(Ok(())).map_err(|e| ContainerError::Refused(format!("KAFKA_CREATE_TOPICS: {e}")))
+    created?.map_err(|e| ContainerError::Refused(format!("KAFKA_CREATE_TOPICS: {e}")))
 }
 
 /// Creates the topics on a thread of its own.

@@ -53,7 +53,7 @@ fn seconds(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "expected a number of seconds".to_owned())
 }
 
-/// Runs a task on a runtime of its own. `None` if the system has no room for one.
-pub(super) fn block_on<T>(task: impl Future<Output = T>) -> Option<T> {
-    Some(tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?.block_on(task))
+/// Runs a task on a new single-threaded runtime.
+pub fn block_on<T>(task: impl Future<Output = T>) -> io::Result<T> {
+    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(task))
 }

@@ -1,17 +1,20 @@
-//! `minikafka health`: asks a node whether clients can use it. It is the health check of the container image, so it is a
-//! plain request over a blocking socket, and ends within milliseconds.
+//! `minikafka health`: asks a node whether clients can use it. It is the health check of the container image.
 
-use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
-use std::os::unix::net::UnixStream;
+use std::io;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use container::{HEALTH_ADDRESS, health};
+use bytes::Bytes;
+use container::{HEALTH_ADDRESS, health, wait};
+use hyper::header::HOST;
+use hyper::{Request, Response};
+use net::http::Stream;
+use tokio::net::{TcpStream, UnixStream};
 
 use crate::observe::MetricsListener;
 
-/// How long the node may take for each step of its answer.
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+/// Includes the time to connect.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the command.
@@ -21,14 +24,14 @@ pub(crate) fn run(address: &str) -> ExitCode {
         return ExitCode::FAILURE;
     };
     let is_of_image = || address == HEALTH_ADDRESS && health::is_here();
-    match ask(&listener) {
-        Ok(answer) => {
-            let body = answer.split("\r\n\r\n").nth(1).unwrap_or_default().trim_end();
-            println!("{body}");
-            if answer.split(' ').nth(1) == Some("200") {
+    match wait::block_on(get_readiness(&listener)).flatten() {
+        Ok(response) => {
+            let body = String::from_utf8_lossy(response.body());
+            println!("{}", body.trim_end());
+            if response.status().is_success() {
                 return ExitCode::SUCCESS;
             }
-            let unknown = if is_of_image() { health::unknown_voters(body) } else { Vec::new() };
+            let unknown = if is_of_image() { health::unknown_voters(&body) } else { Vec::new() };
             if unknown.is_empty() {
                 return ExitCode::FAILURE;
             }
@@ -53,33 +56,20 @@ pub(crate) fn run(address: &str) -> ExitCode {
     }
 }
 
-fn ask(listener: &MetricsListener) -> io::Result<String> {
-    match listener {
-        MetricsListener::Unix(path) => {
-            let stream = UnixStream::connect(path)?;
-            stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-            exchange(stream)
-        }
-        MetricsListener::Http { host, port } => {
-            let host = if host.is_empty() { "localhost" } else { host };
-            let mut last = io::Error::from(io::ErrorKind::NotFound);
-            for address in (host, *port).to_socket_addrs()? {
-                match TcpStream::connect_timeout(&address, RESPONSE_TIMEOUT) {
-                    Ok(stream) => {
-                        stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
-                        return exchange(stream);
-                    }
-                    Err(e) => last = e,
-                }
+async fn get_readiness(listener: &MetricsListener) -> io::Result<Response<Bytes>> {
+    let request = Request::get("/health/ready")
+        .header(HOST, "localhost")
+        .body(Bytes::new())
+        .map_err(io::Error::other)?;
+    let response = async {
+        let mut stream: Box<dyn Stream> = match listener {
+            MetricsListener::Unix(path) => Box::new(UnixStream::connect(path).await?),
+            MetricsListener::Http { host, port } => {
+                let host = if host.is_empty() { "localhost" } else { host };
+                Box::new(TcpStream::connect((host, *port)).await?)
             }
-            Err(last)
-        }
-    }
-}
-
-fn exchange(mut stream: impl Read + Write) -> io::Result<String> {
-    stream.write_all(b"GET /health/ready HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n")?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer)
+        };
+        net::http::send(&mut *stream, request, MAX_RESPONSE_BYTES).await
+    };
+    tokio::time::timeout(RESPONSE_TIMEOUT, response).await?
 }

@@ -8,7 +8,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use std::{fs, io, thread};
 
-use net::http::{Backoff, Endpoint};
+use net::client::Backoff;
+use net::http::Endpoint;
 use net::tls::read_small_file;
 use security::sasl::{KeySet, KeySource};
 use tokio::sync::Notify;
@@ -118,7 +119,7 @@ impl KeyServer {
         let (of_thread, stop) = (shared.clone(), running.clone());
         let started = thread::Builder::new().name("token-keys".to_owned()).spawn(move || {
             let work = async {
-                let got = asking.get(&of_thread, Some(asking.backoff.most)).await;
+                let got = asking.get(&of_thread, Some(asking.backoff.max())).await;
                 let is_usable = got.is_ok();
                 // The node may have given up its start.
                 let _ = first.send(got);
@@ -143,7 +144,9 @@ fn runtime() -> io::Result<tokio::runtime::Runtime> {
 impl Asking {
     /// Gets the keys. Without an answer, it tries again until `patience` is over.
     async fn get(&self, shared: &Shared, patience: Option<Duration>) -> Result<(), String> {
-        let (begun, mut failures) = (Instant::now(), 0);
+        let begun = Instant::now();
+        let mut backoff = self.backoff.clone();
+        let mut failures = 0;
         loop {
             let answer = self.endpoint.get().await.map_err(|error| error.to_string());
             let error = match answer.and_then(|answer| KeySet::parse(&answer)) {
@@ -159,7 +162,7 @@ impl Asking {
                 Err(error) => error,
             };
             failures += 1;
-            let pause = self.backoff.after(failures);
+            let pause = backoff.pause_without_jitter();
             if patience.is_some_and(|patience| begun.elapsed() + pause >= patience) {
                 return Err(error);
             }
@@ -212,7 +215,7 @@ mod tests {
 
     fn open(url: &str, refresh_ms: u64) -> Result<KeyServer, String> {
         let endpoint = Endpoint::new(url, &TlsSettings::default(), Duration::from_secs(10)).unwrap();
-        let backoff = Backoff { first: Duration::from_millis(1), most: Duration::from_millis(50) };
+        let backoff = Backoff::new(Duration::from_millis(1), Duration::from_millis(50));
         KeyServer::open(endpoint, Duration::from_millis(refresh_ms), backoff)
     }
 

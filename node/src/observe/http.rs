@@ -1,4 +1,4 @@
-//! The HTTP listener for metrics and health: three paths, short connections, and limits on everything.
+//! The HTTP server for metrics and health checks. ZooKeeper's AdminServer uses it with its own handler.
 //!
 //! A connection carries one request and lives for at most [`CONNECTION_LIFE`]. Beyond [`CONNECTIONS_MAX`]
 //! connections, new ones are closed at once. The HTTP library answers 400 to malformed requests and 431 to
@@ -15,8 +15,8 @@ use hyper::header::{ALLOW, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use net::http::Stream;
 use net::tasks::{Tasks, contained};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Semaphore;
 use tokio_util::net::Listener;
 use tokio_util::sync::CancellationToken;
@@ -38,60 +38,73 @@ const HEADERS_MAX: usize = 64;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-const JSON: HeaderValue = HeaderValue::from_static("application/json");
+pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const GET_AND_HEAD: HeaderValue = HeaderValue::from_static("GET, HEAD");
 const NO_STORE: HeaderValue = HeaderValue::from_static("no-store");
 
-/// Answers until it is told to stop.
-pub(super) async fn serve<L>(mut socket: L, observed: Arc<Observed>, stop: CancellationToken)
+/// Serves metrics and health checks until `stop` is cancelled.
+pub(super) async fn serve(
+    socket: impl Listener<Io: Stream + 'static>,
+    observed: Arc<Observed>,
+    stop: CancellationToken,
+) {
+    stop.run_until_cancelled(serve_with(socket, move |request| answer(request, observed.clone()))).await;
+}
+
+/// Passes each request to `handler`.
+pub(crate) async fn serve_with<R>(
+    mut socket: impl Listener<Io: Stream + 'static>,
+    handler: impl Fn(Request<Incoming>) -> R + Clone + Send + 'static,
+) -> Infallible
 where
-    L: Listener<Io: Send + Unpin + 'static>,
+    R: Future<Output = Response<Full<Bytes>>> + Send + 'static,
 {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     let tasks = Tasks::new();
     loop {
-        let accepted = tokio::select! {
-            () = stop.cancelled() => return,
-            accepted = socket.accept() => accepted,
-        };
-        let stream = match accepted {
+        let stream = match socket.accept().await {
             Ok((stream, _)) => stream,
             Err(e) => {
-                tracing::debug!("accept failed on the metrics listener: {e}");
+                tracing::debug!("accept failed on an HTTP listener: {e}");
                 tokio::time::sleep(ACCEPT_BACKOFF).await;
                 continue;
             }
         };
         if let Ok(slot) = slots.clone().try_acquire_owned() {
-            let observed = observed.clone();
+            let handler = handler.clone();
             tasks.spawn(contained(async move {
                 // After this time the connection is cut, even if it is in use.
-                let _ = tokio::time::timeout(CONNECTION_LIFE, connection(stream, observed)).await;
+                let _ = tokio::time::timeout(CONNECTION_LIFE, connection(stream, handler)).await;
                 drop(slot);
             }));
         }
     }
 }
 
-async fn connection(stream: impl AsyncRead + AsyncWrite + Unpin, observed: Arc<Observed>) {
-    let service = service_fn(move |request: Request<Incoming>| {
-        let observed = observed.clone();
-        async move { Ok::<_, Infallible>(answer(&request, &observed).await) }
+async fn connection<R>(stream: impl Stream, handler: impl Fn(Request<Incoming>) -> R)
+where
+    R: Future<Output = Response<Full<Bytes>>>,
+{
+    let service = service_fn(move |request| {
+        let response = handler(request);
+        async move { Ok::<_, Infallible>(response.await) }
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(HEADER_TIME)
         .keep_alive(false)
+        // `nc` closes its sending side right after the request.
+        .half_close(true)
         .max_buf_size(HEADER_BYTES)
         .max_headers(HEADERS_MAX)
         .serve_connection(TokioIo::new(stream), service)
         .await;
     if let Err(e) = served {
-        tracing::debug!("a connection to the metrics listener failed: {e}");
+        tracing::debug!("a connection to an HTTP listener failed: {e}");
     }
 }
 
-async fn answer(request: &Request<Incoming>, observed: &Observed) -> Response<Full<Bytes>> {
+async fn answer(request: Request<Incoming>, observed: Arc<Observed>) -> Response<Full<Bytes>> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         let mut refused = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET or HEAD\n".to_owned());
         refused.headers_mut().insert(ALLOW, GET_AND_HEAD);
@@ -99,10 +112,12 @@ async fn answer(request: &Request<Incoming>, observed: &Observed) -> Response<Fu
     }
     match request.uri().path() {
         "/metrics" => response(StatusCode::OK, TEXT, observed.metrics()),
-        "/health/live" => verdict(&health::live(observed).await),
+        "/health/live" => verdict(&health::live(&observed).await),
         // A query instead of a path, so that the same probe works with older releases, which ignore it.
-        "/health/ready" if has_parameter(request, "caught-up") => verdict(&health::caught_up(observed).await),
-        "/health/ready" => verdict(&health::ready(observed).await),
+        "/health/ready" if has_parameter(&request, "caught-up") => {
+            verdict(&health::caught_up(&observed).await)
+        }
+        "/health/ready" => verdict(&health::ready(&observed).await),
         _ => response(
             StatusCode::NOT_FOUND,
             TEXT,
@@ -120,7 +135,8 @@ fn verdict(verdict: &HealthVerdict) -> Response<Full<Bytes>> {
     response(status, JSON, verdict.to_json())
 }
 
-fn response(status: StatusCode, content_type: HeaderValue, body: String) -> Response<Full<Bytes>> {
+/// A response that must not be cached.
+pub(crate) fn response(status: StatusCode, content_type: HeaderValue, body: String) -> Response<Full<Bytes>> {
     let mut response = Response::new(Full::new(Bytes::from(body)));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, content_type);

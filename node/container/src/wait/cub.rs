@@ -219,7 +219,7 @@ fn brokers(list: &str) -> Result<usize, String> {
         }
         Err(why)
     };
-    block_on(ask).ok_or("not enough system resources to open a connection")?
+    block_on(ask).map_err(|_| "not enough system resources to open a connection")?
 }
 
 /// The number of brokers behind TLS or SASL. A tool asks, so the file means the same as for all tools.
@@ -239,9 +239,9 @@ fn protected_brokers(list: &str, config: &Path) -> Result<usize, String> {
 fn children(servers: &str, path: &str, limit: Duration) -> Result<usize, String> {
     let ask = async { zookeeper_client::Client::connect(servers).await?.list_children(path).await };
     match block_on(async { tokio::time::timeout(limit.clamp(PAUSE * 10, ATTEMPT_TIMEOUT), ask).await }) {
-        Some(Ok(Ok(names))) => Ok(names.len()),
-        Some(Ok(Err(e))) => Err(format!("{servers}: {e}")),
-        Some(Err(_)) | None => Err(format!("{servers} does not respond")),
+        Ok(Ok(Ok(names))) => Ok(names.len()),
+        Ok(Ok(Err(e))) => Err(format!("{servers}: {e}")),
+        Ok(Err(_)) | Err(_) => Err(format!("{servers} does not respond")),
     }
 }
 

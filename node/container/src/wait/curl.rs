@@ -73,7 +73,7 @@ struct Curl {
     /// Print this text afterwards, replacing %{http_code} with the status
     #[arg(short, long)]
     write_out: Option<String>,
-    /// Timeout for connecting and for each read
+    /// Timeout for connecting and for the response
     #[arg(short, long, value_parser = seconds)]
     max_time: Option<Duration>,
     /// Timeout for connecting

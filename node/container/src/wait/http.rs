@@ -1,14 +1,20 @@
-//! One HTTP request without TLS, over a blocking socket.
+//! Plain HTTP requests for `curl` and `cub`, with curl's URL syntax and default headers.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io;
 use std::net::TcpStream;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hyper::body::Bytes;
+use tokio::io::{AsyncRead, ReadBuf};
+use tokio::net::tcp::ReadHalf;
 
-/// The most bytes of an answer.
-const MAX_ANSWER: u64 = 64 << 20;
+use super::block_on;
+
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// The parts of an `http://` URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +55,7 @@ pub(super) struct Response {
     pub(super) status: u16,
     /// The first line, the headers and the empty line.
     pub(super) head: String,
-    pub(super) body: Vec<u8>,
+    pub(super) body: Bytes,
 }
 
 /// The header for `user:password`.
@@ -58,23 +64,41 @@ pub(super) fn basic_login(login: &str) -> String {
 }
 
 impl Request<'_> {
-    /// Sends the request. `patience` is the longest silence of the server.
-    pub(super) fn send(&self, mut stream: TcpStream, patience: Option<Duration>) -> io::Result<Response> {
-        stream.set_read_timeout(patience)?;
-        stream.set_write_timeout(patience)?;
+    /// Sends the request, and waits at most `timeout` for the whole response.
+    pub(super) fn send(&self, stream: TcpStream, timeout: Option<Duration>) -> io::Result<Response> {
+        let request = self.build().map_err(io::Error::other)?;
+        stream.set_nonblocking(true)?;
+        block_on(async {
+            let mut stream = tokio::net::TcpStream::from_std(stream)?;
+            let (socket, writer) = stream.split();
+            let mut head = Vec::new();
+            let mut stream = tokio::io::join(HeadRecorder { socket, head: &mut head }, writer);
+            let response = net::http::send(&mut stream, request, MAX_RESPONSE_BYTES);
+            let response = tokio::time::timeout(timeout.unwrap_or(Duration::MAX), response).await??;
+            let head = String::from_utf8_lossy(&head).into_owned();
+            Ok(Response { status: response.status().as_u16(), head, body: response.into_body() })
+        })?
+    }
+
+    fn build(&self) -> hyper::http::Result<hyper::Request<Bytes>> {
         let Url { host, port, path } = self.url;
-        let mut lines = vec![format!("{} {path} HTTP/1.1", self.method), "Connection: close".to_owned()];
-        lines.extend(self.headers.iter().cloned());
+        // curl accepts these characters in a URL, and hyper does not.
+        let path = path.replace('"', "%22").replace('<', "%3C").replace('>', "%3E");
+        let mut request =
+            hyper::Request::builder().method(self.method).uri(path).header("Connection", "close");
         let mut defaults = vec![("Host", format!("{host}:{port}")), ("Accept", "*/*".to_owned())];
         if let Some(body) = self.body {
             defaults.push(("Content-Type", "application/x-www-form-urlencoded".to_owned()));
             defaults.push(("Content-Length", body.len().to_string()));
         }
-        defaults.retain(|(name, _)| !self.headers.iter().any(|line| header(line, name).is_some()));
-        lines.extend(defaults.iter().map(|(name, value)| format!("{name}: {value}")));
-        stream.write_all((lines.join("\r\n") + "\r\n\r\n").as_bytes())?;
-        stream.write_all(self.body.unwrap_or_default())?;
-        read_response(BufReader::new(stream.take(MAX_ANSWER)), self.method != "HEAD")
+        for (name, value) in self.headers.iter().filter_map(|line| line.split_once(':')) {
+            defaults.retain(|(default, _)| !default.eq_ignore_ascii_case(name.trim()));
+            request = request.header(name.trim(), value.trim());
+        }
+        for (name, value) in defaults {
+            request = request.header(name, value);
+        }
+        request.body(Bytes::copy_from_slice(self.body.unwrap_or_default()))
     }
 }
 
@@ -84,38 +108,28 @@ pub(super) fn header<'a>(lines: &'a str, name: &str) -> Option<&'a str> {
     pairs.find(|(found, _)| found.trim().eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
-fn read_response(mut from: impl BufRead, has_body: bool) -> io::Result<Response> {
-    let broken = || io::Error::other("the response is incomplete, too large, or not HTTP");
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        if from.read_line(&mut head)? == 0 {
-            return Err(broken());
-        }
-    }
-    let status = head.split_whitespace().nth(1).and_then(|code| code.parse().ok()).ok_or_else(broken)?;
-    let mut body = Vec::new();
-    let mut take = |from: &mut dyn BufRead, length: u64| {
-        if from.take(length).read_to_end(&mut body)? as u64 == length { Ok(()) } else { Err(broken()) }
-    };
-    if !has_body || [204, 304].contains(&status) {
-        // The headers describe a body that is not sent.
-    } else if header(&head, "Transfer-Encoding").is_some() {
-        loop {
-            let mut line = String::new();
-            from.read_line(&mut line)?;
-            let digits = line.split(';').next().unwrap_or_default().trim();
-            match u64::from_str_radix(digits, 16).map_err(|_| broken())? {
-                0 => break,
-                length => take(&mut from, length)?,
+/// Keeps a copy of the response's head. `curl -i` prints it as it was sent, but hyper converts header names to lower case.
+struct HeadRecorder<'a> {
+    socket: ReadHalf<'a>,
+    head: &'a mut Vec<u8>,
+}
+
+impl AsyncRead for HeadRecorder<'_> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let start = buf.filled().len();
+        let result = Pin::new(&mut self.socket).poll_read(cx, buf);
+        for byte in &buf.filled()[start..] {
+            if self.head.ends_with(b"\n\r\n") || self.head.ends_with(b"\n\n") {
+                break;
             }
-            from.read_line(&mut line)?;
+            self.head.push(*byte);
         }
-    } else if let Some(length) = header(&head, "Content-Length") {
-        take(&mut from, length.parse().map_err(|_| broken())?)?;
-    } else if from.read_to_end(&mut body)? as u64 + head.len() as u64 >= MAX_ANSWER {
-        return Err(broken());
+        result
     }
-    Ok(Response { status, head, body })
 }
 
 #[cfg(test)]
@@ -128,21 +142,5 @@ mod tests {
         assert_eq!(parts("registry:8081").unwrap(), "registry 8081 /");
         assert_eq!(parts("http://[::1]/a?b=c:d").unwrap(), "[::1] 80 /a?b=c:d");
         assert_eq!(parts("https://a").unwrap_err(), "https is not supported in this image; use http");
-    }
-
-    #[test]
-    fn a_body_ends_in_three_ways() {
-        let body = |rest: &str| {
-            let answer = format!("HTTP/1.1 200 OK\r\n{rest}");
-            read_response(answer.as_bytes(), true).ok().map(|response| response.body)
-        };
-        assert_eq!(body("\r\nabc").unwrap(), b"abc");
-        assert_eq!(body("content-length: 2\r\n\r\nabc").unwrap(), b"ab");
-        assert_eq!(
-            body("Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n2;x\r\nbc\r\n0\r\n\r\n").unwrap(),
-            b"abc"
-        );
-        assert_eq!(body("Content-Length: 4\r\n\r\nabc"), None);
-        assert_eq!(body("Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n"), None);
     }
 }

@@ -3,20 +3,15 @@
 //! It runs in the thread of the server, so it is silent when the server is stuck.
 
 use std::convert::Infallible;
-use std::io;
-use std::time::Duration;
 
+use bytes::Bytes;
 use container::Pairs;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::{Request, Response, StatusCode};
+use tokio::net::TcpListener;
 
-/// The longest time from accept to close.
-const CONNECTION_LIFE: Duration = Duration::from_secs(5);
-/// The most connections at the same time.
-const CONNECTIONS_MAX: usize = 16;
-/// The most bytes of a request.
-const REQUEST_BYTES: u64 = 16 * 1024;
+use crate::observe::http;
 
 /// The port, unless the properties turn the server off.
 pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
@@ -33,38 +28,19 @@ pub(super) fn port(properties: &Pairs) -> Result<Option<u16>, String> {
 
 /// Answers until it is dropped. Clients do not need this port, so the server goes on without it.
 pub(super) async fn serve(port: Option<u16>) -> Infallible {
-    let Some(port) = port else { return std::future::pending().await };
-    let listener = match TcpListener::bind(("0.0.0.0", port)).await {
-        Ok(listener) => listener,
-        Err(e) => {
-            tracing::warn!("Cannot start the AdminServer on port {port}: {e}");
-            return std::future::pending().await;
-        }
-    };
-    let mut connections = JoinSet::new();
-    loop {
-        let accepted = listener.accept().await;
-        while connections.try_join_next().is_some() {}
-        match accepted {
-            Ok((stream, _)) if connections.len() < CONNECTIONS_MAX => {
-                connections.spawn(tokio::time::timeout(CONNECTION_LIFE, answer(stream)));
-            }
-            Ok(_) => {}
-            Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
+    if let Some(port) = port {
+        match TcpListener::bind(("0.0.0.0", port)).await {
+            Ok(listener) => return http::serve_with(listener, respond).await,
+            Err(e) => tracing::warn!("Cannot start the AdminServer on port {port}: {e}"),
         }
     }
+    std::future::pending().await
 }
 
-async fn answer(mut stream: TcpStream) -> io::Result<()> {
-    let (mut request, mut from) = (String::new(), BufReader::new((&mut stream).take(REQUEST_BYTES)));
-    while !request.ends_with("\r\n\r\n") && from.read_line(&mut request).await? > 0 {}
-    let (status, body) = match request.split(' ').nth(1) {
-        Some("/commands/ruok") => ("200 OK", "{\n  \"command\" : \"ruok\",\n  \"error\" : null\n}"),
-        _ => ("404 Not Found", "{\n  \"error\" : \"This server has only /commands/ruok\"\n}"),
+async fn respond(request: Request<Incoming>) -> Response<Full<Bytes>> {
+    let (status, body) = match request.uri().path() {
+        "/commands/ruok" => (StatusCode::OK, "{\n  \"command\" : \"ruok\",\n  \"error\" : null\n}"),
+        _ => (StatusCode::NOT_FOUND, "{\n  \"error\" : \"This server has only /commands/ruok\"\n}"),
     };
-    let head = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
-        body.len()
-    );
-    stream.write_all((head + if request.starts_with("HEAD ") { "" } else { body }).as_bytes()).await
+    http::response(status, http::JSON, body.to_owned())
 }

@@ -1,0 +1,54 @@
+//! Exponential backoff between retries.
+
+use std::time::Duration;
+
+/// Computes the pauses between attempts to reach a peer (`reconnect.backoff.ms`,
+/// `reconnect.backoff.max.ms`). Each failure in a row doubles the pause. A random change of up to 20 %
+/// prevents that many nodes connect at the same moment.
+#[derive(Clone, Debug)]
+pub struct Backoff {
+    min: Duration,
+    max: Duration,
+    failures: u32,
+}
+
+impl Backoff {
+    /// Begins without a failure.
+    pub fn new(min: Duration, max: Duration) -> Self {
+        Self { min, max, failures: 0 }
+    }
+
+    /// Begins again with the shortest pause.
+    pub fn reset(&mut self) {
+        self.failures = 0;
+    }
+
+    /// Notes a failure and returns the pause before the next attempt. `random` is any random number.
+    pub fn pause(&mut self, random: u32) -> Duration {
+        self.pause_without_jitter().mul_f64(0.8 + 0.4 * f64::from(random) / f64::from(u32::MAX))
+    }
+
+    /// Like [`Self::pause`], without the random change.
+    pub fn pause_without_jitter(&mut self) -> Duration {
+        let doubled = self.min.saturating_mul(1 << self.failures.min(20)).min(self.max);
+        self.failures = self.failures.saturating_add(1);
+        doubled
+    }
+
+    /// The longest pause, before the random change.
+    pub fn max(&self) -> Duration {
+        self.max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_grow() {
+        let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
+        let pauses: Vec<_> = (0..99).map(|_| backoff.pause_without_jitter().as_millis()).collect();
+        assert_eq!([1, 2, 3, 9, 99].map(|failures| pauses[failures - 1]), [100, 200, 400, 1000, 1000]);
+    }
+}
