@@ -57,7 +57,8 @@ impl NodeSecurity {
     /// A listener cannot be protected as its keys say. The text names the key, and shows no secret.
     pub(crate) fn read(config: &NodeConfig, java_options: &str) -> Result<Self, String> {
         ignored_keys::check_java_options(config, java_options)?;
-        let file = jaas::named_file(java_options, settings::properties::jaas_text)?;
+        let file = jaas::named_file(java_options, settings::properties::jaas_text)
+            .map_err(|error| error.to_string())?;
         if config.properties.is_zookeeper_mode() && file.contains_key("Client") {
             tracing::warn!(
                 "The Client section of the JAAS file has no effect: this node does not authenticate to ZooKeeper"
@@ -230,7 +231,7 @@ impl Listener<'_> {
                     "Listener {}: OAUTHBEARER accepts unsecured tokens, which anyone can forge. Use it for tests only",
                     self.name
                 );
-                Way::OauthBearer(BearerRules::of(first)?)
+                Way::OauthBearer(BearerRules::of(first).map_err(|error| error.to_string())?)
             }
         };
         let max_session_ms =

@@ -193,7 +193,7 @@ const FILE_PROPERTY: &str = "java.security.auth.login.config";
 /// # Errors
 ///
 /// The file cannot be read, or is wrong. The text names it.
-pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> Result<JaasFile, String> {
+pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> Result<JaasFile, JaasError> {
     let properties: BTreeMap<&str, &str> = options
         .split_whitespace()
         .filter_map(|option| option.trim_matches(['"', '\'']).strip_prefix("-D")?.split_once('='))
@@ -204,9 +204,9 @@ pub fn named_file(options: &str, read: impl Fn(&str) -> io::Result<String>) -> R
         Err(error) if first != whole => read(first).map_or((whole, Err(error)), |text| (first, Ok(text))),
         text => (whole, text),
     };
-    let text = text.map_err(|error| format!("{FILE_PROPERTY}: {path}: {error}"))?;
+    let text = text.map_err(|error| JaasError(format!("{FILE_PROPERTY}: {path}: {error}")))?;
     let property = |name: &str| properties.get(name).map(|value| (*value).to_owned());
-    parse_file(&text, &property).map_err(|error| format!("{FILE_PROPERTY}: {path}: {error}"))
+    parse_file(&text, &property).map_err(|error| JaasError(format!("{FILE_PROPERTY}: {path}: {error}")))
 }
 
 struct FileReader<'a> {

@@ -55,6 +55,11 @@ enum Case {
     Upper,
 }
 
+/// A rule that cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+#[error("Invalid rule: {0}")]
+pub struct InvalidRule(String);
+
 impl Default for PrincipalRules {
     fn default() -> Self {
         Self(vec![Rule::Default])
@@ -67,17 +72,17 @@ impl PrincipalRules {
     /// # Errors
     ///
     /// The rest of the text that is no rule.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, InvalidRule> {
         let mut rules = Vec::new();
         let mut rest = text.trim();
         while !rest.is_empty() {
-            let (rule, after) = rule(rest).ok_or_else(|| format!("Invalid rule: `{rest}`"))?;
+            let (rule, after) = rule(rest).ok_or_else(|| InvalidRule(format!("`{rest}`")))?;
             rules.push(rule);
             let after = after.trim_start();
             rest = match after.strip_prefix(',') {
                 Some(next) => next.trim_start(),
                 None if after.is_empty() => after,
-                None => return Err(format!("Invalid rule: `{rest}`, unmatched substring: `{after}`")),
+                None => return Err(InvalidRule(format!("`{rest}`, unmatched substring: `{after}`"))),
             };
         }
         Ok(Self(rules))

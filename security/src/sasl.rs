@@ -11,7 +11,7 @@ pub mod server;
 
 use std::fmt;
 
-pub use bearer::{BearerRules, KeySet, KeySource, SignedTokens};
+pub use bearer::{BearerRules, KeySet, KeySetError, KeySource, SignedTokens};
 pub use plain::PlainUsers;
 use protocol::scram::ScramMechanism;
 

@@ -21,6 +21,20 @@ const MARK: char = '\u{feff}';
 pub const CURLY_QUOTES: [char; 12] =
     ['“', '”', '„', '‘', '’', '‚', '«', '»', '\u{91}', '\u{92}', '\u{93}', '\u{94}'];
 
+/// Why a file cannot be decoded or parsed. Line numbers start at 1.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum TextError {
+    /// UTF-32 is not supported.
+    #[error("the text is in UTF-32. Save it as UTF-8")]
+    Utf32,
+    /// This line is not valid UTF-16.
+    #[error("line {0}: the file starts as UTF-16, but this line is not valid UTF-16. Save it as UTF-8")]
+    InvalidUtf16(usize),
+    /// The property on this line has an incomplete Unicode escape.
+    #[error("line {0}: Malformed \\uxxxx encoding. In a path, write / or \\\\ for each backslash")]
+    MalformedEscape(usize),
+}
+
 /// How the characters of a file were stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
@@ -75,11 +89,9 @@ impl Text {
     /// # Errors
     ///
     /// They are UTF-32, or damaged UTF-16.
-    pub fn decode(bytes: &[u8]) -> Result<Self, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Self, TextError> {
         match bytes {
-            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-                Err("the text is in UTF-32. Save it as UTF-8".to_owned())
-            }
+            [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => Err(TextError::Utf32),
             [0xff, 0xfe, ..] | [1..=0x7f, 0, 1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
             [0xfe, 0xff, ..] | [0, 1..=0x7f, 0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
             [0xef, 0xbb, 0xbf, bytes @ ..] | bytes => Ok(match str::from_utf8(bytes) {
@@ -101,11 +113,8 @@ pub fn latin1(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Text, String> {
-    let damaged = |before: &str| {
-        let line = before.matches('\n').count() + 1;
-        format!("line {line}: the file starts as UTF-16, but this line is not valid UTF-16. Save it as UTF-8")
-    };
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Text, TextError> {
+    let damaged = |before: &str| TextError::InvalidUtf16(before.matches('\n').count() + 1);
     let (units, rest) = bytes.as_chunks();
     let mut content = String::new();
     for decoded in char::decode_utf16(units.iter().copied().map(unit)) {
@@ -146,7 +155,7 @@ mod tests {
 
     #[test]
     fn an_encoding_that_cannot_be_read_is_named() {
-        let error = |bytes| Text::decode(bytes).err().unwrap();
+        let error = |bytes| Text::decode(bytes).err().unwrap().to_string();
         assert!(error(b"\xff\xfe\0\0a\0\0\0").contains("UTF-32"));
         assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2: the file starts as UTF-16"));
         assert!(error(b"\xff\xfea\0\0\xd8b\0").starts_with("line 1: the file starts as UTF-16"));

@@ -7,7 +7,7 @@ mod mistakes;
 
 use std::collections::BTreeMap;
 
-use super::{Text, Warning, lines};
+use super::{Text, TextError, Warning, lines};
 
 /// What Java skips around keys.
 const SPACES: [char; 3] = [' ', '\t', '\u{c}'];
@@ -28,7 +28,7 @@ struct Entry<'a> {
 /// # Errors
 ///
 /// The bytes are no text, or have an invalid escape sequence. The error names the line.
-pub fn read(bytes: &[u8]) -> Result<Pairs, String> {
+pub fn read(bytes: &[u8]) -> Result<Pairs, TextError> {
     Ok(parse(&Text::decode(bytes)?)?.0)
 }
 
@@ -37,7 +37,7 @@ pub fn read(bytes: &[u8]) -> Result<Pairs, String> {
 /// # Errors
 ///
 /// An invalid escape sequence. The error names the line.
-pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), String> {
+pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), TextError> {
     let (mut pairs, mut warnings, mut seen) = (Pairs::new(), Vec::new(), BTreeMap::new());
     let mut lines =
         lines(&text.content).map(|(number, line)| (number, line.trim_start_matches(SPACES))).peekable();
@@ -58,9 +58,7 @@ pub fn parse(text: &Text) -> Result<(Pairs, Vec<Warning>), String> {
         let (key, value) = split(&whole);
         let entry = Entry { key, value, has_comment_line };
         let (Some(key), Some(value)) = (unescaped(key), unescaped(value)) else {
-            return Err(format!(
-                "line {line}: Malformed \\uxxxx encoding. In a path, write / or \\\\ for each backslash"
-            ));
+            return Err(TextError::MalformedEscape(line));
         };
         let mut causes = mistakes::of(&entry, text.encoding);
         if let Some(earlier) = seen.insert(key.clone(), line).filter(|_| pairs.get(&key) != Some(&value)) {
@@ -174,7 +172,12 @@ mod tests {
 
     #[test]
     fn a_wrong_escape_is_named_with_its_line() {
-        assert!(read(b"a=1\r\nlog.dirs=C:\\users").unwrap_err().starts_with("line 2: Malformed \\uxxxx"));
+        assert!(
+            read(b"a=1\r\nlog.dirs=C:\\users")
+                .unwrap_err()
+                .to_string()
+                .starts_with("line 2: Malformed \\uxxxx")
+        );
     }
 
     fn warnings(bytes: &[u8]) -> Vec<Warning> {

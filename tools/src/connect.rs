@@ -56,7 +56,7 @@ fn login_in_file(properties: &Properties, java_options: &str) -> Result<Option<S
     if !get("security.protocol").to_uppercase().starts_with("SASL_") || properties.contains_key(LOGIN) {
         return Ok(None);
     }
-    let file = jaas::named_file(java_options, crate::files::jaas_text)?;
+    let file = jaas::named_file(java_options, crate::files::jaas_text).map_err(|error| error.to_string())?;
     let module = Mechanism::from_name(get("sasl.mechanism")).map(Mechanism::login_module);
     let mut entries = file.get("KafkaClient").into_iter().flatten();
     Ok(entries.find(|entry| Some(entry.module.as_str()) == module).map(|entry| entry.to_text()))

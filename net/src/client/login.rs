@@ -131,7 +131,7 @@ impl Login {
             _ => None,
         };
         issuer.map_or_else(
-            || ClientLogin::of(mechanism, entry).map(Self::Known),
+            || ClientLogin::of(mechanism, entry).map(Self::Known).map_err(|error| error.to_string()),
             |one| Ok(Self::Issued(Box::new(one))),
         )
     }

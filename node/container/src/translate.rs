@@ -402,7 +402,7 @@ fn single_node(properties: &mut Pairs) {
 /// Resolves the placeholders, and keeps only Kafka's properties.
 pub(crate) fn kafka_config(properties: &Pairs) -> Result<StaticConfig, ConfigError> {
     let mut kafkas = properties.clone();
-    providers::resolve(&mut kafkas).map_err(ConfigError::Invalid)?;
+    providers::resolve(&mut kafkas).map_err(|e| ConfigError::Invalid(e.to_string()))?;
     own_keys::KEYS.iter().for_each(|(key, ..)| drop(kafkas.remove(*key)));
     StaticConfig::new(kafkas)
 }

@@ -59,7 +59,7 @@ pub enum SourceError {
         /// The path as the user gave it.
         path: PathBuf,
         /// The error.
-        reason: String,
+        reason: io::Error,
     },
     /// An override is not of the form `key=value`.
     #[error("Invalid override {0:?}: expected property=value")]
@@ -102,9 +102,9 @@ pub fn jaas_text(path: &str) -> io::Result<String> {
 /// # Errors
 ///
 /// The file cannot be read. The text does not name it.
-pub fn read_file(path: &Path) -> Result<Pairs, String> {
-    let text = File::open(path).and_then(Text::read).map_err(|e| e.to_string())?;
-    let (mut pairs, warnings) = properties::parse(&text)?;
+pub fn read_file(path: &Path) -> io::Result<Pairs> {
+    let text = File::open(path).and_then(Text::read)?;
+    let (mut pairs, warnings) = properties::parse(&text).map_err(io::Error::other)?;
     warnings.iter().for_each(|warning| warn(warning.in_file(path.display())));
     for key in FOLDER_KEYS {
         if let Some(folders) = pairs.get_mut(key).filter(|folders| !folders.is_ascii()) {
@@ -131,49 +131,18 @@ fn where_the_data_is(folder: &str) -> String {
     misread
 }
 
-/// A Java properties file.
-struct PropertiesFile(BTreeMap<String, String>, PathBuf);
+/// The properties of one source, with the name of the source.
+struct Layer(&'static str, Pairs);
 
-impl PropertiesFile {
-    fn read(path: &Path) -> Result<Self, SourceError> {
-        let failed = |reason: String| SourceError::File { path: path.to_owned(), reason };
-        Ok(Self(read_file(path).map_err(failed)?, path.to_owned()))
-    }
-}
-
-impl Provider for PropertiesFile {
+impl Provider for Layer {
     fn metadata(&self) -> Metadata {
-        Metadata::named(self.1.display().to_string())
+        Metadata::named(self.0)
     }
 
     fn data(&self) -> Result<Map<Profile, Dict>, Error> {
-        Ok(flat(&self.0))
+        let dict = self.1.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str()))).collect();
+        Ok(Map::from([(Profile::Default, dict)]))
     }
-}
-
-/// The variables named `KAFKA_…`, with the naming rules of Kafka's images.
-struct Environment(BTreeMap<String, String>);
-
-impl Environment {
-    fn of(variables: impl Iterator<Item = (String, String)>) -> Self {
-        let pairs = variables.filter(|(name, _)| !NOT_PROPERTIES.contains(&name.as_str()));
-        Self(pairs.filter_map(|(name, value)| Some((property_name(&name)?, value))).collect())
-    }
-}
-
-impl Provider for Environment {
-    fn metadata(&self) -> Metadata {
-        Metadata::named("environment")
-    }
-
-    fn data(&self) -> Result<Map<Profile, Dict>, Error> {
-        Ok(flat(&self.0))
-    }
-}
-
-fn flat(pairs: &BTreeMap<String, String>) -> Map<Profile, Dict> {
-    let dict = pairs.iter().map(|(name, value)| (name.clone(), Value::from(value.as_str()))).collect();
-    Map::from([(Profile::Default, dict)])
 }
 
 /// Converts `KAFKA_LOG_DIRS` to `log.dirs`: one underscore becomes a dot, two become an underscore, three a dash.
@@ -230,13 +199,17 @@ pub fn load(
 ) -> Result<BTreeMap<String, String>, SourceError> {
     let mut figment = Figment::new();
     if let Some(path) = file {
-        figment = figment.merge(PropertiesFile::read(path)?);
+        let pairs = read_file(path).map_err(|reason| SourceError::File { path: path.to_owned(), reason })?;
+        figment = figment.merge(Layer("file", pairs));
     }
+    let variables = environment
+        .filter(|(name, _)| !NOT_PROPERTIES.contains(&name.as_str()))
+        .filter_map(|(name, value)| Some((property_name(&name)?, value)));
     let overrides: BTreeMap<String, String> =
         overrides.iter().map(|text| parse_override(text)).collect::<Result<_, _>>()?;
     figment
-        .merge(Environment::of(environment))
-        .merge(PropertiesFile(overrides, PathBuf::from("--override")))
+        .merge(Layer("environment", variables.collect()))
+        .merge(Layer("--override", overrides))
         .extract()
         .map_err(|e| SourceError::Merge(Box::new(e)))
 }

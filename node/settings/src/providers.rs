@@ -16,7 +16,15 @@ use crate::properties::{read_file, text_of};
 const KEY: &str = "config.providers";
 const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 
-/// The providers that Kafka brings along.
+/// A placeholder that cannot be resolved. The message never contains a value.
+#[derive(Debug, thiserror::Error)]
+#[error("{key}: {reason}")]
+pub struct PlaceholderError {
+    key: String,
+    reason: String,
+}
+
+/// Kafka's built-in providers.
 #[derive(Clone, Copy)]
 enum Provider {
     /// `${name:PATH:KEY}`: a key in a properties file.
@@ -41,7 +49,8 @@ impl Provider {
     fn get(self, place: &str) -> Result<String, String> {
         let (path, key) = place.split_once(':').unwrap_or(("", place));
         match self {
-            Self::File => read_file(Path::new(path))?
+            Self::File => read_file(Path::new(path))
+                .map_err(|e| e.to_string())?
                 .remove(key)
                 .ok_or_else(|| "the file has no such property".to_owned()),
             Self::Directory => {
@@ -59,7 +68,7 @@ impl Provider {
 /// # Errors
 ///
 /// A placeholder has no value, or its provider is none of Kafka's.
-pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), String> {
+pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), PlaceholderError> {
     let names = properties.remove(KEY).unwrap_or_default();
     let provider =
         |name| properties.get(&format!("{KEY}.{name}.class")).and_then(|class| Provider::of_class(class));
@@ -78,7 +87,8 @@ pub fn resolve(properties: &mut BTreeMap<String, String>) -> Result<(), String> 
                 "{key} has a placeholder whose provider is not in {KEY}. The placeholder is used literally"
             );
         }
-        *value = resolved(value, &providers).map_err(|why| format!("{key}: {why}"))?;
+        *value =
+            resolved(value, &providers).map_err(|reason| PlaceholderError { key: key.clone(), reason })?;
     }
     Ok(())
 }
@@ -129,7 +139,7 @@ mod tests {
         for (name, class) in [("file", "File"), ("dir", "Directory"), ("env", "EnvVar"), ("vault", "Vault")] {
             properties.insert(format!("{KEY}.{name}.class"), format!("{PACKAGE}{class}ConfigProvider"));
         }
-        resolve(&mut properties)?;
+        resolve(&mut properties).map_err(|e| e.to_string())?;
         assert_eq!(properties.len(), 1);
         Ok(properties["a"].clone())
     }

@@ -80,7 +80,7 @@ pub(crate) fn run(options: &MigrateOptions) -> ExitCode {
 
 fn read_config(file: &Path) -> Result<NodeConfig, MigrateError> {
     let mut properties = properties::load(Some(file), properties::process_environment(), &[])?;
-    settings::providers::resolve(&mut properties).map_err(ConfigError::Invalid)?;
+    settings::providers::resolve(&mut properties).map_err(|e| ConfigError::Invalid(e.to_string()))?;
     Ok(NodeConfig::new(StaticConfig::new(properties)?)?)
 }
 

@@ -126,7 +126,7 @@ pub(crate) fn prepare(
     metrics: Option<&str>,
 ) -> Result<OwnKeys, StartError> {
     let watcher = CertificateWatcher::take(properties).map_err(ConfigError::Invalid)?;
-    providers::resolve(properties).map_err(ConfigError::Invalid)?;
+    providers::resolve(properties).map_err(|e| ConfigError::Invalid(e.to_string()))?;
     Ok(OwnKeys::take(properties, metrics, watcher)?)
 }
 

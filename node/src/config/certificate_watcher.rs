@@ -37,7 +37,7 @@ struct Contents {
 
 impl Contents {
     fn read(mut properties: BTreeMap<String, String>) -> Result<Self, String> {
-        providers::resolve(&mut properties)?;
+        providers::resolve(&mut properties).map_err(|e| e.to_string())?;
         let paths = properties.iter().filter(|(key, _)| key.ends_with("store.location"));
         let files = paths.map(|(_, path)| read_small_file(path.trim()).ok()).collect();
         Ok(Self { properties, files })

@@ -58,11 +58,12 @@ impl Known {
         let bytes = read_small_file(path).map_err(|error| error.to_string());
         // A lack of open files passes without a change of the file.
         self.stamp = stamp.filter(|_| bytes.is_ok());
-        let (keys, trouble) = match bytes.and_then(|bytes| KeySet::parse(&bytes)) {
-            Ok(keys) if keys.is_empty() => (keys, Some(NO_KEY.to_owned())),
-            Ok(keys) => (keys, None),
-            Err(error) => (KeySet::default(), Some(error)),
-        };
+        let (keys, trouble) =
+            match bytes.and_then(|bytes| KeySet::parse(&bytes).map_err(|error| error.to_string())) {
+                Ok(keys) if keys.is_empty() => (keys, Some(NO_KEY.to_owned())),
+                Ok(keys) => (keys, None),
+                Err(error) => (KeySet::default(), Some(error)),
+            };
         self.keys = Arc::new(keys);
         std::mem::replace(&mut self.trouble, trouble) != self.trouble
     }
@@ -149,18 +150,19 @@ impl Asking {
         let mut failures = 0;
         loop {
             let answer = self.endpoint.get().await.map_err(|error| error.to_string());
-            let error = match answer.and_then(|answer| KeySet::parse(&answer)) {
-                Ok(keys) if keys.is_empty() && patience.is_some() => NO_KEY.to_owned(),
-                Ok(keys) => {
-                    let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);
-                    if keys.is_empty() && !known.is_empty() {
-                        tracing::warn!("All signed tokens are refused: {:?}: {NO_KEY}", self.endpoint);
+            let error =
+                match answer.and_then(|answer| KeySet::parse(&answer).map_err(|error| error.to_string())) {
+                    Ok(keys) if keys.is_empty() && patience.is_some() => NO_KEY.to_owned(),
+                    Ok(keys) => {
+                        let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);
+                        if keys.is_empty() && !known.is_empty() {
+                            tracing::warn!("All signed tokens are refused: {:?}: {NO_KEY}", self.endpoint);
+                        }
+                        *known = Arc::new(keys);
+                        return Ok(());
                     }
-                    *known = Arc::new(keys);
-                    return Ok(());
-                }
-                Err(error) => error,
-            };
+                    Err(error) => error,
+                };
             failures += 1;
             let pause = backoff.pause_without_jitter();
             if patience.is_some_and(|patience| begun.elapsed() + pause >= patience) {

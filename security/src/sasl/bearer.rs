@@ -12,9 +12,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 
-pub use self::signed::{KeySet, KeySource, SignedTokens};
+pub use self::signed::{KeySet, KeySetError, KeySource, SignedTokens};
 use super::{Proof, Refusal, Reply};
-use crate::jaas::JaasEntry;
+use crate::jaas::{JaasEntry, JaasError};
 
 /// What a listener demands of a token.
 #[derive(Clone, Debug)]
@@ -37,14 +37,16 @@ impl BearerRules {
     /// # Errors
     ///
     /// The allowed clock skew is no number.
-    pub fn of(entry: &JaasEntry) -> Result<Self, String> {
+    pub fn of(entry: &JaasEntry) -> Result<Self, JaasError> {
         let option = |name: &str| entry.option(&format!("unsecuredValidator{name}"));
         let skew = option("AllowableClockSkewMs").unwrap_or("0").parse().ok().filter(|skew| *skew >= 0);
         Ok(Self {
             user_claim: option("PrincipalClaimName").unwrap_or("sub").to_owned(),
             scope_claim: option("ScopeClaimName").unwrap_or("scope").to_owned(),
             required_scope: words(option("RequiredScope").unwrap_or_default()),
-            clock_skew_ms: skew.ok_or("unsecuredValidatorAllowableClockSkewMs must be a number")?,
+            clock_skew_ms: skew.ok_or_else(|| {
+                JaasError("unsecuredValidatorAllowableClockSkewMs must be a number".to_owned())
+            })?,
             signed: None,
         })
     }

@@ -6,7 +6,7 @@ use serde_json::json;
 use text::latin1;
 
 use super::{Mechanism, bearer, scram};
-use crate::jaas::JaasEntry;
+use crate::jaas::{JaasEntry, JaasError};
 
 /// How long an unsecured token is valid that a client makes for itself.
 const DEFAULT_TOKEN_SECONDS: i64 = 3600;
@@ -44,17 +44,20 @@ impl ClientLogin {
     /// # Errors
     ///
     /// An option is missing, or asks for something that does not exist here.
-    pub fn of(mechanism: Mechanism, entry: &JaasEntry) -> Result<Self, String> {
+    pub fn of(mechanism: Mechanism, entry: &JaasEntry) -> Result<Self, JaasError> {
         if entry.module != mechanism.login_module() {
             let expected = mechanism.login_module();
-            return Err(format!("{mechanism} needs the login module {expected}, not {}", entry.module));
+            return Err(JaasError(format!(
+                "{mechanism} needs the login module {expected}, not {}",
+                entry.module
+            )));
         }
         let needed = |name: &str| {
             let value = entry.option(name).filter(|value| !value.is_empty()).map(str::to_owned);
-            value.ok_or_else(|| format!("the login module needs the option {name}"))
+            value.ok_or_else(|| JaasError(format!("the login module needs the option {name}")))
         };
         let secret = match mechanism {
-            Mechanism::OauthBearer => Self::unsecured(entry)?,
+            Mechanism::OauthBearer => Self::unsecured(entry).map_err(JaasError)?,
             _ => Secret::Password {
                 user: needed("username")?,
                 password: needed("password")?,
@@ -190,7 +193,7 @@ mod tests {
     use super::*;
     use crate::jaas::parse_entry;
 
-    fn login(mechanism: &str, options: &str) -> Result<ClientLogin, String> {
+    fn login(mechanism: &str, options: &str) -> Result<ClientLogin, JaasError> {
         let mechanism = Mechanism::from_name(mechanism).unwrap();
         let text = format!("{} required {options};", mechanism.login_module());
         ClientLogin::of(mechanism, &parse_entry(&text).unwrap())
@@ -201,7 +204,7 @@ mod tests {
         let good = login("PLAIN", "username=\"a\" password=\"swordfish\"").unwrap();
         assert_eq!(good.begin("", 0).1, b"\0a\0swordfish");
         assert!(!format!("{good:?}").contains("swordfish"));
-        assert!(login("SCRAM-SHA-256", "username=\"a\"").unwrap_err().contains("password"));
+        assert!(login("SCRAM-SHA-256", "username=\"a\"").unwrap_err().0.contains("password"));
         assert!(login("OAUTHBEARER", "").is_err());
         let of_node = "unsecuredLoginStringClaim_sub=a unsecuredValidatorRequiredScope=b";
         assert!(login("OAUTHBEARER", of_node).is_ok());
@@ -209,6 +212,6 @@ mod tests {
         assert_eq!(parse_token_answer(answer), Some(("a.b.c".to_owned(), Some(60_000))));
         assert_eq!(parse_token_answer(br#"{"access_token": "a\u0001b"}"#), None);
         let foreign = parse_entry("a.B required username=\"a\" password=\"b\";").unwrap();
-        assert!(ClientLogin::of(Mechanism::Plain, &foreign).unwrap_err().contains("PlainLoginModule"));
+        assert!(ClientLogin::of(Mechanism::Plain, &foreign).unwrap_err().0.contains("PlainLoginModule"));
     }
 }

@@ -46,7 +46,10 @@ fn in_lines(bytes: &[u8]) -> Result<String, StoreError> {
     let text = match kind_of(bytes) {
         Kind::Jks | Kind::Pkcs12 => return Err(StoreError::IsNotPem),
         Kind::Der => return Err(single_der()),
-        Kind::Other => Text::decode(bytes).map_err(StoreError::Malformed)?.content.replace("\\n", "\n"),
+        Kind::Other => Text::decode(bytes)
+            .map_err(|e| StoreError::Malformed(e.to_string()))?
+            .content
+            .replace("\\n", "\n"),
     };
     let lines = text.split(['\n', '\r']).filter(|line| !line.trim_start().starts_with('#'));
     let mut tidy = String::new();

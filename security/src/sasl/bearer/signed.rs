@@ -60,6 +60,20 @@ impl fmt::Debug for SignedTokens {
     }
 }
 
+/// Why a JWKS cannot be parsed.
+#[derive(Debug, thiserror::Error)]
+pub enum KeySetError {
+    /// The encoding is not supported.
+    #[error(transparent)]
+    Text(#[from] text::TextError),
+    /// The text is not JSON.
+    #[error("invalid JSON: {0}")]
+    Json(#[from] serde_json::Error),
+    /// The member `keys` is missing.
+    #[error("the JWKS has no list of keys")]
+    NoKeys,
+}
+
 impl KeySet {
     /// Reads a key set in JSON. Keys of other kinds, and those that are not for signatures, are left out. The set may be
     /// empty then: that is how an issuer withdraws all keys.
@@ -67,10 +81,10 @@ impl KeySet {
     /// # Errors
     ///
     /// The text is no key set.
-    pub fn parse(text: &[u8]) -> Result<Self, String> {
+    pub fn parse(text: &[u8]) -> Result<Self, KeySetError> {
         let text = text::Text::decode(text)?.content;
-        let set: Value = serde_json::from_str(&text).map_err(|error| format!("invalid JSON: {error}"))?;
-        let keys = set["keys"].as_array().ok_or("the JWKS has no list of keys")?;
+        let set: Value = serde_json::from_str(&text)?;
+        let keys = set["keys"].as_array().ok_or(KeySetError::NoKeys)?;
         Ok(Self(keys.iter().filter_map(Key::parse).collect()))
     }
 
