@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::in_both_modes;
-use minikafka_tests::node::process::resident_kib;
+use minikafka_tests::node::process::data_kib;
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::wait::wait_for;
 use minikafka_tests::wire::{Wire, batch};
@@ -277,7 +277,7 @@ fn unread_conversions_stay_within_the_memory_for_requests() {
     for _ in 0..8 {
         wire.produce("t", 0, batch(&[vec![b'x'; 1_000_000]])).expect("a response");
     }
-    let before = resident_kib(node.pid());
+    let before = data_kib(node.pid());
     // They all wait, and then want their 8 MB at the same time.
     let body = fields![-1, 500, i32::MAX, t0(), 0i64, i32::MAX];
     let streams: Vec<_> = (0..60).map(|_| send(&node, ApiKey::FETCH, 2, body.clone())).collect();
@@ -285,7 +285,7 @@ fn unread_conversions_stay_within_the_memory_for_requests() {
         stream.set_read_timeout(Some(Duration::from_secs(30))).expect("a timeout");
         // The node may have closed it.
         let _ = stream.peek(&mut [0]);
-        let grown = resident_kib(node.pid()).saturating_sub(before) / 1024;
+        let grown = data_kib(node.pid()).saturating_sub(before) / 1024;
         assert!(grown < 120, "{grown} MiB");
     }
 }

@@ -8,7 +8,7 @@ use super::image::{BARE, IMAGE};
 use super::{Docker, Extent};
 use crate::shell::Failed;
 
-/// The largest memory of a node that does nothing, in MiB. The program of the quick test has more code than `dist`.
+/// The limit on an idle node's anonymous memory, in MiB. Code pages are excluded, because the kernel can reclaim them.
 const fn memory_limit(extent: Extent) -> f64 {
     match extent {
         Extent::Quick => 48.0,
@@ -88,8 +88,9 @@ fn starts_and_stops(docker: &Docker<'_>, most_mib: f64) -> Result<(), Failed> {
     let _container = run(docker, &["-p", "127.0.0.1:9092:9092"], &[])?;
     wait_until_healthy(docker)?;
     let healthy = began.elapsed();
-    let memory = docker.read(&["stats", "--no-stream", "--format", "{{.MemUsage}}", NAME])?;
-    let used = memory.split_once("MiB").and_then(|(used, _)| used.parse::<f64>().ok());
+    let memory = docker.read(&["exec", NAME, "grep", "RssAnon", "/proc/1/status"])?;
+    let used =
+        memory.split_whitespace().nth(1).and_then(|kib| kib.parse::<f64>().ok()).map(|kib| kib / 1024.0);
     if used.is_none_or(|used| used > most_mib) {
         return Err(Failed(format!("an idle node has {memory}, more than {most_mib} MiB")));
     }
