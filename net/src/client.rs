@@ -1,4 +1,4 @@
-//! An outgoing connection to another node. Requests are pipelined, and answers come in the same order.
+//! An outgoing connection to another node. Requests are pipelined, and responses come in the same order.
 //!
 //!   call ─▶ queue ─▶ writer ─▶ socket        both halves in one task, which ends when the last
 //!   call ◀─ oneshot ◀─ reader ◀─ socket      handle is dropped or the socket breaks
@@ -7,7 +7,7 @@
 //! the best version that both sides know for each request.
 //!
 //! Invariants: a response of more than [`ClientLimits::response_bytes`] ends the connection before memory is allocated
-//! for it. The buffer grows only with the bytes that have arrived, in this answer or the one before. A request without a response in time ends the
+//! for it. The buffer grows only with the bytes that have arrived, in this response or the one before. A request without a response in time ends the
 //! connection, because every response after it would be late too. When a connection breaks, every waiting call fails.
 //!
 //! If this node gives up a connection, the system drops what is still to be sent. Otherwise it would go on to send it for
@@ -51,7 +51,7 @@ use crate::transport::{TlsStream, Transport};
 pub const QUEUE: usize = 64;
 /// The buffer grows by at least this many bytes. This is enough to read several batches of
 /// a follower's fetch at once.
-const READ_BYTES: usize = 64 * 1024;
+const READ_BUFFER_BYTES: usize = 64 * 1024;
 /// A new buffer has room for a response twice as large as the last one, up to this size. A buffer that grows is copied.
 const EXPECTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The highest version of ApiVersions that is used.
@@ -66,7 +66,7 @@ pub struct ClientLimits {
     pub connect_timeout: Duration,
     /// Time limit for a response (`request.timeout.ms`).
     pub request_timeout: Duration,
-    /// The size of the largest answer that is accepted.
+    /// The size of the largest response that is accepted.
     pub response_bytes: usize,
     /// How the connection is protected, and how this node proves who it is.
     pub security: ClientSecurity,
@@ -196,7 +196,7 @@ enum Awaited {
     Sent(oneshot::Sender<Result<Bytes, ClientError>>),
 }
 
-/// A caller that waits for a response, and the API and version of that answer.
+/// A caller that waits for a response, and the API and version of that response.
 #[derive(Debug)]
 struct Waiting {
     key: i16,
@@ -591,7 +591,7 @@ async fn read_responses(
     response_bytes: usize,
 ) -> io::Result<()> {
     let invalid = |why: &str| io::Error::new(io::ErrorKind::InvalidData, why.to_owned());
-    let (mut buffer, mut expected) = (BytesMut::new(), READ_BYTES);
+    let (mut buffer, mut expected) = (BytesMut::new(), READ_BUFFER_BYTES);
     let mut is_first = true;
     loop {
         if is_first && buffer.len() >= 2 {
@@ -599,7 +599,7 @@ async fn read_responses(
             is_first = false;
         }
         while let Some(frame) = take_frame(&mut buffer, response_bytes)? {
-            expected = frame.len().saturating_mul(2).clamp(READ_BYTES, EXPECTED_BYTES_MAX);
+            expected = frame.len().saturating_mul(2).clamp(READ_BUFFER_BYTES, EXPECTED_BYTES_MAX);
             let oldest = in_flight.lock().as_mut().and_then(VecDeque::pop_front);
             let (id, waiting) = oldest.ok_or_else(|| invalid("a response without a request"))?;
             let header = parse_response_header(waiting.key, waiting.version, &frame);

@@ -24,12 +24,12 @@ use crate::dns::connect;
 use crate::tls::{TlsClient, TlsSettings};
 use crate::transport::Transport;
 
-/// The largest answer that is read.
+/// The largest response that is read.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 /// How much of a response with an error the log shows.
-const SHOWN_CHARACTERS: usize = 300;
+const MAX_LOGGED_CHARACTERS: usize = 300;
 /// The most redirects of one request.
-const REDIRECTS: usize = 10;
+const MAX_REDIRECTS: usize = 10;
 
 /// An address of a server.
 #[derive(Clone)]
@@ -55,22 +55,22 @@ impl fmt::Debug for Endpoint {
 pub struct HttpError {
     reason: String,
     /// Whether the same request may have a response later.
-    pub is_worth_a_try: bool,
+    pub is_retriable: bool,
 }
 
 impl HttpError {
-    fn passing(reason: impl fmt::Display) -> Self {
-        Self { reason: reason.to_string(), is_worth_a_try: true }
+    fn retriable(reason: impl fmt::Display) -> Self {
+        Self { reason: reason.to_string(), is_retriable: true }
     }
 
-    fn lasting(reason: String) -> Self {
-        Self { reason, is_worth_a_try: false }
+    fn permanent(reason: String) -> Self {
+        Self { reason, is_retriable: false }
     }
 }
 
 /// What a server is asked.
 #[derive(Clone, Copy, Default)]
-struct Question<'a> {
+struct RequestOptions<'a> {
     authorization: Option<&'a str>,
     /// `None` for a GET.
     form: Option<&'a str>,
@@ -94,7 +94,7 @@ impl Endpoint {
     ///
     /// There is no response in time, or it is an error.
     pub async fn get(&self) -> Result<Bytes, HttpError> {
-        self.ask(Question::default()).await
+        self.ask(RequestOptions::default()).await
     }
 
     /// Sends a form.
@@ -103,20 +103,20 @@ impl Endpoint {
     ///
     /// There is no response in time, or it is an error.
     pub async fn post(&self, authorization: &str, form: &str) -> Result<Bytes, HttpError> {
-        self.ask(Question { authorization: Some(authorization), form: Some(form) }).await
+        self.ask(RequestOptions { authorization: Some(authorization), form: Some(form) }).await
     }
 
-    async fn ask(&self, question: Question<'_>) -> Result<Bytes, HttpError> {
-        let answer = tokio::time::timeout(self.timeout, self.follow(question)).await;
-        answer.map_err(|_| HttpError::passing(format!("the request to {self:?} timed out")))?
+    async fn ask(&self, options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
+        let answer = tokio::time::timeout(self.timeout, self.follow(options)).await;
+        answer.map_err(|_| HttpError::retriable(format!("the request to {self:?} timed out")))?
     }
 
     /// Asks until the response is no redirect.
-    async fn follow(&self, mut question: Question<'_>) -> Result<Bytes, HttpError> {
+    async fn follow(&self, mut options: RequestOptions<'_>) -> Result<Bytes, HttpError> {
         let (mut at, mut tls, mut note) = (self.location.clone(), self.tls.clone(), "");
-        for _ in 0..=REDIRECTS {
-            let answer = exchange(&at, tls.as_ref(), question).await;
-            let answer = answer.map_err(|error| HttpError::passing(format!("{at:?}: {error}")))?;
+        for _ in 0..=MAX_REDIRECTS {
+            let answer = exchange(&at, tls.as_ref(), options).await;
+            let answer = answer.map_err(|error| HttpError::retriable(format!("{at:?}: {error}")))?;
             let status = answer.status();
             if status.is_success() {
                 return Ok(answer.into_body());
@@ -124,33 +124,33 @@ impl Endpoint {
             let target = answer.headers().get(LOCATION).and_then(|target| target.to_str().ok());
             let Some(target) = target.filter(|_| matches!(status.as_u16(), 301..=303 | 307 | 308)) else {
                 let text: String =
-                    String::from_utf8_lossy(answer.body()).chars().take(SHOWN_CHARACTERS).collect();
+                    String::from_utf8_lossy(answer.body()).chars().take(MAX_LOGGED_CHARACTERS).collect();
                 let reason = format!("{at:?}{note} answers {status}: {text}");
-                return Err(HttpError { reason, is_worth_a_try: may_pass(status) });
+                return Err(HttpError { reason, is_retriable: is_retriable(status) });
             };
-            let next = at.redirected(target).map_err(|why| HttpError::lasting(format!("{at:?} {why}")))?;
+            let next = at.redirected(target).map_err(|why| HttpError::permanent(format!("{at:?} {why}")))?;
             if status == StatusCode::SEE_OTHER {
-                question.form = None;
+                options.form = None;
             }
             // The credentials stay away if the redirects come back: the other server has chosen the path then.
             if !next.has_origin_of(&at) {
-                (question.authorization, note) = (None, " (after a redirect, so without credentials)");
+                (options.authorization, note) = (None, " (after a redirect, so without credentials)");
                 tls = if next.has_tls { Some(self.tls_elsewhere().await?) } else { None };
             }
             at = next;
         }
-        Err(HttpError::lasting(format!("{self:?} redirects more than {REDIRECTS} times")))
+        Err(HttpError::permanent(format!("{self:?} redirects more than {MAX_REDIRECTS} times")))
     }
 
     async fn tls_elsewhere(&self) -> Result<TlsClient, HttpError> {
         let settings = self.elsewhere.clone();
         let read = tokio::task::spawn_blocking(move || TlsClient::new(&settings)).await;
-        read.map_err(HttpError::passing)?.map_err(HttpError::lasting)
+        read.map_err(HttpError::retriable)?.map_err(HttpError::permanent)
     }
 }
 
 /// Whether the same request may get a better answer later.
-fn may_pass(status: StatusCode) -> bool {
+fn is_retriable(status: StatusCode) -> bool {
     match status {
         StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS => true,
         StatusCode::NOT_IMPLEMENTED | StatusCode::HTTP_VERSION_NOT_SUPPORTED => false,
@@ -161,20 +161,20 @@ fn may_pass(status: StatusCode) -> bool {
 async fn exchange(
     at: &Location,
     tls: Option<&TlsClient>,
-    question: Question<'_>,
+    options: RequestOptions<'_>,
 ) -> Result<Response<Bytes>, Box<dyn std::error::Error + Send + Sync>> {
     let mut request =
         Request::builder().uri(&at.target).header(HOST, &at.authority).header(ACCEPT, "application/json");
-    if let Some(authorization) = question.authorization {
+    if let Some(authorization) = options.authorization {
         request = request.header(AUTHORIZATION, authorization);
     }
-    if question.form.is_some() {
+    if options.form.is_some() {
         request = request
             .method(Method::POST)
             .header(CACHE_CONTROL, "no-cache")
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded");
     }
-    let request = request.body(Bytes::from(question.form.unwrap_or_default().to_owned()))?;
+    let request = request.body(Bytes::from(options.form.unwrap_or_default().to_owned()))?;
     let socket = connect(&at.host, at.port).await?;
     let mut transport = match tls {
         None => Transport::Plain(socket),
@@ -247,7 +247,7 @@ mod tests {
         assert!(request.starts_with("POST /token?a=b HTTP/1.1\r\n"), "{request}");
         let request = request.to_lowercase();
         assert!(request.contains("authorization: basic ea==") && request.contains("host: 127.0.0.1:"));
-        for (status, is_worth_a_try) in [
+        for (status, is_retriable) in [
             ("401 Unauthorized", false),
             ("408 Request Timeout", true),
             ("429 Too Many Requests", true),
@@ -257,7 +257,7 @@ mod tests {
             let text = format!("HTTP/1.1 {status}\r\nContent-Length: 4\r\n\r\nnope");
             let error = answer(text.leak()).await.0.unwrap_err();
             assert!(error.to_string().ends_with("nope"), "{error}");
-            assert_eq!(error.is_worth_a_try, is_worth_a_try);
+            assert_eq!(error.is_retriable, is_retriable);
         }
     }
 
@@ -308,11 +308,11 @@ mod tests {
     #[tokio::test]
     async fn redirects_in_a_circle_end() {
         let (listener, url) = server().await;
-        tokio::spawn(redirect(listener, vec![(301, "/".to_owned()); REDIRECTS + 1]));
+        tokio::spawn(redirect(listener, vec![(301, "/".to_owned()); MAX_REDIRECTS + 1]));
         let endpoint = Endpoint::new(&url, &TlsSettings::default(), Duration::from_secs(30)).unwrap();
         let error = endpoint.get().await.unwrap_err();
         assert!(
-            error.to_string().ends_with("redirects more than 10 times") && !error.is_worth_a_try,
+            error.to_string().ends_with("redirects more than 10 times") && !error.is_retriable,
             "{error}"
         );
     }

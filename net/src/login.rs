@@ -1,9 +1,9 @@
-//! Finds out who a client is, before its connection is served: TLS first, then SASL.
+//! Authenticates a client with TLS and then SASL, before its connection is served.
 //!
 //! The rules are in [`security::sasl::server`]. This module reads, waits and writes for them.
 //!
-//! Invariants: until a client is known, it has [`LOGIN_TIME`] in all, and its largest message is [`MESSAGE_BYTES`]. A refused
-//! client hears of it only after the configured delay, and nothing more is read from it.
+//! Invariants: authentication must finish within [`LOGIN_TIMEOUT`], with messages of at most [`MAX_MESSAGE_BYTES`]. A failure
+//! is reported only after the configured delay, and nothing more is read from that client.
 //!
 //! If sessions expire (`connections.max.reauth.ms`), the connection's service is wrapped in `Expiring`, which requires
 //! the client to re-authenticate. Other connections do not pay for that check.
@@ -21,7 +21,7 @@ use protocol::Principal;
 use protocol::frame::frame_size;
 use protocol::versions::ApiKey;
 use rustls::InvalidMessage;
-use security::sasl::server::{Circumstances, Login, SaslRules, Session, Step};
+use security::sasl::server::{Login, LoginContext, SaslRules, Session, Step};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
@@ -33,10 +33,10 @@ use crate::tls::TlsListener;
 use crate::transport::{Transport, until_left};
 
 /// The time for the whole login of a client.
-const LOGIN_TIME: Duration = Duration::from_secs(10);
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The largest message before a client is known, whatever `sasl.server.max.receive.size` allows. With the rest of a
 /// connection, that is less than 64 KiB.
-const MESSAGE_BYTES: usize = 40 * 1024;
+const MAX_MESSAGE_BYTES: usize = 40 * 1024;
 
 /// How the clients of a listener prove who they are. By default they do not.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +61,7 @@ pub struct SaslListener {
 impl SaslListener {
     /// The largest frame of a login, be it the first or a later one.
     fn frame_limit(&self) -> usize {
-        self.max_message_bytes.min(MESSAGE_BYTES)
+        self.max_message_bytes.min(MAX_MESSAGE_BYTES)
     }
 }
 
@@ -133,7 +133,7 @@ pub(crate) struct Entrance<'a> {
 
 impl<'a> Entrance<'a> {
     pub(crate) fn new(protection: &'a Protection) -> Self {
-        Self { protection, deadline: Instant::now() + LOGIN_TIME }
+        Self { protection, deadline: Instant::now() + LOGIN_TIMEOUT }
     }
 
     /// Sets up TLS if the listener has it, and notes the name of the client's certificate.
@@ -186,7 +186,7 @@ impl<'a> Entrance<'a> {
         tokio::time::sleep(sasl.failure_delay).await;
         if let Some(answer) = answer {
             // A client that reads nothing does not need the response.
-            let _ = tokio::time::timeout(LOGIN_TIME, send(transport, &answer)).await;
+            let _ = tokio::time::timeout(LOGIN_TIMEOUT, send(transport, &answer)).await;
             until_left(transport.socket()).await;
         }
         Err(refused)
@@ -242,7 +242,7 @@ async fn exchange<S: Reception>(
 }
 
 fn step<S: Reception>(login: &mut Login, service: &S, frame: &[u8]) -> io::Result<Step> {
-    let at = Circumstances { now_ms: crate::wall_ms(), nonce: &nonce()?, credentials: service.credentials() };
+    let at = LoginContext { now_ms: crate::wall_ms(), nonce: &nonce()?, credentials: service.credentials() };
     Ok(login.step(frame, &at))
 }
 

@@ -69,7 +69,7 @@ impl TlsListener {
     ///
     /// A store cannot be used, or the names have changed. The old certificates stay.
     pub fn replace(&self, settings: &TlsSettings) -> Result<(), String> {
-        let new = self.fitting(settings)?;
+        let new = self.load_replacement(settings)?;
         *self.current.write() = new;
         Ok(())
     }
@@ -80,10 +80,10 @@ impl TlsListener {
     ///
     /// Those of [`TlsListener::replace`].
     pub fn check(&self, settings: &TlsSettings) -> Result<(), String> {
-        self.fitting(settings).map(drop)
+        self.load_replacement(settings).map(drop)
     }
 
-    fn fitting(&self, settings: &TlsSettings) -> Result<Current, String> {
+    fn load_replacement(&self, settings: &TlsSettings) -> Result<Current, String> {
         let (config, identity) = settings::server(settings)?;
         let current = self.current.read();
         let old = &current.identity;

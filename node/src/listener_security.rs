@@ -1,6 +1,6 @@
-//! Who may connect to this node, and as whom it connects to others: reads the keys of each listener.
+//! Reads the TLS and SASL properties of each listener, and of outgoing connections.
 //!
-//! The order of the keys is Kafka's:
+//! Properties are looked up in Kafka's order:
 //!
 //! ```text
 //!   listener.name.L.KEY  ─▶  KEY  ─▶  default            (L in lower case; M is the mechanism in lower case)
@@ -8,8 +8,8 @@
 //!   sasl.jaas.config:  listener.name.L.M.KEY  ─▶  `L.KafkaServer` in the JAAS file  ─▶  `KafkaServer` there
 //! ```
 //!
-//! Two traps: `ssl.client.auth` without a listener does not count for SASL_SSL. And a listener with SASL and no other key is one
-//! for Kerberos, which does not exist here.
+//! As in Kafka, an unprefixed `ssl.client.auth` does not apply to SASL_SSL, and the default SASL mechanism is Kerberos, which
+//! minikafka does not support.
 //!
 //! Outgoing connections all use the same `ClientSecurity` type: replica fetchers, the controller channel, the Raft
 //! quorum, the client library and the tools.
@@ -32,13 +32,13 @@ use net::tls::{ClientAuth, TlsClient, TlsListener, TlsSettings, rehearse};
 use net::{Protection, SaslListener};
 use security::jaas::{self, JaasEntry, JaasFile};
 use security::principal_rules::PrincipalRules;
-use security::sasl::server::{Offer, SaslRules, Way};
+use security::sasl::server::{Offer, SaslRules, ServerMechanism};
 use security::sasl::{BearerRules, KeySource, Mechanism, PlainUsers, SignedTokens};
 
 use self::token_keys::{KeyFile, KeyServer};
 
 /// The time for one request to a server with the keys for tokens.
-const TOKEN_KEYS_TIME: Duration = Duration::from_secs(10);
+const JWKS_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How the connections of a node are protected.
 pub(crate) struct NodeSecurity {
@@ -221,17 +221,17 @@ impl Listener<'_> {
         let entries = self.entries(mechanism)?;
         let first = &entries[0];
         let way = match mechanism {
-            Mechanism::Plain => Way::Plain(PlainUsers::of(&entries)),
-            Mechanism::Scram(scram) => Way::Scram(scram),
+            Mechanism::Plain => ServerMechanism::Plain(PlainUsers::of(&entries)),
+            Mechanism::Scram(scram) => ServerMechanism::Scram(scram),
             Mechanism::OauthBearer if self.has_signed_tokens(mechanism)? => {
-                Way::OauthBearer(self.signed_tokens(first)?)
+                ServerMechanism::OauthBearer(self.signed_tokens(first)?)
             }
             Mechanism::OauthBearer => {
                 tracing::warn!(
                     "Listener {}: OAUTHBEARER accepts unsecured tokens, which anyone can forge. Use it for tests only",
                     self.name
                 );
-                Way::OauthBearer(BearerRules::of(first).map_err(|error| error.to_string())?)
+                ServerMechanism::OauthBearer(BearerRules::of(first).map_err(|error| error.to_string())?)
             }
         };
         let max_session_ms =
@@ -274,7 +274,7 @@ impl Listener<'_> {
             Ok::<_, String>(Duration::from_millis(u64::try_from(ms).unwrap_or(0)))
         };
         let backoff = Backoff::new(ms("retry.backoff")?, ms("retry.backoff.max")?);
-        let endpoint = Endpoint::new(url, &tls, TOKEN_KEYS_TIME)?;
+        let endpoint = Endpoint::new(url, &tls, JWKS_REQUEST_TIMEOUT)?;
         Ok(Arc::new(KeyServer::open(endpoint, ms("refresh")?, backoff)?))
     }
 
@@ -479,7 +479,9 @@ mod tests {
             ("listener.name.clients.oauthbearer.sasl.oauthbearer.clock.skew.seconds", "1"),
         ];
         let sasl = read(&keys, "").unwrap().of_listener("CLIENTS").sasl.unwrap();
-        let Way::OauthBearer(rules) = &sasl.rules.offers[0].way else { panic!("another mechanism") };
+        let ServerMechanism::OauthBearer(rules) = &sasl.rules.offers[0].way else {
+            panic!("another mechanism")
+        };
         assert_eq!((rules.user_claim.as_str(), rules.clock_skew_ms), ("uid", 1000));
         assert_eq!(rules.signed.as_ref().unwrap().issuer.as_deref(), Some("ours"));
     }

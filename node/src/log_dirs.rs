@@ -2,7 +2,7 @@
 //! (`MetaPropertiesEnsemble`). Those of a broker in ZooKeeper mode are in `zookeeper`.
 //!
 //! If a directory cannot be read, the node starts without it and logs an error, like Kafka. The metadata log directory
-//! must be readable, and at least one directory in total. A directory that is not formatted stops the start: it may be
+//! must be readable, and at least one directory in total. A directory that is not formatted fails at startup: it may be
 //! the empty mount point of a disk that is not mounted, and a start without that disk would lose its data.
 
 pub(crate) mod zookeeper;

@@ -86,14 +86,14 @@ pub(crate) enum Cluster {
 }
 
 /// What tells a node to stop in order.
-enum Stops {
+enum StopSignal {
     /// The node has the process to itself.
     Signals(Signals),
     /// It is one of a cluster that is steered.
     Steering(CancellationToken),
 }
 
-impl Stops {
+impl StopSignal {
     async fn next(&mut self) -> Stop {
         match self {
             Self::Signals(signals) => {
@@ -144,9 +144,9 @@ pub(crate) fn run(
         [] => None,
         listeners => Some(Observer::start(listeners, observed())?),
     };
-    let around = Around { control: control.handle(), probe, observer, own, slot };
+    let context = NodeContext { control: control.handle(), probe, observer, own, slot };
     let stop =
-        net::process::block_on(&data, serve(&config, dirs, cluster, around)).unwrap_or(Ok(Stop::Terminate));
+        net::process::block_on(&data, serve(&config, dirs, cluster, context)).unwrap_or(Ok(Stop::Terminate));
     data.shutdown_background();
     control.shutdown_background();
     stop
@@ -157,7 +157,7 @@ fn runtime(name: &str, threads: usize) -> io::Result<Runtime> {
 }
 
 /// What a node has besides its configuration and its data.
-struct Around<'a> {
+struct NodeContext<'a> {
     /// The runtime for Raft, the controller and heartbeats.
     control: &'a Handle,
     probe: Arc<Probe>,
@@ -167,7 +167,7 @@ struct Around<'a> {
 }
 
 /// The controller of a node, and the broker's way to the cluster.
-struct Controlling {
+struct ControllerParts {
     handle: ControllerHandle,
     channel: Arc<dyn ControllerChannel>,
     metadata: Box<dyn MetadataSource>,
@@ -181,12 +181,12 @@ async fn serve(
     config: &NodeConfig,
     dirs: OpenDirs,
     cluster: Cluster,
-    around: Around<'_>,
+    context: NodeContext<'_>,
 ) -> Result<Stop, NodeError> {
-    let Around { control, probe, observer, own, slot } = around;
+    let NodeContext { control, probe, observer, own, slot } = context;
     let mut stops = match slot {
-        Some(slot) => Stops::Steering(slot.stop_signal()),
-        None => Stops::Signals(Signals::new()?),
+        Some(slot) => StopSignal::Steering(slot.stop_signal()),
+        None => StopSignal::Signals(Signals::new()?),
     };
     let java_options = std::env::var("KAFKA_OPTS").unwrap_or_default();
     let security = NodeSecurity::read(config, &java_options).map_err(NodeError::Security)?;
@@ -205,10 +205,10 @@ async fn serve(
                 zookeeper_mode::start(joining, config, &zookeeper, &dirs.cluster_id, to_brokers, slot);
             let Joined { handle, member, channel, zk_metadata } = joined.await?;
             let (metadata, tasks) = (zk_metadata.source(), Tasks::new());
-            Controlling { handle, channel, metadata, tasks, member: Some((member, zk_metadata)) }
+            ControllerParts { handle, channel, metadata, tasks, member: Some((member, zk_metadata)) }
         }
     };
-    let Controlling { handle, channel, mut metadata, tasks: controller_tasks, member } = controlling;
+    let ControllerParts { handle, channel, mut metadata, tasks: controller_tasks, member } = controlling;
     if let Some(slot) = slot {
         metadata = dashboard_feed::tell(slot.clone(), metadata);
     }
@@ -221,9 +221,9 @@ async fn serve(
     if config.is_broker {
         let locked = dirs.into_iter().map(|(dir, id)| LockedDir { dir, id }).collect();
         let (control, cancel) = (control.clone(), CancellationToken::new());
-        let around = Surroundings { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
+        let context = Surroundings { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
         // Boxed, because the future of the start is larger than everything after it.
-        let starting = Box::pin(Broker::start(broker_config, bound, locked, around));
+        let starting = Box::pin(Broker::start(broker_config, bound, locked, context));
         match start_broker(starting, cancel, &mut stops, &mut ended).await? {
             ControlFlow::Continue(started) => broker = Some(started),
             ControlFlow::Break(stop) => {
@@ -273,7 +273,7 @@ async fn control_with_raft(
     security: &NodeSecurity,
     control: &Handle,
     slot: Option<&Arc<Slot>>,
-) -> Result<Controlling, NodeError> {
+) -> Result<ControllerParts, NodeError> {
     let names: Vec<String> = config.controller_listeners().map(|listener| listener.name.clone()).collect();
     // Nodes must reach the controller even if clients have used up the brokers' connections.
     let capacity = broker::Capacity { shared_files: None, ..broker_config.capacity };
@@ -307,7 +307,7 @@ async fn control_with_raft(
     let settings = BrokerSettings::of(&Layers::of(&config.properties));
     let channel = Arc::new(controller_link(&handle, &settings, control, leniency));
     let metadata = Box::new(LocalMetadata(handle.subscribe()));
-    Ok(Controlling { handle, channel, metadata, tasks, member: None })
+    Ok(ControllerParts { handle, channel, metadata, tasks, member: None })
 }
 
 /// Waits until the broker has started. If the node has to stop before that, the broker first leaves
@@ -315,7 +315,7 @@ async fn control_with_raft(
 async fn start_broker(
     mut starting: Pin<Box<impl Future<Output = Result<Broker, broker::StartError>>>>,
     cancel: CancellationToken,
-    stops: &mut Stops,
+    stops: &mut StopSignal,
     ended: &mut watch::Receiver<Option<Result<(), String>>>,
 ) -> Result<ControlFlow<Result<Stop, NodeError>, Broker>, NodeError> {
     let stop = tokio::select! {

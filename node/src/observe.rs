@@ -136,7 +136,7 @@ impl Observed {
         self
     }
 
-    /// The answer to `GET /metrics`.
+    /// The response to `GET /metrics`.
     fn metrics(&self) -> String {
         let mut text = text::Text::default();
         process_metrics::write(&mut text, self.started);

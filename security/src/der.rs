@@ -54,8 +54,8 @@ pub(crate) fn inside(bytes: &[u8]) -> Vec<Element<'_>> {
 
 /// Writes the first element again with the lengths of DER. BER may leave a length open, and cut a string of bytes into pieces.
 pub(crate) fn from_ber(mut bytes: &[u8]) -> Option<Vec<u8>> {
-    const MOST_DEPTH: usize = 24;
-    definite(&mut bytes, MOST_DEPTH).map(|(tag, content)| put(tag, &content))
+    const MAX_DEPTH: usize = 24;
+    definite(&mut bytes, MAX_DEPTH).map(|(tag, content)| put(tag, &content))
 }
 
 /// Takes an element from the front, and returns its tag and its content.

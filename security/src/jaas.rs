@@ -1,4 +1,4 @@
-//! JAAS texts: the lines by which Java programs name a login module and its options.
+//! Parses JAAS configurations, which name a login module and its options.
 //!
 //! ```text
 //!   org.apache.kafka.common.security.plain.PlainLoginModule required username="a" password="b";

@@ -7,8 +7,8 @@ use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
 use crate::old_certificate::{Algorithms, has_signed_certificate, is_issued_by};
 
-/// The most authorities between a certificate and the trust store. rustls has the same limit.
-const MOST_INTERMEDIATES: usize = 6;
+/// The most CAs between a certificate and the truststore. rustls has the same limit.
+const MAX_INTERMEDIATES: usize = 6;
 
 /// The side of a connection that shows a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,12 +51,12 @@ pub fn may_sign_certificates(certificate: &[u8]) -> bool {
     })
 }
 
-/// The authorities that a peer shows with its certificate, each followed by its issuer. This checks them in the place of rustls if
+/// The CAs that a peer shows with its certificate, each followed by its issuer. This checks them in the place of rustls if
 /// `anyExtendedKeyUsage` is among them. Authorities for only some names do not count: nothing here checks the names.
 pub struct Chain<'a> {
-    /// The authorities of the peer.
+    /// The CAs of the peer.
     pub intermediates: &'a [CertificateDer<'a>],
-    /// The authorities of the trust store.
+    /// The CAs of the truststore.
     pub roots: &'a [TrustAnchor<'a>],
     /// The algorithms of signatures.
     pub algorithms: Algorithms<'a>,
@@ -65,12 +65,12 @@ pub struct Chain<'a> {
 }
 
 impl Chain<'_> {
-    /// Whether signatures lead from `certificate` to the trust store. The dates and the extensions of the certificate itself are
+    /// Whether signatures lead from `certificate` to the truststore. The dates and the extensions of the certificate itself are
     /// left to the caller.
     pub fn vouches_for(&self, certificate: &[u8], purpose: Purpose) -> bool {
         let is_rooted = |one: &[u8]| self.roots.iter().any(|root| is_issued_by(one, root, self.algorithms));
         let mut last = certificate;
-        for (below, issuer) in self.intermediates.iter().take(MOST_INTERMEDIATES).enumerate() {
+        for (below, issuer) in self.intermediates.iter().take(MAX_INTERMEDIATES).enumerate() {
             if is_rooted(last) {
                 return true;
             }
@@ -84,7 +84,7 @@ impl Chain<'_> {
         is_rooted(last)
     }
 
-    /// Whether an authority may stand above so many others.
+    /// Whether a CA may stand above so many others.
     fn may_issue(&self, authority: &[u8], below: usize, purpose: Purpose) -> bool {
         let Some(parsed) = parse(authority) else { return false };
         let Ok(Some(limits)) = parsed.basic_constraints() else { return false };

@@ -1,4 +1,4 @@
-//! Who is there: how clients, brokers and controllers prove their names.
+//! Authentication of clients, brokers and controllers.
 //!
 //! ```text
 //!   JAAS texts ──▶ SASL exchanges ─────────────────────────────┐

@@ -43,7 +43,7 @@ impl<'a> OldCertificate<'a> {
     }
 }
 
-/// Whether an authority of the trust store, which is for all names, has signed a certificate of any version.
+/// Whether a CA of the truststore, which is for all names, has signed a certificate of any version.
 pub(crate) fn is_issued_by(
     certificate: &[u8],
     authority: &TrustAnchor<'_>,
@@ -102,7 +102,7 @@ pub fn validity(certificate: &[u8]) -> Option<(i64, i64)> {
     Some((parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()))
 }
 
-/// Whether the certificate of an authority allows only some names. True if that cannot be told.
+/// Whether the certificate of a CA allows only some names. True if that cannot be told.
 pub fn limits_names(certificate: &[u8]) -> bool {
     !X509Certificate::from_der(certificate)
         .is_ok_and(|(_, parsed)| matches!(parsed.name_constraints(), Ok(None)))

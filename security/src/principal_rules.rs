@@ -1,10 +1,10 @@
-//! `ssl.principal.mapping.rules`: makes a user's name of the subject of a certificate.
+//! `ssl.principal.mapping.rules`: maps a certificate's subject to a principal name.
 //!
 //! ```text
 //!   RULE:^CN=(.*?),.*$/$1/L,DEFAULT
 //! ```
 //!
-//! The first rule whose pattern matches the whole subject counts. Patterns are those of Java, which can look ahead.
+//! The first rule whose pattern matches the whole subject applies. Patterns have Java's syntax, including lookahead.
 
 use fancy_regex::{Captures, Regex};
 

@@ -1,4 +1,4 @@
-//! SASL: the exchanges by which a client proves its name, from both sides.
+//! The SASL mechanisms, for both clients and servers.
 //!
 //! Every exchange is a state machine: it gets the bytes of the peer and the time, and returns what to send. Its caller
 //! reads, waits and writes.
@@ -64,7 +64,7 @@ impl fmt::Display for Mechanism {
 /// What a server says to one message of a client.
 #[derive(Debug)]
 enum Reply {
-    /// The exchange goes on after this answer.
+    /// The exchange goes on after this response.
     More(Vec<u8>),
     /// The client has proved its name. This is the last answer.
     Proven(Vec<u8>, Proof),

@@ -1,7 +1,7 @@
-//! Key stores and trust stores: PEM texts, and the binary formats PKCS12, JKS and JCEKS.
+//! Keystores and truststores: PEM texts, and the binary formats PKCS12, JKS and JCEKS.
 //!
 //! The configured type does not tell JKS from PKCS12: Java reads either under both names, and files in the field rely on
-//! that. So the first bytes decide. A trust store gives all its certificates, but of a key only its own, as in Java.
+//! that. So the first bytes decide. A truststore gives all its certificates, but of a key only its own, as in Java.
 
 mod des_keys;
 mod jks;
@@ -78,9 +78,9 @@ impl From<PemError> for StoreError {
 /// The content of a store.
 #[derive(Default)]
 struct Content {
-    /// A key that cannot be opened does no harm in a trust store.
+    /// A key that cannot be opened does no harm in a truststore.
     keys: Vec<Result<KeyEntry, StoreError>>,
-    /// Those that count in a trust store.
+    /// Those that count in a truststore.
     certificates: Vec<CertificateDer<'static>>,
 }
 
@@ -134,7 +134,7 @@ pub fn key_of_store(bytes: &[u8], passwords: Passwords<'_>) -> Result<KeyEntry, 
     keys.into_iter().find(|entry| !entry.chain.is_empty()).ok_or(StoreError::NoKey)
 }
 
-/// Reads the certificates of a JKS or PKCS12 trust store.
+/// Reads the certificates of a JKS or PKCS12 truststore.
 ///
 /// # Errors
 ///
@@ -204,7 +204,7 @@ mod tests {
             let certificates = certificates_of_store(trusted, Some("trust-pw")).unwrap();
             assert_eq!(certificates, client.chain);
         }
-        // Java does not check a JKS trust store without a password.
+        // Java does not check a JKS truststore without a password.
         assert_eq!(certificates_of_store(TRUST[0], None).unwrap(), client.chain);
     }
 

@@ -14,8 +14,8 @@ use std::fmt;
 use std::io::{self, Read};
 
 /// The longest text. It ends the reading of a device, or of a segment that was named by mistake.
-const MOST_BYTES: u64 = 256 << 20;
-const MARK: char = '\u{feff}';
+const MAX_FILE_BYTES: u64 = 256 << 20;
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// The quotes that word processors and web pages put in the place of `"` and `'`. The last four are those of Windows-1252.
 pub const CURLY_QUOTES: [char; 12] =
@@ -78,8 +78,8 @@ impl Text {
     /// The source fails, is too long, or is no text.
     pub fn read(source: impl Read) -> io::Result<Self> {
         let mut bytes = Vec::new();
-        if source.take(MOST_BYTES + 1).read_to_end(&mut bytes)? as u64 > MOST_BYTES {
-            return Err(io::Error::other(format!("it is larger than {} MiB", MOST_BYTES >> 20)));
+        if source.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
+            return Err(io::Error::other(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20)));
         }
         Self::decode(&bytes).map_err(io::Error::other)
     }
@@ -103,7 +103,8 @@ impl Text {
 
     /// A file that was joined from several has their marks at the starts of lines.
     fn new(content: &str, encoding: Encoding) -> Self {
-        let lines = content.split_inclusive(['\n', '\r']).map(|line| line.trim_start_matches(MARK));
+        let lines =
+            content.split_inclusive(['\n', '\r']).map(|line| line.trim_start_matches(BYTE_ORDER_MARK));
         Self { content: lines.collect(), encoding }
     }
 }
@@ -133,7 +134,7 @@ pub fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 /// Encodes a text in each encoding that editors offer, for the tests of code that reads files.
 pub fn as_saved(text: &str) -> Vec<Vec<u8>> {
     let mut all = vec![text.chars().map(|c| c as u8).collect()];
-    for text in [text.to_owned(), format!("{MARK}{text}")] {
+    for text in [text.to_owned(), format!("{BYTE_ORDER_MARK}{text}")] {
         all.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
         all.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
         all.push(text.into_bytes());

@@ -1,8 +1,8 @@
-//! Tokens for OAUTHBEARER that somebody issues for this side: a server, for the name and the secret of a client (RFC 6749,
-//! section 4.4), or a file.
+//! Retrieves OAUTHBEARER tokens from a file, or from a token endpoint with the client credentials grant (RFC 6749, section
+//! 4.4).
 //!
-//! A token is fetched when a connection needs one, and used by all connections until most of its time is over. If there is no
-//! new one then, the old one serves until its end.
+//! A token is fetched on demand and shared by all connections for most of its lifetime. If the refresh fails, the old token
+//! is used until it expires.
 //!
 //! Invariant: a task of its own fetches a token. So a connection that gives up loses neither the old token nor the new one.
 
@@ -28,28 +28,28 @@ const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 /// The key that says whether the name and the secret are encoded as in a form (RFC 6749, section 2.3.1).
 const URLENCODE: &str = "sasl.oauthbearer.header.urlencode";
 /// The time for one request, if no key says it.
-const TIMEOUT: Duration = Duration::from_secs(10);
+const DEFAULT_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a login waits for a new token, if the old one is still valid. Heartbeats and votes may wait behind it.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Where tokens come from. `Debug` shows no secret.
 pub struct TokenIssuer {
-    supply: Arc<Supply>,
+    supply: Arc<TokenCache>,
     /// The options of the login module that go to the server with the token.
     extensions: Vec<(String, String)>,
 }
 
 /// What logins share with the task that fetches a token.
-struct Supply {
+struct TokenCache {
     source: Source,
     renewal: Renewal,
     current: Mutex<Option<Token>>,
     /// The result of the newest task. Its channel is open as long as the task runs.
-    newest: Mutex<Option<Coming>>,
+    newest: Mutex<Option<PendingToken>>,
 }
 
 /// A token that is being fetched.
-type Coming = watch::Receiver<Option<Result<Token, String>>>;
+type PendingToken = watch::Receiver<Option<Result<Token, String>>>;
 
 enum Source {
     File(String),
@@ -125,7 +125,7 @@ impl TokenIssuer {
             Some(path) => Source::File(format!("/{}", path.trim_start_matches('/'))),
             None => Self::server(&url, entry, get)?,
         };
-        let supply = Supply { source, renewal, current: Mutex::default(), newest: Mutex::default() };
+        let supply = TokenCache { source, renewal, current: Mutex::default(), newest: Mutex::default() };
         Ok(Some(Self { supply: Arc::new(supply), extensions: extensions.collect() }))
     }
 
@@ -153,7 +153,7 @@ impl TokenIssuer {
         let tls = TlsSettings::read(&|key| entry.option(key).map(str::to_owned))?;
         let timeout =
             millis(get, "sasl.login.connect.timeout.ms", 0)? + millis(get, "sasl.login.read.timeout.ms", 0)?;
-        let timeout = if timeout.is_zero() { TIMEOUT } else { timeout };
+        let timeout = if timeout.is_zero() { DEFAULT_REQUEST_TIMEOUT } else { timeout };
         Ok(Source::Server {
             endpoint: Endpoint::new(url, &tls, timeout).map_err(|error| format!("{URL}: {error}"))?,
             authorization: format!("Basic {}", STANDARD.encode(login)),
@@ -183,21 +183,21 @@ impl TokenIssuer {
     }
 }
 
-async fn arrived(mut coming: Coming) -> Result<Token, String> {
+async fn arrived(mut coming: PendingToken) -> Result<Token, String> {
     // If the task was ended before its response, there is no value.
     let _ = coming.changed().await;
     let fetched = coming.borrow().clone();
     fetched.unwrap_or_else(|| Err("the token request was cancelled".to_owned()))
 }
 
-impl Supply {
+impl TokenCache {
     /// The token, if it has not ended.
     fn valid(&self) -> Option<Token> {
         self.current.lock().clone().filter(|token| token.ends_ms > wall_ms())
     }
 
     /// Starts a task that fetches a token, unless one runs.
-    fn order(self: &Arc<Self>) -> Coming {
+    fn order(self: &Arc<Self>) -> PendingToken {
         let mut newest = self.newest.lock();
         if let Some(running) = newest.as_ref().filter(|coming| coming.has_changed().is_ok()) {
             return running.clone();
@@ -261,7 +261,7 @@ impl Supply {
                 Ok(answer) => break answer,
                 Err(error) => {
                     let pause = backoff.pause_without_jitter();
-                    if !error.is_worth_a_try || begun.elapsed() + pause >= backoff.max() {
+                    if !error.is_retriable || begun.elapsed() + pause >= backoff.max() {
                         return Err(format!("cannot get a token: {error}"));
                     }
                     tokio::time::sleep(pause).await;
@@ -358,7 +358,7 @@ mod tests {
         *issuer.supply.current.lock() =
             Some(Token { text: "old".to_owned(), renewed_ms: 0, ends_ms: i64::MAX });
         assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
-        let login = timeout(TIMEOUT / 2, issuer.login()).await.unwrap().unwrap();
+        let login = timeout(DEFAULT_REQUEST_TIMEOUT / 2, issuer.login()).await.unwrap().unwrap();
         assert_eq!(login.begin("", 0).1, b"n,,\x01auth=Bearer old\x01\x01");
     }
 

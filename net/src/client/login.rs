@@ -1,6 +1,7 @@
-//! How an outgoing connection is protected, and how this side proves who it is: TLS first, then SASL.
+//! TLS and SASL authentication of outgoing connections.
 //!
-//! If the server limits the session, the connection logs in again before its end, between two requests (KIP-368).
+//! If the server limits the session lifetime, the connection re-authenticates between two requests before it expires
+//! (KIP-368).
 
 use std::io;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::wall_ms;
 const HANDSHAKE_VERSION: i16 = 1;
 const AUTHENTICATE_VERSION: i16 = 1;
 /// A response during the login is not larger.
-const ANSWER_BYTES: usize = 1024 * 1024;
+const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
 /// The type of an alert, and the first byte of each version of TLS.
 const TLS_ALERT: [u8; 2] = [21, 3];
 /// Part of the session after which the connection logs in again. Java's clients choose between 85 and 95 %.
@@ -227,7 +228,7 @@ async fn alone(transport: &mut Transport, frame: Frame) -> io::Result<Bytes> {
     transport.flush().await?;
     let size = transport.read_i32().await?;
     expect_no_tls(&size.to_be_bytes())?;
-    let size = usize::try_from(size).ok().filter(|size| *size <= ANSWER_BYTES);
+    let size = usize::try_from(size).ok().filter(|size| *size <= MAX_RESPONSE_BYTES);
     let size = size.ok_or_else(|| io::Error::other("invalid answer"))?;
     let mut answer = Vec::new();
     transport.take(size as u64).read_to_end(&mut answer).await?;

@@ -1,7 +1,7 @@
-//! Names in the log the nodes of the cluster that this process cannot reach.
+//! Logs warnings about unreachable nodes.
 //!
-//! Nodes start one after the other, and restart. So an address is named only when it has failed for some seconds, and
-//! after that rarely, however many connections try it. A peer that answers costs nothing here.
+//! Short outages are normal during startup and restarts, so an address is logged only after failing for several seconds, and
+//! then rarely, however many connections try it. A reachable peer costs nothing here.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -14,11 +14,11 @@ use tokio::time::Instant;
 use super::{ClientError, ClientLimits, Connection};
 
 /// How long an address fails before the first warning.
-const QUIET: Duration = Duration::from_secs(5);
+const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The time between two warnings about one address.
-const REPEAT: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// After this time without an attempt, nobody knows whether the address has failed all the time.
-const FORGET: Duration = Duration::from_secs(15);
+const OUTAGE_EXPIRY: Duration = Duration::from_secs(15);
 
 static OUTAGES: Mutex<Outages> = Mutex::new(Outages(BTreeMap::new()));
 
@@ -34,15 +34,16 @@ struct Outage {
 impl Outages {
     /// Notes an attempt that has failed. If a warning is due, returns how long the address has failed.
     fn failed(&mut self, address: &str, began: Instant, now: Instant) -> Option<Duration> {
-        self.0.retain(|_, outage| now.duration_since(outage.last_failure) < REPEAT);
+        self.0.retain(|_, outage| now.duration_since(outage.last_failure) < WARNING_INTERVAL);
         let new = Outage { since: began, last_failure: now, warned: None };
         let outage = self.0.entry(address.to_owned()).or_insert(new);
-        if began.duration_since(outage.last_failure) >= FORGET {
+        if began.duration_since(outage.last_failure) >= OUTAGE_EXPIRY {
             outage.since = began;
         }
         outage.last_failure = now;
         let lasted = now.duration_since(outage.since);
-        let is_due = lasted >= QUIET && outage.warned.is_none_or(|at| now.duration_since(at) >= REPEAT);
+        let is_due = lasted >= FIRST_WARNING_DELAY
+            && outage.warned.is_none_or(|at| now.duration_since(at) >= WARNING_INTERVAL);
         is_due.then(|| {
             outage.warned = Some(now);
             lasted

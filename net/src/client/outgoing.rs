@@ -12,7 +12,7 @@ use protocol::request::RequestHeader;
 /// Position of the correlation id in a frame: after size, key and version.
 const CORRELATION_ID_AT: usize = 8;
 /// Most requests fit into a buffer of this size.
-const FIRST_BYTES: usize = 256;
+const INITIAL_BUFFER_BYTES: usize = 256;
 
 /// A request that is being written.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub struct Outgoing {
 impl Outgoing {
     /// Begins a request with its header.
     pub(super) fn new(key: i16, version: i16, client_id: &str) -> Self {
-        let mut open = BytesMut::with_capacity(FIRST_BYTES);
+        let mut open = BytesMut::with_capacity(INITIAL_BUFFER_BYTES);
         open.put_i32(0);
         RequestHeader::put(key, version, 0, Some(client_id), &mut open);
         Self { key, version, done: VecDeque::new(), done_bytes: 0, open, first: None }

@@ -1,4 +1,4 @@
-//! Browsers and other clients of HTTP that come to a listener for Kafka.
+//! Detects HTTP clients, such as browsers, on a Kafka listener.
 //!
 //! Four bytes tell them apart: read as the size of a frame, `GET ` is more than a gigabyte. So Kafka's clients pay nothing
 //! for it.

@@ -1,4 +1,4 @@
-//! The levels of the log while the process runs (KIP-412). All nodes of one process have the same ones.
+//! Dynamic log levels (KIP-412), which all nodes of a process share.
 //!
 //! Whoever owns the log installs a [`LogLevels`]. A program that embeds a cluster has its own log, whose levels stay.
 

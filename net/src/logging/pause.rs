@@ -1,4 +1,4 @@
-//! Keeps a peer that comes back at once from filling the log.
+//! Rate-limits log lines, so that a peer that keeps reconnecting cannot flood the log.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The shortest time between two lines of one kind.
-const PAUSE: Duration = Duration::from_secs(10);
+const MIN_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Knows when the log last had a line of one kind.
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ impl LogPause {
     /// Whether a line may be written now. If so, the next pause begins.
     pub fn is_over(&self, now: Instant) -> bool {
         let mut last = self.0.lock();
-        let is_over = last.is_none_or(|last| now.duration_since(last) >= PAUSE);
+        let is_over = last.is_none_or(|last| now.duration_since(last) >= MIN_LOG_INTERVAL);
         if is_over {
             *last = Some(now);
         }

@@ -1,4 +1,4 @@
-//! Kafka's `ssl.*` keys: reads their values and the stores that they name.
+//! Reads Kafka's `ssl.*` properties, and loads the keystores and truststores that they name.
 
 use std::sync::Arc;
 
@@ -118,7 +118,7 @@ impl TlsSettings {
         Self { allows_pipes: true, ..self }
     }
 
-    /// Whether there is a trust store. Without one, the authorities of the machine are trusted.
+    /// Whether there is a truststore. Without one, the CAs of the machine are trusted.
     pub fn has_trust_store(&self) -> bool {
         self.trust_store.is_some()
     }

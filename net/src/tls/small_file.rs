@@ -5,10 +5,10 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 
-/// The largest file. All public authorities together have 0.2 MiB.
-const MOST_BYTES: u64 = 8 << 20;
+/// The largest file. All public CAs together have 0.2 MiB.
+const MAX_FILE_BYTES: u64 = 8 << 20;
 
-/// The content of a key store, a trust store or the like. This blocks on file operations.
+/// The content of a keystore, a truststore or the like. This blocks on file operations.
 ///
 /// # Errors
 ///
@@ -19,12 +19,12 @@ pub fn read_small_file(path: &str) -> io::Result<Vec<u8>> {
     if !found.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    if found.len() > MOST_BYTES {
+    if found.len() > MAX_FILE_BYTES {
         return Err(too_large());
     }
     let mut bytes = Vec::new();
     // Some files of the kernel look regular and empty, and never end.
-    File::open(path)?.take(if found.len() == 0 { 0 } else { MOST_BYTES }).read_to_end(&mut bytes)?;
+    File::open(path)?.take(if found.len() == 0 { 0 } else { MAX_FILE_BYTES }).read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -34,12 +34,12 @@ pub(super) fn read_store(path: &str, allows_pipes: bool) -> io::Result<Vec<u8>> 
         return read_small_file(path);
     }
     let mut bytes = Vec::new();
-    let size = File::open(path)?.take(MOST_BYTES + 1).read_to_end(&mut bytes)?;
-    if size as u64 > MOST_BYTES { Err(too_large()) } else { Ok(bytes) }
+    let size = File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    if size as u64 > MAX_FILE_BYTES { Err(too_large()) } else { Ok(bytes) }
 }
 
 fn too_large() -> io::Error {
-    io::Error::other(format!("it is larger than {} MiB", MOST_BYTES >> 20))
+    io::Error::other(format!("it is larger than {} MiB", MAX_FILE_BYTES >> 20))
 }
 
 #[cfg(test)]
@@ -52,7 +52,7 @@ mod tests {
         let (folder, path) = (dir.path().to_str().unwrap(), format!("{}/store", dir.path().display()));
         fs::write(&path, "key").unwrap();
         assert_eq!(read_small_file(&path).unwrap(), b"key");
-        File::create(&path).unwrap().set_len(MOST_BYTES + 1).unwrap();
+        File::create(&path).unwrap().set_len(MAX_FILE_BYTES + 1).unwrap();
         assert_eq!(read_small_file(&path).unwrap_err().to_string(), "it is larger than 8 MiB");
         assert_eq!(read_small_file(folder).unwrap_err().to_string(), "it is not a regular file");
     }

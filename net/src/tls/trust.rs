@@ -1,10 +1,10 @@
 //! Which certificates are trusted. The rules are those of rustls, with some of Java's added:
 //!
-//! - A certificate that lies in the trust store itself is trusted, even if it says that it is an authority. `openssl req -x509`
-//!   makes such certificates, and many set-ups use them for servers and clients. Only an authority may sign others.
+//! - A certificate that lies in the truststore itself is trusted, even if it says that it is a CA. `openssl req -x509`
+//!   makes such certificates, and many set-ups use them for servers and clients. Only a CA may sign others.
 //! - The host name need not be checked (`ssl.endpoint.identification.algorithm`). It may be the common name of the subject.
-//! - A certificate of version 1 is trusted if the trust store has it, or the authority that has signed it.
-//! - Key usages count: `keyCertSign` for authorities, `digitalSignature` for the peer. `anyExtendedKeyUsage` is enough.
+//! - A certificate of version 1 is trusted if the truststore has it, or the CA that has signed it.
+//! - Key usages count: `keyCertSign` for CAs, `digitalSignature` for the peer. `anyExtendedKeyUsage` is enough.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ use rustls::{
 use security::key_usage::{Chain, Purpose, check_purpose, may_sign_certificates};
 use security::old_certificate::{OldCertificate, has_common_name, limits_names, validity};
 
-/// The certificates of a trust store.
+/// The certificates of a truststore.
 #[derive(Clone, Debug)]
 pub(super) struct Trusted {
     /// Those that may sign others.
@@ -128,7 +128,7 @@ impl ServerTrust {
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
     ) -> Result<(), Error> {
-        // rustls holds only the alternative names against the limits of authorities.
+        // rustls holds only the alternative names against the limits of CAs.
         if let ServerName::DnsName(host) = name
             && has_common_name(certificate, host.as_ref())
             && self.trusted.roots.roots.iter().all(|authority| authority.name_constraints.is_none())
@@ -190,7 +190,7 @@ impl ServerCertVerifier for ServerTrust {
 pub(super) struct ClientTrust {
     pub(super) trusted: Trusted,
     pub(super) is_required: bool,
-    /// The subjects of the whole trust store. Clients choose their certificates by them.
+    /// The subjects of the whole truststore. Clients choose their certificates by them.
     pub(super) hints: Vec<DistinguishedName>,
     /// The rules of rustls; `None` if the store has no authority.
     pub(super) usual: Option<Arc<dyn ClientCertVerifier>>,

@@ -27,7 +27,7 @@ use rustls::pki_types::pem::PemObject;
 use security::jaas::parse_entry;
 use security::principal_rules::PrincipalRules;
 use security::sasl::PlainUsers;
-use security::sasl::server::{Credentials, Offer, SaslRules, Way};
+use security::sasl::server::{Credentials, Offer, SaslRules, ServerMechanism};
 
 const STORES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores");
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
@@ -123,7 +123,7 @@ fn tls(client_auth: &'static str) -> TlsListener {
 
 fn sasl(max_session_ms: Option<i64>) -> SaslListener {
     let entry = parse_entry(&format!("{PLAIN} required user_ann=\"pw\";")).unwrap();
-    let way = Way::Plain(PlainUsers::of(&[entry]));
+    let way = ServerMechanism::Plain(PlainUsers::of(&[entry]));
     SaslListener {
         rules: Arc::new(SaslRules { offers: vec![Offer { way, max_session_ms }] }),
         failure_delay: Duration::from_millis(20),

@@ -1,5 +1,4 @@
-//! Users and certificates in the way of Bitnami's image: users are lists in variables, and key stores have fixed names in one
-//! folder. Here they become the properties that Apache Kafka has for them.
+//! Translates Bitnami's conventions for users (lists in variables) and keystores (fixed file names) into Kafka properties.
 //!
 //! Invariant: the image's default password, which everybody knows, is only for an environment that is clearly Bitnami's and says
 //! nothing else about logins. People mix the variables of several images. It never applies beside a
@@ -105,7 +104,7 @@ pub(super) fn in_files(
     Ok(variables)
 }
 
-/// Like [`in_files`], and adds the variables for the key stores that are mounted.
+/// Like [`in_files`], and adds the variables for the keystores that are mounted.
 ///
 /// # Errors
 ///

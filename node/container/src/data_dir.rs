@@ -1,7 +1,7 @@
-//! The folder for the data of a container, and who may write there.
+//! Chooses a container's data directory, and checks that it is writable.
 //!
-//! Each family of images has its own folder, and people mount their volume there. A tag has that of its family. In the
-//! plain tag, the volume shows the folder.
+//! Each image variant has its own directory, where users mount their volume. The plain tag infers the directory from the
+//! mounted volumes.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -13,10 +13,10 @@ use rustix::io::Errno;
 use super::family::Family;
 use super::variables::Pairs;
 
-/// The folder if the user has mounted none. The image declares a volume there.
+/// The directory if the user has mounted none. The image declares a volume there.
 pub(super) const DEFAULT: &str = "/var/lib/kafka/data";
 
-/// Where people mount a volume, and the folder for the data in it. The first that is mounted counts.
+/// Where people mount a volume, and the directory for the data in it. The first that is mounted counts.
 const FOLDERS: [(&str, &str); 10] = [
     (DEFAULT, DEFAULT),
     // The volume of the image covers `data`.
@@ -31,12 +31,12 @@ const FOLDERS: [(&str, &str); 10] = [
     ("/opt/kafka/logs", "/opt/kafka/logs"),
 ];
 
-/// The folder for the data. `mounts` is the content of `/proc/self/mountinfo`. A folder with data wins, so a change of the tag
+/// The directory for the data. `mounts` is the content of `/proc/self/mountinfo`. A directory with data wins, so a change of the tag
 /// loses none.
 pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) -> bool) -> String {
-    let places: Vec<&str> = mounts.lines().filter_map(mounted_by_user).collect();
+    let mount_points: Vec<&str> = mounts.lines().filter_map(mounted_by_user).collect();
     let of_tag = Family::of_tag(variables).map(|family| family.data_dir(variables));
-    let mounted = FOLDERS.iter().filter(|(mount, _)| places.contains(mount)).map(|(_, folder)| *folder);
+    let mounted = FOLDERS.iter().filter(|(mount, _)| mount_points.contains(mount)).map(|(_, folder)| *folder);
     let wanted = of_tag.as_deref().into_iter().chain(mounted);
     let others = [Family::Wurstmeister, Family::Debezium].map(|family| family.data_dir(variables));
     let used = wanted
@@ -47,11 +47,13 @@ pub(super) fn choose(mounts: &str, variables: &Pairs, has_data: impl Fn(&str) ->
     used.or(wanted.clone().next()).unwrap_or(DEFAULT).to_owned()
 }
 
-/// The place of a volume that the user has mounted for data, if none of these folders is in any of the user's volumes.
+/// The place of a volume that the user has mounted for data, if none of these directories is in any of the user's volumes.
 pub(super) fn unused_volume<'a>(mounts: &'a str, folders: &[PathBuf]) -> Option<&'a str> {
-    let places = || mounts.lines().filter_map(mounted_by_user).filter(|place| *place != "/");
-    let is_kept = places().any(|place| folders.iter().any(|folder| folder.starts_with(place)));
-    places().find(|place| !is_kept && *place == DEFAULT)
+    let mount_points =
+        || mounts.lines().filter_map(mounted_by_user).filter(|mount_point| *mount_point != "/");
+    let is_kept =
+        mount_points().any(|mount_point| folders.iter().any(|folder| folder.starts_with(mount_point)));
+    mount_points().find(|mount_point| !is_kept && *mount_point == DEFAULT)
 }
 
 /// The mounted files that configure log4j.
@@ -59,7 +61,7 @@ pub(super) fn mounted_log_settings(mounts: &str) -> Vec<String> {
     mounts
         .lines()
         .filter_map(mounted_by_user)
-        .filter(|place| place.contains("log4j"))
+        .filter(|mount_point| mount_point.contains("log4j"))
         .map(str::to_owned)
         .collect()
 }
@@ -69,27 +71,28 @@ pub(super) fn mounts() -> String {
     fs::read_to_string("/proc/self/mountinfo").unwrap_or_default()
 }
 
-/// Whether a folder seems to be in the user's volume, but is in that of the image.
+/// Whether a directory seems to be in the user's volume, but is in that of the image.
 pub(super) fn is_covered(mounts: &str, folder: &Path) -> bool {
     let is_declared = |line: &str| mounted_by_user(line).is_none();
-    let has_parent = mounts.lines().filter_map(mounted_by_user).any(|place| place == "/var/lib/kafka");
+    let has_parent =
+        mounts.lines().filter_map(mounted_by_user).any(|mount_point| mount_point == "/var/lib/kafka");
     folder.starts_with(DEFAULT) && has_parent && mounts.lines().any(is_declared)
 }
 
 /// The place of a mount, unless it is the volume that the image declares. The name of that one has 64 random digits.
 fn mounted_by_user(line: &str) -> Option<&str> {
     let mut fields = line.split(' ').skip(3);
-    let (source, place) = (fields.next()?, fields.next()?);
+    let (source, mount_point) = (fields.next()?, fields.next()?);
     let is_random = |name: &str| name.len() == 64 && name.bytes().all(|digit| digit.is_ascii_hexdigit());
-    (place != DEFAULT || !source.split('/').any(is_random)).then_some(place)
+    (mount_point != DEFAULT || !source.split('/').any(is_random)).then_some(mount_point)
 }
 
-/// Whether a node has used the folder.
+/// Whether a node has used the directory.
 pub(super) fn has_data(folder: &str) -> bool {
     Path::new(folder).join("meta.properties").exists()
 }
 
-/// Makes the folder. If the container cannot write there, the error says what to do.
+/// Makes the directory. If the container cannot write there, the error says what to do.
 pub(super) fn make_writable(folder: &Path) -> Result<(), String> {
     let made = storage::durable::create_dir_all(folder);
     let lock = folder.join(".lock");

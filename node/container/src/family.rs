@@ -1,7 +1,7 @@
-//! The families of images for Apache Kafka, and what differs between them.
+//! The image variants, called families here, and what differs between them.
 //!
-//! Each family has a tag, which names it in the variable `MINIKAFKA_IMAGE`. There, the variables of other families have no effect,
-//! as in the original. Only the plain tag guesses the family from the variables, and takes those of all.
+//! Each variant has a tag, which sets `MINIKAFKA_IMAGE`. Like the original image, it ignores the variables of other variants.
+//! Only the plain tag accepts all variables, and guesses the variant from them.
 
 use settings::own_keys;
 
@@ -105,7 +105,7 @@ impl Family {
         !matches!(self, Self::Apache | Self::Confluent)
     }
 
-    /// The folder for the data if nobody names one.
+    /// The directory for the data if nobody names one.
     pub(super) fn data_dir(self, variables: &Pairs) -> String {
         let sets_key =
             |(name, value): (&String, &String)| matches!(meaning(name, value), Some(Meaning::Key(..)));

@@ -31,8 +31,8 @@ const FILES: [&str; 6] = [
 ];
 /// The file that the start scripts write if the family has no other. Edits in it last for one start.
 const WRITTEN: &str = "/etc/kafka/kafka.properties";
-/// The folder of the files for clients in Bitnami's image.
-const OF_CLIENTS: &str = "/opt/bitnami/kafka/config";
+/// The directory of the files for clients in Bitnami's image.
+const CLIENT_CONFIG_DIR: &str = "/opt/bitnami/kafka/config";
 
 /// Reads a properties file.
 pub fn read(file: &Path) -> Result<Pairs, ContainerError> {
@@ -118,13 +118,13 @@ pub(super) fn write(file: &Path, all: &Pairs, edits: &Pairs) -> Result<(), Conta
 pub(super) fn write_for_clients(keys: &Pairs) {
     let mut files = Vec::new();
     for name in ["producer.properties", "consumer.properties"] {
-        let path = Path::new(OF_CLIENTS).join(name);
+        let path = Path::new(CLIENT_CONFIG_DIR).join(name);
         if let Some(mut all) = read(&path).ok().filter(|_| is_of_image(&path)) {
             all.extend(keys.clone());
             files.push((path, MARK.to_owned() + &properties::write(&all)));
         }
     }
-    let jaas = format!("{OF_CLIENTS}/kafka_jaas.conf");
+    let jaas = format!("{CLIENT_CONFIG_DIR}/kafka_jaas.conf");
     if let Some(login) = keys.get("sasl.jaas.config").filter(|_| !is_jaas_of_user(&jaas)) {
         files.push((jaas.into(), format!("{JAAS_MARK}KafkaClient {{\n  {login}\n}};\n")));
     }

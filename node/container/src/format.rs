@@ -1,7 +1,7 @@
 //! Decides how a container's new log directories are formatted.
 //!
-//! What is on the disk counts, unless `CLUSTER_ID` names another cluster: then the volume is a wrong one, and the node does
-//! not start. Other ids are only for a new disk.
+//! The cluster id on disk takes precedence over variables, except `CLUSTER_ID`: if that differs, the wrong volume is mounted
+//! and startup fails.
 
 use std::net::UdpSocket;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use metadata::config::node::NodeConfig;
 
 use super::bitnami::ScramUser;
 use super::family::Family;
-use super::translate::Surroundings;
+use super::translate::ContainerFiles;
 use super::variables::Pairs;
 use super::{ContainerError, HEALTH_DIRECTORY, bitnami, client_auth, data_dir};
 
@@ -23,7 +23,7 @@ pub fn prepare(
     config: &NodeConfig,
     directories: &[PathBuf],
     variables: &Pairs,
-    around: &Surroundings,
+    container_files: &ContainerFiles,
 ) -> Result<Vec<ScramUser>, ContainerError> {
     for directory in directories.iter().map(PathBuf::as_path).chain([Path::new(HEALTH_DIRECTORY)]) {
         data_dir::make_writable(directory).map_err(ContainerError::Refused)?;
@@ -31,7 +31,7 @@ pub fn prepare(
     if Family::of(variables) == Family::Bitnami || bitnami::stores::are_mounted() {
         client_auth::check_truststores(config).map_err(ContainerError::Refused)?;
     }
-    let users = scram_users(config, variables, around);
+    let users = scram_users(config, variables, container_files);
     let options: Vec<String> = users.iter().map(ScramUser::option).collect();
     let texts = config.properties.originals().map(|(_, text)| text);
     if texts.chain(options.iter().map(String::as_str)).any(bitnami::has_default_password) {
@@ -96,10 +96,10 @@ fn quorum_options<'a>(variables: &'a Pairs, peers: &str, is_own_host: impl Fn(&s
 }
 
 /// The users of SCRAM that Bitnami's variables make.
-fn scram_users(config: &NodeConfig, variables: &Pairs, around: &Surroundings) -> Vec<ScramUser> {
+fn scram_users(config: &NodeConfig, variables: &Pairs, container_files: &ContainerFiles) -> Vec<ScramUser> {
     let properties =
         config.properties.originals().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
-    let users = bitnami::Users::of(variables, around.may_have_logins());
+    let users = bitnami::Users::of(variables, container_files.may_have_logins());
     users.map_or_else(Vec::new, |users| bitnami::scram_users(&users, &properties))
 }
 

@@ -1,4 +1,4 @@
-//! The verdict for a container of the image in which no node is ready.
+//! Decides whether a container is healthy although it has no ready node.
 //!
 //! The images that this one replaces have no health check. So the check must not fail where their container counts as up:
 //!
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 
 /// How long a container that looks like one for a node may take to start it. This is longer than Confluent's scripts wait for
 /// ZooKeeper, and shorter than the start period of the image's check.
-const TIME_TO_START: Duration = Duration::from_secs(45);
+const START_GRACE_PERIOD: Duration = Duration::from_secs(45);
 /// A name that needs more time does not resolve. The whole check has six seconds.
-const TIME_TO_RESOLVE: Duration = Duration::from_secs(2);
+const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Parts of a command that is going to start a server.
 const STARTERS: [&str; 9] = [
@@ -86,7 +86,7 @@ impl Container {
 
     /// Why the container is healthy though it has no socket for health. `None` if it is not.
     pub fn without_node(&self) -> Option<&'static str> {
-        let is_young = self.age < TIME_TO_START;
+        let is_young = self.age < START_GRACE_PERIOD;
         let has_starter = self.commands.iter().any(|line| STARTERS.iter().any(|part| line.contains(part)));
         match self.commands.iter().filter_map(|line| server(line, self.is_for_zookeeper)).max() {
             Some(Server::NodeWithSocket) => None,
@@ -132,7 +132,7 @@ fn age() -> Option<Duration> {
     Duration::try_from_secs_f64((now - started).max(0.0)).ok()
 }
 
-/// The voters that a node waits for, by its answer to `/health/ready`, and whose names do not resolve.
+/// The voters that a node waits for, by its response to `/health/ready`, and whose names do not resolve.
 pub fn unknown_voters(answer: &str) -> Vec<String> {
     let answer: serde_json::Value = serde_json::from_str(answer).unwrap_or_default();
     let hosts = answer["waits_for"].as_array().into_iter().flatten().filter_map(|host| host.as_str());
@@ -143,7 +143,7 @@ pub fn unknown_voters(answer: &str) -> Vec<String> {
         std::thread::spawn(move || (host.as_str(), 0).to_socket_addrs().is_ok() && found.send(host).is_ok());
     }
     drop(found);
-    let end = Instant::now() + TIME_TO_RESOLVE;
+    let end = Instant::now() + DNS_TIMEOUT;
     while let Ok(name) = names.recv_timeout(end.saturating_duration_since(Instant::now())) {
         unknown.retain(|host| *host != name);
     }
@@ -176,7 +176,7 @@ mod tests {
         }
         let shares_variables = || Container { is_for_node: true, ..container(&["sleep infinity"]) };
         assert!(!is_healthy(shares_variables()));
-        assert!(is_healthy(Container { age: TIME_TO_START, ..shares_variables() }));
+        assert!(is_healthy(Container { age: START_GRACE_PERIOD, ..shares_variables() }));
     }
 
     #[test]

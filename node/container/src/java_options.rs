@@ -24,7 +24,7 @@ const PLACES: [&str; 3] = [
 ];
 
 /// Makes `KAFKA_OPTS` name the JAAS file, if there is one. Returns a file that is named and does not exist. That alone is no
-/// error: Java opens the file only for a listener that has no other logins, and such a listener ends the start here too.
+/// error: Java opens the file only for a listener that has no other logins, and such a listener fails at startup here too.
 pub(super) fn settle(variables: &mut Pairs, exists: impl Fn(&str) -> bool) -> Option<String> {
     let given = |name: &str| split(variables.get(name).map_or("", String::as_str)).into_iter();
     let named = OPTIONS.into_iter().flat_map(given).filter_map(jaas_paths).next_back();

@@ -1,4 +1,4 @@
-//! A node in a container: the image takes the place of those that people know, and starts from their variables.
+//! Lets the container image replace the common Kafka and ZooKeeper images, by accepting their variables and files.
 //!
 //! ```text
 //!   configure: environment ─▶ properties      format: new directories, cluster id      then the node itself
@@ -37,7 +37,7 @@ use settings::properties::process_environment;
 
 use self::family::Family;
 use self::files::read;
-use self::translate::{Surroundings, Translation, translate};
+use self::translate::{ContainerFiles, Translation, translate};
 use self::variables::Meaning;
 pub use self::variables::Pairs;
 
@@ -47,7 +47,7 @@ pub const HEALTH_ADDRESS: &str = "unix:/tmp/minikafka-health";
 const HEALTH_DIRECTORY: &str = "/tmp";
 
 /// The socket at which wurstmeister's image asks for its port on the host.
-const ENGINE: &str = "/var/run/docker.sock";
+const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
 /// Why a step failed.
 #[derive(Debug, thiserror::Error)]
@@ -133,24 +133,24 @@ pub fn configure(file: &Path, environment: &Environment) -> Result<(), Container
         tracing::info!(target: "minikafka", "Using the mounted file {} as it is. Environment variables are ignored", file.display());
         return Ok(());
     }
-    let around = surroundings(environment)?;
-    let translation = translated(environment, &around)?;
-    if !translation.of_clients.is_empty() {
-        files::write_for_clients(&translation.of_clients);
+    let container_files = read_files(environment)?;
+    let translation = translated(environment, &container_files)?;
+    if !translation.client_properties.is_empty() {
+        files::write_for_clients(&translation.client_properties);
     }
-    files::write(file, &translation.properties, &around.edits)
+    files::write(file, &translation.properties, &container_files.edits)
 }
 
 /// What this container has besides its variables.
-pub fn surroundings(environment: &Environment) -> Result<Surroundings, ContainerError> {
+pub fn read_files(environment: &Environment) -> Result<ContainerFiles, ContainerError> {
     let health = HEALTH_ADDRESS.to_owned();
-    let at_build = Surroundings {
+    let at_build = ContainerFiles {
         data_dir: data_dir::DEFAULT.to_owned(),
         health: health.clone(),
-        ..Surroundings::default()
+        ..ContainerFiles::default()
     };
     let packaged = translate(&Pairs::new(), &at_build)?.properties;
-    Ok(Surroundings {
+    Ok(ContainerFiles {
         // The start reads the file again, and says what is wrong with it. A script may also write it after this step.
         jaas: jaas::named_file(environment.java_options(), settings::properties::text_of).unwrap_or_default(),
         lacks_jaas_file: environment.missing_jaas.is_some(),
@@ -162,7 +162,10 @@ pub fn surroundings(environment: &Environment) -> Result<Surroundings, Container
 }
 
 /// The properties for this container. Logs what has no effect.
-pub fn translated(environment: &Environment, around: &Surroundings) -> Result<Translation, ContainerError> {
+pub fn translated(
+    environment: &Environment,
+    container_files: &ContainerFiles,
+) -> Result<Translation, ContainerError> {
     if let Some(path) = files::of_user()? {
         tracing::info!(target: "minikafka", "Reading properties from {} and the environment", path.display());
     }
@@ -170,7 +173,7 @@ pub fn translated(environment: &Environment, around: &Surroundings) -> Result<Tr
     let evaluated = variables::evaluate(&environment.variables, set_wins, shell);
     let evaluated = secrets::mounted(evaluated, settings::properties::text_of);
     let evaluated = evaluated.map_err(ContainerError::Refused)?;
-    let translation = translate_with_mounts(&evaluated, around, settings::properties::text_of)?;
+    let translation = translate_with_mounts(&evaluated, container_files, settings::properties::text_of)?;
     let only_names_jaas_file = |value: &str| {
         security::java_options::split(value).iter().all(|option| option.contains(java_options::JAAS_OPTION))
     };
@@ -206,8 +209,8 @@ pub fn translated(environment: &Environment, around: &Surroundings) -> Result<Tr
     }
     let has_port =
         ["ADVERTISED_PORT", "LISTENERS", "ADVERTISED_LISTENERS"].map(|name| format!("KAFKA_{name}"));
-    if !has_port.iter().any(|name| evaluated.contains_key(name)) && Path::new(ENGINE).exists() {
-        tracing::warn!(target: "minikafka", "{ENGINE} has no effect. If the host port differs from the container port, set \
+    if !has_port.iter().any(|name| evaluated.contains_key(name)) && Path::new(DOCKER_SOCKET).exists() {
+        tracing::warn!(target: "minikafka", "{DOCKER_SOCKET} has no effect. If the host port differs from the container port, set \
              KAFKA_ADVERTISED_PORT");
     }
     for warning in translation.warnings.iter().chain(&translation.advice) {
@@ -216,15 +219,15 @@ pub fn translated(environment: &Environment, around: &Surroundings) -> Result<Tr
     Ok(translation)
 }
 
-/// Translates the variables with the files in the places of Bitnami's image. As there, the key stores count only for a node that
+/// Translates the variables with the files in the places of Bitnami's image. As there, the keystores count only for a node that
 /// uses TLS. They go together with their default for `ssl.client.auth`, so a listener that is added later cannot have TLS without it.
 pub fn translate_with_mounts(
     own: &Pairs,
-    around: &Surroundings,
+    container_files: &ContainerFiles,
     read: impl Fn(&str) -> io::Result<String>,
 ) -> Result<Translation, ContainerError> {
     let mut variables = bitnami::mounted(own.clone(), read).map_err(ContainerError::Refused)?;
-    let mut with_stores = translate(&variables, around)?;
+    let mut with_stores = translate(&variables, container_files)?;
     let is_of_stores = |name: &String| name.starts_with("KAFKA_SSL_") && !own.contains_key(name);
     let is_idle = || {
         translate::kafka_config(&with_stores.properties)
@@ -240,7 +243,7 @@ pub fn translate_with_mounts(
         return Ok(with_stores);
     }
     variables.retain(|name, _| !is_of_stores(name));
-    Ok(translate(&variables, around)?)
+    Ok(translate(&variables, container_files)?)
 }
 
 /// Whether a listener of the node has TLS, or the one at which it reaches the controllers or other brokers.

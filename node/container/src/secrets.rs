@@ -1,14 +1,14 @@
-//! Key stores and passwords that are mounted into a container. Variables name files in one folder, as in apache/kafka and
-//! confluentinc/cp-kafka. A file with the ending `CREDENTIALS` in its variable holds a password.
+//! Mounted keystores and passwords. As in apache/kafka and confluentinc/cp-kafka, variables name files in one directory. A
+//! variable that ends in `CREDENTIALS` names a password file.
 
 use std::io;
 
 use super::variables::Pairs;
 
-/// The folder of the files.
+/// The directory of the files.
 pub(super) const FOLDER: &str = "/etc/kafka/secrets";
 
-/// The variables that name a key store, and the variable for its path.
+/// The variables that name a keystore, and the variable for its path.
 const STORES: [(&str, &str); 2] = [
     ("KAFKA_SSL_KEYSTORE_FILENAME", "KAFKA_SSL_KEYSTORE_LOCATION"),
     ("KAFKA_SSL_TRUSTSTORE_FILENAME", "KAFKA_SSL_TRUSTSTORE_LOCATION"),

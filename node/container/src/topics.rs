@@ -17,7 +17,7 @@ use super::{ContainerError, wait};
 /// How long to wait for the broker if `START_TIMEOUT` says nothing, in seconds.
 const BROKER_START_TIMEOUT: u64 = 600;
 /// Time between two attempts.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Creates the topics, and waits for that. Topics that exist stay as they are.
 pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerError> {
@@ -36,11 +36,11 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
         return Err(ContainerError::Refused(why.to_owned()));
     };
     let host = if matches!(&*listener.host, "" | "0.0.0.0" | "::") { "localhost" } else { &listener.host };
-    let patience = variables
+    let timeout = variables
         .get("START_TIMEOUT")
         .and_then(|seconds| seconds.parse().ok())
         .unwrap_or(BROKER_START_TIMEOUT);
-    let end = Instant::now() + Duration::from_secs(patience);
+    let end = Instant::now() + Duration::from_secs(timeout);
     let created = wait::block_on(async {
         loop {
             match ask(host, listener.port, &mut topics).await {
@@ -49,7 +49,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
                 }
                 done => return done,
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     });
     created?.map_err(|e| ContainerError::Refused(format!("KAFKA_CREATE_TOPICS: {e}")))
@@ -102,8 +102,8 @@ fn topic(entry: &str) -> Option<CreatableTopic> {
 async fn ask(host: &str, port: u16, topics: &mut Vec<CreatableTopic>) -> Result<(), Box<dyn Error>> {
     let connection = Connection::open(host, port, Arc::new(ClientLimits::default())).await?;
     let request = |_| CreateTopicsRequest::default().with_topics(topics.to_vec()).with_timeout_ms(30_000);
-    let (_, answer) = connection.request(2..=6, request).await?;
-    for topic in answer.topics {
+    let (_, response) = connection.request(2..=6, request).await?;
+    for topic in response.topics {
         let (name, error) = (topic.name.as_str(), ErrorCode(topic.error_code));
         match error {
             ErrorCode::NONE => tracing::info!(target: "minikafka", "Created topic {name}."),

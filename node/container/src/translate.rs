@@ -1,4 +1,4 @@
-//! From the environment of a container to the properties of its node: pure, and the same for all families of images.
+//! Translates a container's environment into node properties, with the same steps for all image variants.
 //!
 //! Each step adds only what is missing, so what the user has set always wins:
 //!
@@ -15,12 +15,12 @@ use settings::own_keys;
 use settings::providers;
 
 use super::family::{self, Family};
-use super::variables::{Meaning, OF_USERS, Pairs, Rank, meaning};
+use super::variables::{Meaning, Pairs, Rank, USER_VARIABLES, meaning};
 use super::{bitnami, client_auth};
 
 /// What a container has besides its variables.
 #[derive(Debug, Default)]
-pub struct Surroundings {
+pub struct ContainerFiles {
     /// The content of the properties file that the user has put into the container.
     pub file: Option<Pairs>,
     /// What the user has changed in the files of the image. It counts if the user has no file.
@@ -29,13 +29,13 @@ pub struct Surroundings {
     pub jaas: JaasFile,
     /// Whether a variable names a JAAS file that does not exist.
     pub lacks_jaas_file: bool,
-    /// The folder for the data if nobody names one.
+    /// The directory for the data if nobody names one.
     pub data_dir: String,
     /// The address where `minikafka health` asks.
     pub health: String,
 }
 
-impl Surroundings {
+impl ContainerFiles {
     /// Whether the user may have written logins into a file.
     pub(crate) fn may_have_logins(&self) -> bool {
         self.file.is_some()
@@ -52,7 +52,7 @@ pub struct Translation {
     /// The variables that have no effect.
     pub without_effect: Vec<String>,
     /// The keys with which a tool in Bitnami's image reaches the listener for clients.
-    pub of_clients: Pairs,
+    pub client_properties: Pairs,
     /// Names the tag to use, if the guess of the family has decided something.
     pub advice: Option<String>,
     /// Mistakes in the variables that do not stop the node.
@@ -86,11 +86,11 @@ const PROTOCOLS: &str = "PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTE
 /// # Errors
 ///
 /// The value of a key is invalid, or a listener cannot be protected as the variables say.
-pub fn translate(variables: &Pairs, around: &Surroundings) -> Result<Translation, ConfigError> {
+pub fn translate(variables: &Pairs, container_files: &ContainerFiles) -> Result<Translation, ConfigError> {
     let family = Family::of(variables);
     let tag = Family::of_tag(variables);
     let (mut given, mut sources) = given(variables);
-    let mut properties = around.file.as_ref().unwrap_or(&around.edits).clone();
+    let mut properties = container_files.file.as_ref().unwrap_or(&container_files.edits).clone();
     let mut warnings = client_auth::resolve(variables, &mut given);
     warnings.extend(bitnami::warnings(variables));
     properties.extend(given);
@@ -111,31 +111,32 @@ pub fn translate(variables: &Pairs, around: &Surroundings) -> Result<Translation
         *listeners = listeners.replace("://0.0.0.0:", "://:");
     }
     listeners_of_advertised(&mut properties);
-    let is_alone = around.file.is_none() && is_without_cluster(&properties);
+    let is_alone = container_files.file.is_none() && is_without_cluster(&properties);
     if is_alone {
         single_node(&mut properties);
     }
-    let mut has_guessed = !is_alone && around.file.is_none() && !properties.contains_key(FACTORS[0]);
+    let mut has_guessed = !is_alone && container_files.file.is_none() && !properties.contains_key(FACTORS[0]);
     has_guessed &=
         old_keys.is_empty() && properties.get("process.roles").is_none_or(|roles| roles.contains("broker"));
-    if is_alone || (keeps_file && around.file.is_none()) {
+    if is_alone || (keeps_file && container_files.file.is_none()) {
         FACTORS.into_iter().for_each(|key| add(&mut properties, key, "1"));
     }
-    add_packaged(variables, around, &mut properties, &mut warnings);
-    let mut of_clients = Pairs::new();
+    add_packaged(variables, container_files, &mut properties, &mut warnings);
+    let mut client_properties = Pairs::new();
     if family == Family::Bitnami {
         let before = properties.len();
-        let has_file = around.may_have_logins();
-        of_clients = bitnami::add_logins(variables, &around.jaas, has_file, &mut properties, &mut warnings);
+        let has_file = container_files.may_have_logins();
+        client_properties =
+            bitnami::add_logins(variables, &container_files.jaas, has_file, &mut properties, &mut warnings);
         has_guessed |= properties.len() > before;
     }
     if is_set(&properties, "process.roles") {
         add(&mut properties, "controller.listener.names", "CONTROLLER");
     }
     if !properties.contains_key("log.dir") {
-        add(&mut properties, "log.dirs", &around.data_dir);
+        add(&mut properties, "log.dirs", &container_files.data_dir);
     }
-    own_keys::set_for_container(&mut properties, &around.health);
+    own_keys::set_for_container(&mut properties, &container_files.health);
     if let Some(class) = properties.get_mut("authorizer.class.name") {
         // Its name before Kafka 3.0.
         *class = class.replace("auth.SimpleAclAuthorizer", "authorizer.AclAuthorizer");
@@ -149,7 +150,7 @@ pub fn translate(variables: &Pairs, around: &Surroundings) -> Result<Translation
     }
     ignored.sort();
     let advice = family::advice(family, is_zookeeper_mode).filter(|_| tag.is_none() && has_guessed);
-    Ok(Translation { properties, without_effect: ignored, of_clients, advice, warnings })
+    Ok(Translation { properties, without_effect: ignored, client_properties, advice, warnings })
 }
 
 /// The variables that set no key, and that this family does not read.
@@ -157,7 +158,7 @@ fn ignored(variables: &Pairs, family: Family) -> Vec<String> {
     let is_ignored = |(name, value): &(&String, &String)| {
         meaning(name, value) == Some(Meaning::Useless)
             || is_unusable_blank(name, value)
-            || (family != Family::Bitnami && OF_USERS.contains(&name.as_str()))
+            || (family != Family::Bitnami && USER_VARIABLES.contains(&name.as_str()))
     };
     variables.iter().filter(is_ignored).map(|(name, _)| name.clone()).collect()
 }
@@ -191,7 +192,7 @@ fn add_overrides(variables: &Pairs, properties: &mut Pairs, sources: &mut Pairs)
 /// Adds what the scripts and the properties file of the original set, besides the replication factors.
 fn add_packaged(
     variables: &Pairs,
-    around: &Surroundings,
+    container_files: &ContainerFiles,
     properties: &mut Pairs,
     warnings: &mut Vec<String>,
 ) {
@@ -211,7 +212,7 @@ fn add_packaged(
             properties.insert(KEY.to_owned(), wait.to_string());
         }
     }
-    if around.file.is_some() {
+    if container_files.file.is_some() {
         return;
     }
     if tag == Some(Family::Wurstmeister) {
@@ -219,7 +220,7 @@ fn add_packaged(
     }
     if tag.is_some_and(|tag| tag != Family::Apache) {
         // These images set the key also beside `log.dir`, so their data is here.
-        add(properties, "log.dirs", &around.data_dir);
+        add(properties, "log.dirs", &container_files.data_dir);
     }
     if family == Family::Bitnami && !is_zookeeper_mode && is_set(properties, "controller.quorum.voters") {
         // The image for Kafka 3.4 had these defaults, and its files for clusters rely on them.

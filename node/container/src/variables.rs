@@ -80,7 +80,7 @@ const OF_THE_IMAGE: [&str; 18] = [
 ];
 
 /// The same, for Bitnami's users. They have no effect in another family.
-pub(super) const OF_USERS: [&str; 9] = [
+pub(super) const USER_VARIABLES: [&str; 9] = [
     "KAFKA_CLIENT_LISTENER_NAME",
     "KAFKA_CLIENT_PASSWORDS",
     "KAFKA_CLIENT_SASL_MECHANISM",
@@ -162,7 +162,7 @@ pub(crate) fn meaning(name: &str, value: &str) -> Option<Meaning> {
         };
         return Some(if value.is_empty() { Meaning::Image } else { Meaning::Key(key, Rank::Bare) });
     }
-    if OF_THE_IMAGE.contains(&name) || OF_USERS.contains(&name) {
+    if OF_THE_IMAGE.contains(&name) || USER_VARIABLES.contains(&name) {
         return Some(Meaning::Image);
     }
     if let Some((_, fixed)) = FIXED.iter().find(|(other, _)| *other == name) {

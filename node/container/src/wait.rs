@@ -35,10 +35,10 @@ pub fn getent(words: Vec<OsString>) -> ExitCode {
 }
 
 /// Connects to the first address of a host that accepts.
-pub(crate) fn connect(host: &str, port: u16, patience: Duration) -> io::Result<TcpStream> {
+pub(crate) fn connect(host: &str, port: u16, connect_timeout: Duration) -> io::Result<TcpStream> {
     let mut last = io::Error::from(io::ErrorKind::NotFound);
     for address in (host.trim_matches(['[', ']']), port).to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, patience) {
+        match TcpStream::connect_timeout(&address, connect_timeout) {
             Ok(stream) => return Ok(stream),
             Err(e) => last = e,
         }

@@ -15,25 +15,25 @@ pub use self::variables::Translation;
 use self::variables::{Volumes, is_for_zookeeper, translate};
 use crate::{ContainerError, Pairs, data_dir, files, wait};
 
-/// The longest time for an answer, and for a start in the background.
+/// The longest time for a response, and for a start in the background.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether this container is meant for ZooKeeper, and not for a broker.
 pub fn is_wanted() -> bool {
-    is_for_zookeeper(&properties::process_environment().collect(), &places(&data_dir::mounts()))
+    is_for_zookeeper(&properties::process_environment().collect(), &mount_points(&data_dir::mounts()))
 }
 
-fn places(mounts: &str) -> Vec<&str> {
+fn mount_points(mounts: &str) -> Vec<&str> {
     mounts.lines().filter_map(|line| line.split(' ').nth(4)).collect()
 }
 
 /// The server's properties, from the environment and from `file` or a mounted `zoo.cfg`.
 pub fn translated(file: Option<PathBuf>) -> Result<Translation, ContainerError> {
     let (variables, mounts): (Pairs, _) = (properties::process_environment().collect(), data_dir::mounts());
-    let mounts = places(&mounts);
-    let of_wurstmeister = mounts.iter().filter(|place| place.starts_with("/opt/zookeeper-"));
+    let mounts = mount_points(&mounts);
+    let of_wurstmeister = mounts.iter().filter(|mount_point| mount_point.starts_with("/opt/zookeeper-"));
     let folders = ["/conf", "/opt/bitnami/zookeeper/conf"].into_iter();
-    let folders = folders.chain(of_wurstmeister.map(|place| place.trim_end_matches("/zoo.cfg")));
+    let folders = folders.chain(of_wurstmeister.map(|mount_point| mount_point.trim_end_matches("/zoo.cfg")));
     let file =
         file.or_else(|| folders.map(|folder| Path::new(folder).join("zoo.cfg")).find(|file| file.exists()));
     let file = file.map(|file| files::read(&file)).transpose()?;
@@ -44,7 +44,7 @@ pub fn translated(file: Option<PathBuf>) -> Result<Translation, ContainerError> 
     translate(&variables, file, &Volumes { mounts, has_files: &has_files }).map_err(ContainerError::Refused)
 }
 
-/// The old images run as other users, and a folder of the host often belongs to root.
+/// The old images run as other users, and a directory of the host often belongs to root.
 pub fn check_writable(folder: &Path) -> Result<(), ContainerError> {
     let files = folder.join("version-2");
     let Some(existing) = files.ancestors().find(|path| path.exists()) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! Writes Bitnami's users of SCRAM to ZooKeeper before the broker starts, because brokers log in to each other with them.
+//! Writes Bitnami's SCRAM users to ZooKeeper before the broker starts, because inter-broker authentication needs them.
 //!
 //! As in Bitnami's image, each start sets the passwords of the variables again. Only the tag does it: with the plain tag,
 //! people have set these passwords by hand, and a default must not replace them.

@@ -69,7 +69,7 @@ pub enum SourceError {
     Merge(#[from] Box<Error>),
 }
 
-/// The keys that name folders with data, of a node and of a ZooKeeper server.
+/// The keys that name directories with data, of a node and of a ZooKeeper server.
 const FOLDER_KEYS: [&str; 5] = ["log.dirs", "log.dir", "metadata.log.dir", "dataDir", "dataLogDir"];
 
 /// Warns once, however often a file is read. Commands without a log, such as `storage format`, use standard error.
@@ -114,7 +114,7 @@ pub fn read_file(path: &Path) -> io::Result<Pairs> {
     Ok(pairs)
 }
 
-/// Java and earlier releases read UTF-8 as ISO 8859-1: for `données` they make the folder `donnÃ©es`. Data that is there
+/// Java and earlier releases read UTF-8 as ISO 8859-1: for `données` they make the directory `donnÃ©es`. Data that is there
 /// must not be left behind.
 fn where_the_data_is(folder: &str) -> String {
     let has_data = |folder: &str| {

@@ -1,4 +1,4 @@
-//! `config.providers`: values that stand in other files or in the environment, such as mounted secrets (KIP-297, KIP-421).
+//! `config.providers`: resolves placeholders from other files or the environment, such as mounted secrets (KIP-297, KIP-421).
 //!
 //! ```text
 //!   config.providers=file
@@ -6,7 +6,7 @@
 //!   ssl.key.password=${file:/run/secrets/kafka.properties:key}
 //! ```
 //!
-//! Kafka leaves a placeholder without a value as it is. Here it ends the start: it would be a password that everybody can guess.
+//! Kafka keeps an unresolved placeholder as the value. Here startup fails, because it could become a guessable password.
 
 use std::collections::BTreeMap;
 use std::path::Path;

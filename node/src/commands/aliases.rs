@@ -87,7 +87,7 @@ fn unknown(words: Vec<OsString>) -> ExitCode {
     ExitCode::from(2)
 }
 
-/// The name of a program, without its folder and without `.sh`.
+/// The name of a program, without its directory and without `.sh`.
 pub(crate) fn name_of(word: &OsStr) -> String {
     let name = Path::new(word).file_name().unwrap_or_default().to_string_lossy();
     name.strip_suffix(".sh").unwrap_or(&name).to_owned()

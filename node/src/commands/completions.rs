@@ -1,4 +1,4 @@
-//! Command lines that complete themselves when somebody presses the tab key.
+//! Shell completion.
 //!
 //! `minikafka completions bash` prints a script for the shell. The script asks this program (`minikafka complete`) what can
 //! come next. So it knows all options of `minikafka` and of Kafka's tools, and the topics and groups of the cluster.

@@ -10,9 +10,9 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use container::files::{self, read};
-use container::translate::Surroundings;
+use container::translate::ContainerFiles;
 use container::{
-    ContainerError, Environment, Pairs, configure, jobs, surroundings, topics, translated, zookeeper_users,
+    ContainerError, Environment, Pairs, configure, jobs, read_files, topics, translated, zookeeper_users,
 };
 use metadata::config::StaticConfig;
 use metadata::config::node::{Mode, NodeConfig};
@@ -38,7 +38,7 @@ fn step(command: &ContainerCommand) -> Result<ExitCode, Box<dyn Error>> {
     match command {
         ContainerCommand::Configure { file } => configure(file, &environment)?,
         ContainerCommand::Format { file } => {
-            format_if_new(file, &config(read(file)?)?, variables, &surroundings(&environment)?)?;
+            format_if_new(file, &config(read(file)?)?, variables, &read_files(&environment)?)?;
         }
         ContainerCommand::CreateTopics { file } => topics::create(&config(read(file)?)?, variables)?,
         ContainerCommand::JavaOptions => println!("{}", environment.java_options()),
@@ -54,10 +54,10 @@ fn step(command: &ContainerCommand) -> Result<ExitCode, Box<dyn Error>> {
 /// Runs all steps in one process.
 fn run_node(environment: Environment) -> Result<ExitCode, Box<dyn Error>> {
     container::export_java_options(&environment)?;
-    let around = surroundings(&environment)?;
-    let properties = translated(&environment, &around)?.properties;
+    let container_files = read_files(&environment)?;
+    let properties = translated(&environment, &container_files)?.properties;
     let config = config(properties.clone())?;
-    format_if_new(Path::new("the environment"), &config, &environment.variables, &around)?;
+    format_if_new(Path::new("the environment"), &config, &environment.variables, &container_files)?;
     topics::create_in_background(config, environment.variables);
     Ok(start::run_translated(properties))
 }
@@ -67,10 +67,10 @@ fn format_if_new(
     file: &Path,
     config: &NodeConfig,
     variables: &Pairs,
-    around: &Surroundings,
+    container_files: &ContainerFiles,
 ) -> Result<(), Box<dyn Error>> {
     let directories: Vec<PathBuf> = format::directories(config).into_iter().map(PathBuf::from).collect();
-    let users = container::format::prepare(config, &directories, variables, around)?;
+    let users = container::format::prepare(config, &directories, variables, container_files)?;
     if config.mode != Mode::KRaft {
         let check_security = || ignored_keys::check(config).map(drop).map_err(ContainerError::Refused);
         return Ok(zookeeper_users::add(config, variables, &users, check_security)?);

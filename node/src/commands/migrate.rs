@@ -39,7 +39,7 @@ use crate::commands::format::{self, FormatError, Plan, initial_voters};
 use crate::log_dirs::OpenError;
 
 /// How long ZooKeeper keeps the session of this command if the command is killed.
-const SESSION: Duration = Duration::from_secs(10);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a node is not converted.
 #[derive(Debug, thiserror::Error)]
@@ -85,7 +85,7 @@ fn read_config(file: &Path) -> Result<NodeConfig, MigrateError> {
 }
 
 fn ensemble(options: &MigrateOptions) -> Result<(Ensemble, Runtime), MigrateError> {
-    let ensemble = Ensemble { connect: parse_connect(&options.zookeeper)?, session_timeout: SESSION };
+    let ensemble = Ensemble { connect: parse_connect(&options.zookeeper)?, session_timeout: SESSION_TIMEOUT };
     Ok((ensemble, tokio::runtime::Builder::new_current_thread().enable_all().build()?))
 }
 

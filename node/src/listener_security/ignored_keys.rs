@@ -1,4 +1,4 @@
-//! Finds the settings that ask for a protection which this node would not have.
+//! Finds security settings that this node would not enforce.
 //!
 //! A missing protection is easy to overlook, because everything works. If Apache Kafka would enforce the setting, startup fails.
 //! If Apache Kafka ignores it too, the node starts with a prominent warning. Properties for the listeners of other nodes cause

@@ -1,7 +1,7 @@
-//! The keys of those who issue tokens for OAUTHBEARER: in a file, or on a server.
+//! Loads the JWKS that verifies OAUTHBEARER tokens, from a file or a server.
 //!
-//! Invariants: a login never waits for a server, and is judged by the keys that are known. Those are the keys of the newest set,
-//! even if it is empty. Old keys stay only while a server gives no set at all.
+//! Invariants: authentication never waits for the server, and uses the latest key set, even if that is empty. Old keys stay
+//! in use only while the server returns no valid set.
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// The shortest time between two requests because of a key that is not known. Strangers can name such keys.
-const PAUSE: Duration = Duration::from_secs(10);
+const MIN_REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A node that nobody could log in to does not start.
 const NO_KEY: &str = "the JWKS contains no usable key";
@@ -25,11 +25,11 @@ const NO_KEY: &str = "the JWKS contains no usable key";
 /// A file with the keys of those who issue tokens. It is read again when it has changed. While it cannot be read, no key counts.
 pub(super) struct KeyFile {
     path: String,
-    known: Mutex<Known>,
+    known: Mutex<LoadedKeys>,
 }
 
 #[derive(Default)]
-struct Known {
+struct LoadedKeys {
     /// The time and the size of the file that was read last.
     stamp: Option<(SystemTime, u64)>,
     keys: Arc<KeySet>,
@@ -39,7 +39,7 @@ struct Known {
 
 impl KeyFile {
     pub(super) fn open(path: String) -> Result<Self, String> {
-        let mut known = Known::default();
+        let mut known = LoadedKeys::default();
         known.renew(&path);
         match known.trouble {
             Some(trouble) => Err(format!("{path}: {trouble}")),
@@ -48,7 +48,7 @@ impl KeyFile {
     }
 }
 
-impl Known {
+impl LoadedKeys {
     /// Reads the file, unless it is the same. Returns whether the trouble is another one now.
     fn renew(&mut self, path: &str) -> bool {
         let stamp = fs::metadata(path).and_then(|found| Ok((found.modified()?, found.len()))).ok();
@@ -104,7 +104,7 @@ impl KeySource for KeyServer {
 }
 
 /// What the thread needs.
-struct Asking {
+struct JwksFetcher {
     endpoint: Endpoint,
     refresh: Duration,
     backoff: Backoff,
@@ -116,16 +116,16 @@ impl KeyServer {
         let shared = Arc::new(Shared { known: Mutex::default(), missing: Notify::new() });
         let running = CancellationToken::new();
         let (first, begun): (SyncSender<_>, Receiver<Result<(), String>>) = sync_channel(1);
-        let asking = Asking { endpoint, refresh, backoff };
+        let fetcher = JwksFetcher { endpoint, refresh, backoff };
         let (of_thread, stop) = (shared.clone(), running.clone());
         let started = thread::Builder::new().name("token-keys".to_owned()).spawn(move || {
             let work = async {
-                let got = asking.get(&of_thread, Some(asking.backoff.max())).await;
+                let got = fetcher.get(&of_thread, Some(fetcher.backoff.max())).await;
                 let is_usable = got.is_ok();
                 // The node may have given up its start.
                 let _ = first.send(got);
                 if is_usable {
-                    asking.keep(&of_thread).await;
+                    fetcher.keep(&of_thread).await;
                 }
             };
             if let Ok(runtime) = runtime() {
@@ -142,33 +142,34 @@ fn runtime() -> io::Result<tokio::runtime::Runtime> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()
 }
 
-impl Asking {
-    /// Gets the keys. Without an answer, it tries again until `patience` is over.
-    async fn get(&self, shared: &Shared, patience: Option<Duration>) -> Result<(), String> {
+impl JwksFetcher {
+    /// Gets the keys. Without a response, it tries again until `timeout` is over.
+    async fn get(&self, shared: &Shared, timeout: Option<Duration>) -> Result<(), String> {
         let begun = Instant::now();
         let mut backoff = self.backoff.clone();
         let mut failures = 0;
         loop {
-            let answer = self.endpoint.get().await.map_err(|error| error.to_string());
-            let error =
-                match answer.and_then(|answer| KeySet::parse(&answer).map_err(|error| error.to_string())) {
-                    Ok(keys) if keys.is_empty() && patience.is_some() => NO_KEY.to_owned(),
-                    Ok(keys) => {
-                        let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);
-                        if keys.is_empty() && !known.is_empty() {
-                            tracing::warn!("All signed tokens are refused: {:?}: {NO_KEY}", self.endpoint);
-                        }
-                        *known = Arc::new(keys);
-                        return Ok(());
+            let response = self.endpoint.get().await.map_err(|error| error.to_string());
+            let error = match response
+                .and_then(|response| KeySet::parse(&response).map_err(|error| error.to_string()))
+            {
+                Ok(keys) if keys.is_empty() && timeout.is_some() => NO_KEY.to_owned(),
+                Ok(keys) => {
+                    let mut known = shared.known.lock().unwrap_or_else(PoisonError::into_inner);
+                    if keys.is_empty() && !known.is_empty() {
+                        tracing::warn!("All signed tokens are refused: {:?}: {NO_KEY}", self.endpoint);
                     }
-                    Err(error) => error,
-                };
+                    *known = Arc::new(keys);
+                    return Ok(());
+                }
+                Err(error) => error,
+            };
             failures += 1;
             let pause = backoff.pause_without_jitter();
-            if patience.is_some_and(|patience| begun.elapsed() + pause >= patience) {
+            if timeout.is_some_and(|timeout| begun.elapsed() + pause >= timeout) {
                 return Err(error);
             }
-            if failures == 1 && patience.is_none() {
+            if failures == 1 && timeout.is_none() {
                 tracing::warn!("Cannot refresh the JWKS, so the previous keys stay in use: {error}");
             }
             tokio::time::sleep(pause).await;
@@ -180,8 +181,8 @@ impl Asking {
             let asked = Instant::now();
             // Either is a reason to ask again.
             let _ = tokio::time::timeout(self.refresh, shared.missing.notified()).await;
-            tokio::time::sleep_until(asked + PAUSE.min(self.refresh)).await;
-            // It only ends with an answer.
+            tokio::time::sleep_until(asked + MIN_REFRESH_INTERVAL.min(self.refresh)).await;
+            // It only ends with a response.
             let _ = self.get(shared, None).await;
         }
     }

@@ -1,4 +1,4 @@
-//! The controller inside a node: the service for its listeners, and the broker's way to the active controller.
+//! The controller inside a node: the service for its listeners, and the broker's channel to the active controller.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,7 @@ pub(crate) struct ControllerConnectionState {
     broker: Option<BrokerConnection>,
     /// Who sends the requests.
     requester: Requester,
-    /// The memory that the last request keeps until its answer.
+    /// The memory that the last request keeps until its response.
     kept_bytes: usize,
 }
 

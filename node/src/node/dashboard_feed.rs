@@ -1,4 +1,4 @@
-//! Tells steering what changes in the metadata.
+//! Passes metadata changes on to the control API and the dashboard.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -9,17 +9,17 @@ use metadata::delta::MetadataDelta;
 use steering::Slot;
 
 /// A source of metadata that steering hears too.
-struct News {
+struct ObservedSource {
     source: Box<dyn MetadataSource>,
     slot: Arc<Slot>,
 }
 
 /// Lets the slot hear the changes from this source.
 pub(crate) fn tell(slot: Arc<Slot>, source: Box<dyn MetadataSource>) -> Box<dyn MetadataSource> {
-    Box::new(News { source, slot })
+    Box::new(ObservedSource { source, slot })
 }
 
-impl MetadataSource for News {
+impl MetadataSource for ObservedSource {
     fn rules(&self) -> Arc<dyn SourceRules> {
         self.source.rules()
     }

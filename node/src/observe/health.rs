@@ -17,11 +17,11 @@ use tokio::runtime::Handle;
 use super::Observed;
 
 /// A loop that does not answer within this time is stuck.
-const LOOP_TIME: Duration = Duration::from_secs(5);
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long the broker may take to apply the metadata that is committed now.
-const CATCH_UP_TIME: Duration = Duration::from_secs(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Containers that start together have their names after this time. A controller without a leader then says whom it waits for.
-const START_TIME: Duration = Duration::from_secs(4);
+const START_GRACE_PERIOD: Duration = Duration::from_secs(4);
 
 /// The result of a health check.
 pub(super) struct HealthVerdict {
@@ -55,7 +55,7 @@ pub(super) async fn live(observed: &Observed) -> HealthVerdict {
     let controller = async {
         match observed.controller.get() {
             None => None,
-            Some(controller) => match tokio::time::timeout(LOOP_TIME, controller.ping()).await {
+            Some(controller) => match tokio::time::timeout(LIVENESS_TIMEOUT, controller.ping()).await {
                 Ok(true) => None,
                 Ok(false) => Some("the controller has stopped".to_owned()),
                 Err(_) => Some(stuck("the controller")),
@@ -76,14 +76,14 @@ fn turn(name: &'static str, runtime: &Handle) -> impl Future<Output = Option<Str
     let asked = runtime.spawn(async {});
     async move {
         let abort = asked.abort_handle();
-        let answered = tokio::time::timeout(LOOP_TIME, asked).await;
+        let answered = tokio::time::timeout(LIVENESS_TIMEOUT, asked).await;
         abort.abort();
         answered.is_err().then(|| stuck(name))
     }
 }
 
 fn stuck(name: &str) -> String {
-    format!("{name} has not responded for {} s", LOOP_TIME.as_secs())
+    format!("{name} has not responded for {} s", LIVENESS_TIMEOUT.as_secs())
 }
 
 /// Checks that clients can use the node.
@@ -99,7 +99,7 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
             let needs_leader = !observed.is_broker || observed.probe.stage() < Stage::Running;
             if needs_leader && controller.leader().borrow().leader_id.is_none() {
                 reasons.push("the quorum has no leader".to_owned());
-                if observed.started.elapsed().is_ok_and(|time| time >= START_TIME) {
+                if observed.started.elapsed().is_ok_and(|time| time >= START_GRACE_PERIOD) {
                     waits_for.clone_from(&observed.voters);
                 }
             }
@@ -107,7 +107,7 @@ pub(super) async fn ready(observed: &Observed) -> HealthVerdict {
             let has_offsets = controller.metrics().raft.is_some();
             let committed = if has_offsets { controller.image().provenance.last_offset } else { -1 };
             let caught_up = observed.probe.wait_for_metadata(committed);
-            if observed.is_broker && tokio::time::timeout(CATCH_UP_TIME, caught_up).await.is_err() {
+            if observed.is_broker && tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await.is_err() {
                 reasons.push(format!("metadata offset {committed} is committed but not applied"));
             }
         }

@@ -1,6 +1,6 @@
 //! The HTTP server for metrics and health checks. ZooKeeper's AdminServer uses it with its own handler.
 //!
-//! A connection carries one request and lives for at most [`CONNECTION_LIFE`]. Beyond [`CONNECTIONS_MAX`]
+//! A connection carries one request and lives for at most [`CONNECTION_TIMEOUT`]. Beyond [`CONNECTIONS_MAX`]
 //! connections, new ones are closed at once. The HTTP library answers 400 to malformed requests and 431 to
 //! headers that are too long.
 
@@ -27,11 +27,11 @@ use super::health::{self, HealthVerdict};
 /// The most connections at the same time.
 const CONNECTIONS_MAX: usize = 64;
 /// The longest time from accept to close.
-const CONNECTION_LIFE: Duration = Duration::from_secs(15);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest time until the complete request has arrived.
-const HEADER_TIME: Duration = Duration::from_secs(5);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most bytes of a request's first line and headers.
-const HEADER_BYTES: usize = 16 * 1024;
+const HEADER_BYTES_MAX: usize = 16 * 1024;
 /// The most headers of a request.
 const HEADERS_MAX: usize = 64;
 /// Pause after an accept error such as "too many open files".
@@ -48,7 +48,7 @@ pub(super) async fn serve(
     observed: Arc<Observed>,
     stop: CancellationToken,
 ) {
-    stop.run_until_cancelled(serve_with(socket, move |request| answer(request, observed.clone()))).await;
+    stop.run_until_cancelled(serve_with(socket, move |request| respond(request, observed.clone()))).await;
 }
 
 /// Passes each request to `handler`.
@@ -74,7 +74,7 @@ where
             let handler = handler.clone();
             tasks.spawn(contained(async move {
                 // After this time the connection is cut, even if it is in use.
-                let _ = tokio::time::timeout(CONNECTION_LIFE, connection(stream, handler)).await;
+                let _ = tokio::time::timeout(CONNECTION_TIMEOUT, connection(stream, handler)).await;
                 drop(slot);
             }));
         }
@@ -91,11 +91,11 @@ where
     });
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(HEADER_TIME)
+        .header_read_timeout(HEADER_TIMEOUT)
         .keep_alive(false)
         // `nc` closes its sending side right after the request.
         .half_close(true)
-        .max_buf_size(HEADER_BYTES)
+        .max_buf_size(HEADER_BYTES_MAX)
         .max_headers(HEADERS_MAX)
         .serve_connection(TokioIo::new(stream), service)
         .await;
@@ -104,7 +104,7 @@ where
     }
 }
 
-async fn answer(request: Request<Incoming>, observed: Arc<Observed>) -> Response<Full<Bytes>> {
+async fn respond(request: Request<Incoming>, observed: Arc<Observed>) -> Response<Full<Bytes>> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         let mut refused = response(StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET or HEAD\n".to_owned());
         refused.headers_mut().insert(ALLOW, GET_AND_HEAD);

@@ -18,7 +18,7 @@ pub(super) enum Kind {
     Summary,
 }
 
-/// The text of an answer to `GET /metrics`.
+/// The text of a response to `GET /metrics`.
 #[derive(Debug, Default)]
 pub(super) struct Text(String);
 

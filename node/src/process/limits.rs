@@ -1,4 +1,4 @@
-//! This process on its machine: the limits of memory and file descriptors, and the file of the program.
+//! The process's limits on memory and file descriptors, and the path of its executable.
 
 use std::convert::Infallible;
 use std::io;
@@ -16,7 +16,7 @@ const MIN_REQUEST_BYTES: u64 = 32 * 1024 * 1024;
 /// Of eight file descriptors, connections may use six and segments one. The last one is for everything else.
 const EIGHTHS_FOR_CONNECTIONS: usize = 6;
 /// The shards of a coordinator free their memory at about the same time. After this pause, one look at the heap serves all.
-const TRIM_PAUSE: Duration = Duration::from_secs(1);
+const HEAP_TRIM_DELAY: Duration = Duration::from_secs(1);
 
 /// Raises the limit of open files as far as the system allows, like a JVM. Gives segments their part of it, and returns
 /// the limits for the broker.
@@ -47,7 +47,7 @@ pub(crate) async fn give_back_memory(broker: Option<&Broker>) -> Infallible {
     let Some(broker) = broker else { return std::future::pending().await };
     loop {
         broker.memory_freed().await;
-        tokio::time::sleep(TRIM_PAUSE).await;
+        tokio::time::sleep(HEAP_TRIM_DELAY).await;
         // This fails only while the runtime stops.
         let _ = tokio::task::spawn_blocking(trim_heap).await;
     }

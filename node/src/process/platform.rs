@@ -1,6 +1,7 @@
 //! What differs between operating systems: the limits of this process, and what it uses.
 //!
-//! Both ways have the same items. The feature `portable` selects the portable way on Linux, so that tests run it there.
+//! Both backends have the same items. The `portable` feature selects the portable backend on Linux, so that it can be tested
+//! there.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;

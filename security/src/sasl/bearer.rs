@@ -56,7 +56,7 @@ fn words(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// The refusal of a token. The client gets it as an answer first, and has to send one more byte.
+/// The refusal of a token. The client gets it as a response first, and has to send one more byte.
 #[derive(Debug)]
 pub(super) struct BadToken {
     /// For the client.

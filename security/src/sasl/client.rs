@@ -1,4 +1,4 @@
-//! The client's side of a login: what to send, and what to make of the answers.
+//! The client side of SASL authentication.
 
 use std::fmt;
 
@@ -154,7 +154,7 @@ pub fn token_end_ms(token: &str) -> Option<i64> {
     bearer::end_ms(token)
 }
 
-/// Reads the answer of a server that issues tokens: the token, and for how many milliseconds it is valid if the answer says so.
+/// Reads the response of a server that issues tokens: the token, and for how many milliseconds it is valid if the response says so.
 pub fn parse_token_answer(answer: &[u8]) -> Option<(String, Option<i64>)> {
     let answer: serde_json::Value = serde_json::from_slice(answer).ok()?;
     let token = answer["access_token"].as_str().map(str::trim).filter(|token| !token.is_empty())?;

@@ -18,7 +18,7 @@ use super::{Proof, Refusal, Reply, other_authorization_id};
 const MAX_ITERATIONS: i32 = 1_000_000;
 
 /// The longest first message of a client. The server keeps parts of it several times, for somebody who has proved nothing.
-const FIRST_BYTES: usize = 1024;
+const MAX_CLIENT_FIRST_BYTES: usize = 1024;
 
 /// The extension of a login with a delegation token.
 const TOKEN: &str = "tokenauth";
@@ -106,7 +106,7 @@ impl ServerExchange {
         server_nonce: &str,
         find: impl FnOnce(&str, bool) -> Option<(C, Proof)>,
     ) -> Result<(Self, Vec<u8>), Refusal> {
-        let text = str::from_utf8(message).ok().filter(|text| text.len() <= FIRST_BYTES);
+        let text = str::from_utf8(message).ok().filter(|text| text.len() <= MAX_CLIENT_FIRST_BYTES);
         let first = text.and_then(First::parse).ok_or(Refusal::Hidden("invalid first message"))?;
         let found = find(&first.user, first.is_token);
         let (credential, proof) = found.ok_or(Refusal::Hidden("unknown user"))?;

@@ -1,4 +1,4 @@
-//! The server's side of a login: which frames a client may send before it is known, and what they are answered.
+//! The server side of SASL authentication: which requests an unauthenticated client may send, and their responses.
 //!
 //! ```text
 //!   First ──ApiVersions──▶ Versions          (an answer with an error leaves First)
@@ -29,7 +29,7 @@ use super::bearer::{self, BadToken};
 use super::{BearerRules, Mechanism, PlainUsers, Proof, Refusal, Reply, plain, scram};
 
 /// A client may begin to log in again after this time, counted from the last such beginning.
-const MIN_PAUSE_MS: i64 = 1_000;
+const MIN_REAUTHENTICATION_INTERVAL_MS: i64 = 1_000;
 
 /// How clients log in on a listener.
 #[derive(Clone, Debug)]
@@ -42,14 +42,14 @@ pub struct SaslRules {
 #[derive(Clone, Debug)]
 pub struct Offer {
     /// How names are proved.
-    pub way: Way,
+    pub way: ServerMechanism,
     /// `connections.max.reauth.ms`: the time after which a client has to log in again.
     pub max_session_ms: Option<i64>,
 }
 
 /// A mechanism with what the server knows for it.
 #[derive(Clone, Debug)]
-pub enum Way {
+pub enum ServerMechanism {
     /// PLAIN.
     Plain(PlainUsers),
     /// SCRAM. The credentials are in the metadata of the cluster.
@@ -58,7 +58,7 @@ pub enum Way {
     OauthBearer(BearerRules),
 }
 
-impl Way {
+impl ServerMechanism {
     /// The mechanism.
     pub fn mechanism(&self) -> Mechanism {
         match self {
@@ -81,7 +81,7 @@ pub trait Credentials: Send + Sync {
 }
 
 /// What a step depends on, besides the client's bytes.
-pub struct Circumstances<'a> {
+pub struct LoginContext<'a> {
     /// Milliseconds since 1970.
     pub now_ms: i64,
     /// Printable text that nobody can guess, without a comma.
@@ -95,11 +95,11 @@ pub struct Circumstances<'a> {
 pub enum Step {
     /// The service answers this ApiVersions request. [`Login::versions_answered`] has to follow.
     AskVersions,
-    /// The client gets this answer.
+    /// The client gets this response.
     Answer(Bytes),
-    /// The client gets this answer, and is known from now on.
+    /// The client gets this response, and is known from now on.
     LoggedIn(Bytes, Session),
-    /// The client gets this answer, if there is one, after `connection.failed.authentication.delay.ms`. Then the
+    /// The client gets this response, if there is one, after `connection.failed.authentication.delay.ms`. Then the
     /// connection ends. The text is for the log.
     Refused(Option<Bytes>, String),
     /// The connection ends at once. The text is for the log.
@@ -169,7 +169,8 @@ impl Login {
     /// Begins again on an open connection, with a SaslHandshake. `None` if the client may not do that now: then the
     /// request is out of place.
     pub fn again(rules: &Arc<SaslRules>, session: &mut Session, now_ms: i64) -> Option<Self> {
-        let is_too_early = session.again_ms.is_some_and(|before| now_ms - before < MIN_PAUSE_MS);
+        let is_too_early =
+            session.again_ms.is_some_and(|before| now_ms - before < MIN_REAUTHENTICATION_INTERVAL_MS);
         if session.ends_ms.is_none() || is_too_early {
             return None;
         }
@@ -200,7 +201,7 @@ impl Login {
     }
 
     /// Handles a frame of the client.
-    pub fn step(&mut self, frame: &[u8], at: &Circumstances<'_>) -> Step {
+    pub fn step(&mut self, frame: &[u8], at: &LoginContext<'_>) -> Step {
         if matches!(&self.state, State::Exchange(exchange) if exchange.is_bare) {
             return self.bare_token(frame, at);
         }
@@ -254,7 +255,7 @@ impl Login {
         answer.map_or_else(unanswerable, Step::Answer)
     }
 
-    fn authenticate(&mut self, header: &HeaderView, body: &[u8], at: &Circumstances<'_>) -> Step {
+    fn authenticate(&mut self, header: &HeaderView, body: &[u8], at: &LoginContext<'_>) -> Step {
         let request: SaslAuthenticateRequest = match guard::decode(header.api_version, body) {
             Ok(request) => request,
             Err(error) => return Step::Closed(format!("malformed SaslAuthenticate: {error}")),
@@ -283,7 +284,7 @@ impl Login {
         }
     }
 
-    fn bare_token(&mut self, token: &[u8], at: &Circumstances<'_>) -> Step {
+    fn bare_token(&mut self, token: &[u8], at: &LoginContext<'_>) -> Step {
         match self.message(token, at) {
             Ok(Outcome::More(bytes)) => Step::Answer(bytes.into()),
             Ok(Outcome::LoggedIn(bytes, session)) => Step::LoggedIn(bytes.into(), session),
@@ -292,7 +293,7 @@ impl Login {
     }
 
     /// Handles a message of the mechanism.
-    fn message(&mut self, message: &[u8], at: &Circumstances<'_>) -> Result<Outcome, Refused> {
+    fn message(&mut self, message: &[u8], at: &LoginContext<'_>) -> Result<Outcome, Refused> {
         let State::Exchange(exchange) = &mut self.state else { return Err(Refused::same("no exchange")) };
         let offer = &self.rules.offers[exchange.offer];
         let mechanism = offer.way.mechanism();
@@ -358,12 +359,17 @@ impl Refused {
 }
 
 impl Exchange {
-    fn message(&mut self, way: &Way, message: &[u8], at: &Circumstances<'_>) -> Result<Reply, Refusal> {
+    fn message(
+        &mut self,
+        way: &ServerMechanism,
+        message: &[u8],
+        at: &LoginContext<'_>,
+    ) -> Result<Reply, Refusal> {
         match (way, &self.progress) {
             (_, Progress::Scram(exchange)) => exchange.finish(message),
             (_, Progress::BadToken(token)) => Err(Refusal::Told(token.status.clone())),
-            (Way::Plain(users), _) => plain::check(users, message),
-            (Way::Scram(mechanism), _) => {
+            (ServerMechanism::Plain(users), _) => plain::check(users, message),
+            (ServerMechanism::Scram(mechanism), _) => {
                 let find = |name: &str, is_token| match is_token {
                     false => Some((at.credentials.scram(*mechanism, name)?, Proof::of(name))),
                     true => {
@@ -377,7 +383,7 @@ impl Exchange {
                 self.progress = Progress::Scram(exchange);
                 Ok(Reply::More(answer))
             }
-            (Way::OauthBearer(rules), _) => match bearer::check(rules, message, at.now_ms)? {
+            (ServerMechanism::OauthBearer(rules), _) => match bearer::check(rules, message, at.now_ms)? {
                 Ok(reply) => Ok(reply),
                 Err(token) => {
                     let answer = token.status.clone().into_bytes();
@@ -389,7 +395,7 @@ impl Exchange {
     }
 }
 
-/// The answer to a request that belongs elsewhere, with the error ILLEGAL_SASL_STATE. Only requests that clients have been
+/// The response to a request that belongs elsewhere, with the error ILLEGAL_SASL_STATE. Only requests that clients have been
 /// seen to send here have one.
 fn out_of_place(header: &HeaderView) -> Option<Bytes> {
     let error = ErrorCode::ILLEGAL_SASL_STATE;
@@ -408,7 +414,7 @@ fn out_of_place(header: &HeaderView) -> Option<Bytes> {
     }
 }
 
-/// The answer to a SaslHandshake or a SaslAuthenticate that a client without need sends on a connection that is in use.
+/// The response to a SaslHandshake or a SaslAuthenticate that a client without need sends on a connection that is in use.
 /// `None` for other requests.
 pub fn answer_out_of_place(header: &HeaderView) -> Option<Bytes> {
     if header.api_key != ApiKey::SASL_AUTHENTICATE {

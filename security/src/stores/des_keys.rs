@@ -25,7 +25,7 @@ const TRIPLE_DES: &str = "1.2.840.113549.3.7";
 const MD5_DES: &str = "1.2.840.113549.1.5.3";
 const MD5_TRIPLE_DES: &str = "1.3.6.1.4.1.42.2.19.1";
 /// The limit of the library for PKCS12. A damaged count must not take hours.
-const MOST_ROUNDS: u32 = 1_000_000;
+const MAX_ITERATIONS: u32 = 1_000_000;
 
 /// A key of triple DES, and the first block of the chain. The same key three times is simple DES.
 type Secret = (Vec<u8>, Vec<u8>);
@@ -64,7 +64,7 @@ fn algorithm(element: Element<'_>) -> Option<(String, Element<'_>)> {
 fn rounds(count: Element<'_>) -> Option<NonZeroU32> {
     let count =
         count.content.iter().try_fold(0u32, |sum, byte| Some(sum.checked_mul(256)? + u32::from(*byte)));
-    NonZeroU32::new(count.filter(|count| *count <= MOST_ROUNDS)?)
+    NonZeroU32::new(count.filter(|count| *count <= MAX_ITERATIONS)?)
 }
 
 fn by_pbkdf2(derivation: Element<'_>, cipher: Element<'_>, password: &[u8]) -> Option<Secret> {

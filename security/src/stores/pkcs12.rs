@@ -4,7 +4,7 @@
 //!   store: version, safes, check value     safe: bags, in the open or encrypted     bag: kind, key or certificate, attributes
 //! ```
 //!
-//! The library reads a store in DER that has one password. Java reads more: a key with a password of its own, a trust store
+//! The library reads a store in DER that has one password. Java reads more: a key with a password of its own, a truststore
 //! without a password, and lengths in BER. Such a store is taken apart, and the library gets each piece as a store of its own.
 
 use p12_keystore::error::Error;

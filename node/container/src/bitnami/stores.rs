@@ -1,17 +1,17 @@
-//! Key stores in the way of Bitnami's image: they have fixed names in one folder.
+//! Finds keystores and truststores at the fixed paths of Bitnami's image.
 
 use std::io;
 use std::path::Path;
 
 use crate::variables::Pairs;
 
-/// The folders where people mount the key stores.
+/// The directories where people mount the keystores.
 const FOLDERS: [&str; 2] = ["/opt/bitnami/kafka/config/certs", "/bitnami/kafka/config/certs"];
 
 /// The keys without `ssl.`, as variables write them, with their values.
 type Found = Vec<(&'static str, String)>;
 
-/// Whether a keystore is mounted in one of the folders.
+/// Whether a keystore is mounted in one of the directories.
 pub(crate) fn are_mounted() -> bool {
     let has = |file: &str| FOLDERS.iter().any(|folder| Path::new(folder).join(file).exists());
     has("kafka.keystore.jks") || has("kafka.keystore.key")
@@ -24,7 +24,7 @@ pub(crate) fn are_mounted() -> bool {
 /// A file is there and cannot be read.
 pub(super) fn add(variables: &mut Pairs, read: &dyn Fn(&str) -> io::Result<String>) -> Result<(), String> {
     let get = |name: &str| variables.get(name).map(|value| value.trim()).filter(|value| !value.is_empty());
-    // A key store for Java is no text, and is there all the same.
+    // A keystore for Java is no text, and is there all the same.
     let exists =
         |path: &String| read(path).map_or_else(|error| error.kind() != io::ErrorKind::NotFound, |_| true);
     let find = |file: &str| FOLDERS.iter().map(|folder| format!("{folder}/{file}")).find(exists);

@@ -15,7 +15,7 @@ use super::http::{Request, Url, basic_login};
 use super::{block_on, connect, seconds};
 
 /// Time between two attempts.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The longest time for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -65,7 +65,7 @@ enum Cub {
         seconds: Duration,
     },
     /// Check the permissions of a file
-    Path { path: PathBuf, right: Right },
+    Path { path: PathBuf, right: Permission },
     /// Check that at least one of the environment variables is set
     #[command(visible_alias = "ensure-atleast-one")]
     Ensure {
@@ -113,7 +113,7 @@ struct Service {
 }
 
 #[derive(Debug, Clone, Copy, ValueEnum)]
-enum Right {
+enum Permission {
     Readable,
     Writable,
     Executable,
@@ -138,10 +138,10 @@ pub fn run(words: Vec<OsString>) -> ExitCode {
         Cub::KsqlServerReady(service) => service.wait("/info"),
         Cub::HttpReady { url, seconds } => until(seconds, || get(&url, None)),
         Cub::Wait { host, port, seconds } => until(seconds, || {
-            connect(&host, port, PAUSE * 10).map(drop).map_err(|e| format!("{host}:{port}: {e}"))
+            connect(&host, port, RETRY_BACKOFF * 10).map(drop).map_err(|e| format!("{host}:{port}: {e}"))
         }),
-        Cub::PathWait { path, seconds } => until(seconds, || has_right(&path, Right::Exists)),
-        Cub::Path { path, right } => has_right(&path, right),
+        Cub::PathWait { path, seconds } => until(seconds, || has_permission(&path, Permission::Exists)),
+        Cub::Path { path, right } => has_permission(&path, right),
         Cub::Ensure { names } => {
             let is_set =
                 names.iter().any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()));
@@ -166,7 +166,7 @@ fn until(limit: Duration, mut check: impl FnMut() -> Checked) -> Checked {
         match check() {
             Ok(()) => return Ok(()),
             Err(why) if began.elapsed() >= limit => return Err(format!("timed out after {limit:?}: {why}")),
-            Err(_) => std::thread::sleep(PAUSE),
+            Err(_) => std::thread::sleep(RETRY_BACKOFF),
         }
     }
 }
@@ -213,7 +213,7 @@ fn brokers(list: &str) -> Result<usize, String> {
                 connection.request(1..=12, |_| MetadataRequest::default().with_topics(Some(Vec::new()))).await
             };
             match asked.await {
-                Ok((_, answer)) => return Ok(answer.brokers.len()),
+                Ok((_, response)) => return Ok(response.brokers.len()),
                 Err(e) => why = format!("{host}:{port}: {e}"),
             }
         }
@@ -238,7 +238,9 @@ fn protected_brokers(list: &str, config: &Path) -> Result<usize, String> {
 /// The number of children of a znode.
 fn children(servers: &str, path: &str, limit: Duration) -> Result<usize, String> {
     let ask = async { zookeeper_client::Client::connect(servers).await?.list_children(path).await };
-    match block_on(async { tokio::time::timeout(limit.clamp(PAUSE * 10, ATTEMPT_TIMEOUT), ask).await }) {
+    match block_on(async {
+        tokio::time::timeout(limit.clamp(RETRY_BACKOFF * 10, ATTEMPT_TIMEOUT), ask).await
+    }) {
         Ok(Ok(Ok(names))) => Ok(names.len()),
         Ok(Ok(Err(e))) => Err(format!("{servers}: {e}")),
         Ok(Err(_)) | Err(_) => Err(format!("{servers} does not respond")),
@@ -265,12 +267,12 @@ fn get(url: &Url, login: Option<&str>) -> Checked {
     }
 }
 
-fn has_right(path: &Path, right: Right) -> Checked {
+fn has_permission(path: &Path, right: Permission) -> Checked {
     let right = match right {
-        Right::Readable => Access::READ_OK,
-        Right::Writable => Access::WRITE_OK,
-        Right::Executable => Access::EXEC_OK,
-        Right::Exists => Access::EXISTS,
+        Permission::Readable => Access::READ_OK,
+        Permission::Writable => Access::WRITE_OK,
+        Permission::Executable => Access::EXEC_OK,
+        Permission::Exists => Access::EXISTS,
     };
     access(path, right).map_err(|e| format!("{}: {e}", path.display()))
 }

@@ -18,7 +18,7 @@ const CANNOT_WRITE: u8 = 23;
 const CANNOT_READ: u8 = 26;
 const TIMED_OUT: u8 = 28;
 const TOO_MANY_REDIRECTS: u8 = 47;
-const NO_ANSWER: u8 = 56;
+const NO_RESPONSE: u8 = 56;
 const NOT_SUPPORTED: u8 = 2;
 
 /// An exit code with its reason.
@@ -149,8 +149,8 @@ impl Curl {
             (if is_late { TIMED_OUT } else { code }, format!("{} port {}: {e}", url.host, url.port))
         };
         let limit = self.max_time.filter(|limit| !limit.is_zero());
-        let patience = self.connect_timeout.filter(|limit| !limit.is_zero()).or(limit);
-        let stream = connect(&url.host, url.port, patience.unwrap_or(Duration::from_secs(300)));
+        let connect_timeout = self.connect_timeout.filter(|limit| !limit.is_zero()).or(limit);
+        let stream = connect(&url.host, url.port, connect_timeout.unwrap_or(Duration::from_secs(300)));
         let method = match (&self.request, self.head, body) {
             (Some(method), ..) => method,
             (None, true, _) => "HEAD",
@@ -164,7 +164,7 @@ impl Curl {
             headers.retain(|line| header(line, "Authorization").or(header(line, "Cookie")).is_none());
         }
         let request = Request { method, url, headers, body };
-        request.send(stream.map_err(|e| failed(NO_CONNECTION, e))?, limit).map_err(|e| failed(NO_ANSWER, e))
+        request.send(stream.map_err(|e| failed(NO_CONNECTION, e))?, limit).map_err(|e| failed(NO_RESPONSE, e))
     }
 
     fn print(&self, response: &Response) -> Result<(), Failure> {

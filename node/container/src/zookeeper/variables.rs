@@ -1,7 +1,7 @@
-//! The variables and folders of the images for ZooKeeper: `confluentinc/cp-zookeeper`, `bitnami/zookeeper`, `zookeeper` and
+//! The variables and directories of the images for ZooKeeper: `confluentinc/cp-zookeeper`, `bitnami/zookeeper`, `zookeeper` and
 //! `wurstmeister/zookeeper`. Their names do not collide, so one table serves all.
 //!
-//! A variable that asks for an ensemble or for a protection ends the start. Any other one works, or is named in a warning.
+//! A variable that asks for an ensemble or a security feature fails at startup. Any other takes effect or causes a warning.
 
 use std::path::Path;
 
@@ -50,11 +50,11 @@ const JVM_OPTIONS: [&str; 4] = ["KAFKA_OPTS", "EXTRA_ARGS", "JVMFLAGS", "SERVER_
 /// Only Bitnami's image for ZooKeeper has this variable. People copy it to their brokers too.
 const ANONYMOUS: &str = "ALLOW_ANONYMOUS_LOGIN";
 
-/// The folders for the snapshots and for the log.
-type Folders = (&'static str, &'static str);
-const CONFLUENT: Folders = ("/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
-const BITNAMI: Folders = ("/bitnami/zookeeper/data", "/bitnami/zookeeper/data");
-const OFFICIAL: Folders = ("/data", "/datalog");
+/// The directories for the snapshots and for the log.
+type DataDirs = (&'static str, &'static str);
+const CONFLUENT: DataDirs = ("/var/lib/zookeeper/data", "/var/lib/zookeeper/log");
+const BITNAMI: DataDirs = ("/bitnami/zookeeper/data", "/bitnami/zookeeper/data");
+const OFFICIAL: DataDirs = ("/data", "/datalog");
 /// The volumes that the tags of this image declare.
 const DECLARED: [&str; 2] = ["/var/lib/kafka/data", "/kafka"];
 
@@ -62,7 +62,7 @@ const DECLARED: [&str; 2] = ["/var/lib/kafka/data", "/kafka"];
 pub(super) struct Volumes<'a> {
     /// The places of its mounts.
     pub(super) mounts: Vec<&'a str>,
-    /// Whether a folder has files of ZooKeeper whose names begin with this text.
+    /// Whether a directory has files of ZooKeeper whose names begin with this text.
     pub(super) has_files: &'a dyn Fn(&str, &str) -> bool,
 }
 
@@ -208,14 +208,14 @@ fn add_defaults(properties: &mut Pairs, variables: &Pairs, volumes: &Volumes<'_>
 }
 
 impl Volumes<'_> {
-    /// Whether a folder outlives the container.
+    /// Whether a directory outlives the container.
     fn is_kept(&self, folder: &str) -> bool {
         self.mounts.iter().any(|place| *place != "/" && Path::new(folder).starts_with(place))
     }
 
-    /// The folders of the image whose volume is mounted. The old images declare volumes, so without one the data goes into the
+    /// The directories of the image whose volume is mounted. The old images declare volumes, so without one the data goes into the
     /// volume that this image declares: a broker must not keep its data while ZooKeeper loses its own.
-    fn folders(&self, usual: Folders) -> (String, String) {
+    fn folders(&self, usual: DataDirs) -> (String, String) {
         let of_wurstmeister = self.mounts.iter().filter(|place| place.starts_with("/opt/zookeeper-"));
         let of_wurstmeister =
             of_wurstmeister.filter(|place| place.ends_with("/data")).map(|data| (*data, *data));
@@ -235,7 +235,7 @@ impl Volumes<'_> {
         }
     }
 
-    /// The log stays where it is. A new one lies beside the snapshots, unless its own folder is mounted.
+    /// The log stays where it is. A new one lies beside the snapshots, unless its own directory is mounted.
     fn log_folder(&self, data: &str, log: &str) -> String {
         let is_apart =
             (self.has_files)(log, "log.") || (self.is_kept(log) && !(self.has_files)(data, "log."));
@@ -251,7 +251,7 @@ mod tests {
         pairs(text.split('|')).collect()
     }
 
-    /// `used` are the folders that have a log.
+    /// `used` are the directories that have a log.
     fn translated(text: &str, mounts: &[&str], used: &[&str]) -> Result<Translation, String> {
         let volumes = Volumes { mounts: mounts.to_vec(), has_files: &|folder, _| used.contains(&folder) };
         translate(&variables(text), None, &volumes)

@@ -1,10 +1,10 @@
-//! What the node of a container gets from the environments that people have. The compose files in `docker/tests/compose`
-//! are the data: written after twelve that many people use, and started by `cargo xtask docker-test`.
+//! Checks that a node accepts the properties translated from typical environments. The inputs are the files in
+//! `docker/tests/compose`, which are modelled on popular compose files, and which `cargo xtask docker-test` starts.
 
 use std::path::Path;
 
 use container::Pairs;
-use container::translate::{Surroundings, Translation, translate};
+use container::translate::{ContainerFiles, Translation, translate};
 use container::translate_with_mounts;
 
 use crate::commands::start::check;
@@ -15,12 +15,12 @@ fn pairs(pairs: &[(&str, &str)]) -> Pairs {
 }
 
 fn in_container(variables: &Pairs) -> Translation {
-    let around = Surroundings {
+    let container_files = ContainerFiles {
         data_dir: "/data".to_owned(),
         health: "unix:/health".to_owned(),
-        ..Surroundings::default()
+        ..ContainerFiles::default()
     };
-    translate(variables, &around).unwrap()
+    translate(variables, &container_files).unwrap()
 }
 
 /// The environment of a service. Knows only the YAML of these files: two spaces for each level, and one line for each value.
@@ -109,7 +109,7 @@ fn listeners_with_sasl_are_taken() {
     let bitnami = in_container(&environment("13-bitnami-sasl.yml", "kafka"));
     assert!(bitnami.without_effect.is_empty(), "{:?}", bitnami.without_effect);
     starts(bitnami.properties, "SASL with Bitnami's variables");
-    // The key stores are read before.
+    // The keystores are read before.
     let tls = environment("14-confluent-tls.yml", "broker");
     let tls = tls.into_iter().filter(|(name, _)| !name.starts_with("KAFKA_SSL_"));
     starts(in_container(&tls.collect()).properties, "SASL and TLS");
@@ -188,11 +188,11 @@ fn bitnamis_variables_work_or_are_named() {
     assert_eq!(of_line("MINIKAFKA_IMAGE=apache KAFKA_CLIENT_USERS=a").without_effect, ["KAFKA_CLIENT_USERS"]);
     let sasl = "MINIKAFKA_IMAGE=bitnami KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_LISTENERS=CLIENT://:9092 \
                 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CLIENT:SASL_PLAINTEXT";
-    let keys = of_line(sasl).of_clients;
+    let keys = of_line(sasl).client_properties;
     assert_eq!((&*keys["security.protocol"], &*keys["sasl.mechanism"]), ("SASL_PLAINTEXT", "SCRAM-SHA-512"));
     assert!(keys["sasl.jaas.config"].ends_with(r#"username="user" password="bitnami";"#));
     let variables: Vec<_> = sasl.split_whitespace().filter_map(|word| word.split_once('=')).collect();
-    let forgotten = Surroundings { lacks_jaas_file: true, ..Surroundings::default() };
+    let forgotten = ContainerFiles { lacks_jaas_file: true, ..ContainerFiles::default() };
     let Translation { properties, warnings, .. } = translate(&pairs(&variables), &forgotten).unwrap();
     assert!(warnings[0].contains("uses SASL but has no users"), "{warnings:?}");
     assert!(!properties.values().any(|text| text.contains("bitnami")));
@@ -215,9 +215,9 @@ fn kubernetes_sets_variables_that_mean_nothing() {
 #[test]
 fn a_file_is_the_base_of_the_variables() {
     let file = pairs(&[("process.roles", "broker"), ("num.partitions", "3"), ("log.dirs", "/x")]);
-    let around = Surroundings { file: Some(file), ..Surroundings::default() };
+    let container_files = ContainerFiles { file: Some(file), ..ContainerFiles::default() };
     let variables = pairs(&[("KAFKA_NUM_PARTITIONS", "5"), ("KAFKA_CFG_NUM_PARTITIONS", "4")]);
-    let properties = translate(&variables, &around).unwrap().properties;
+    let properties = translate(&variables, &container_files).unwrap().properties;
     assert_eq!((&*properties["num.partitions"], &*properties["log.dirs"]), ("5", "/x"));
     assert!(!properties.contains_key("offsets.topic.replication.factor"));
 }
@@ -235,8 +235,8 @@ fn the_smallest_files_work() {
 /// What a node with these variables gets, or why it does not start.
 fn judged(lines: &str, file: Option<Pairs>) -> Result<Pairs, String> {
     let variables: Vec<_> = lines.split_whitespace().filter_map(|line| line.split_once('=')).collect();
-    let around = Surroundings { file, data_dir: "/data".to_owned(), ..Surroundings::default() };
-    let properties = translate(&pairs(&variables), &around).map_err(|e| e.to_string())?.properties;
+    let container_files = ContainerFiles { file, data_dir: "/data".to_owned(), ..ContainerFiles::default() };
+    let properties = translate(&pairs(&variables), &container_files).map_err(|e| e.to_string())?.properties;
     check(properties.clone()).map(|_| properties).map_err(|e| e.to_string())
 }
 
@@ -315,8 +315,8 @@ fn mechanisms_beside(text: &str, more: &[(&str, &str)]) -> Result<[String; 2], S
         ),
     ];
     let jaas = security::jaas::parse_file(&text, &|_| None).unwrap();
-    let around = Surroundings { jaas, data_dir: "/data".to_owned(), ..Surroundings::default() };
-    let properties = translate(&pairs(&[&variables, more].concat()), &around).unwrap().properties;
+    let container_files = ContainerFiles { jaas, data_dir: "/data".to_owned(), ..ContainerFiles::default() };
+    let properties = translate(&pairs(&[&variables, more].concat()), &container_files).unwrap().properties;
     NodeSecurity::read(&check(properties.clone()).unwrap(), &options)?;
     let own = |name| properties.get(&format!("listener.name.{name}.sasl.enabled.mechanisms"));
     Ok(["one", "two"].map(|name| own(name).unwrap_or(&properties["sasl.enabled.mechanisms"]).clone()))
@@ -348,8 +348,8 @@ fn mounted_certificates_count_only_with_tls() {
             true => Err(std::io::ErrorKind::InvalidData.into()),
             false => Err(std::io::ErrorKind::NotFound.into()),
         };
-        let around = Surroundings { data_dir: "/data".to_owned(), ..Surroundings::default() };
-        translate_with_mounts(&pairs(&variables), &around, read).unwrap().properties
+        let container_files = ContainerFiles { data_dir: "/data".to_owned(), ..ContainerFiles::default() };
+        translate_with_mounts(&pairs(&variables), &container_files, read).unwrap().properties
     };
     let warnings = |properties: Pairs| ignored_keys::check(&check(properties).unwrap()).unwrap();
     let base = "KAFKA_CFG_ZOOKEEPER_CONNECT=z:1 KAFKA_CFG_LISTENERS=PLAINTEXT://:9092";

@@ -1,4 +1,4 @@
-//! The command `minikafka dev`: what only the owner of the process may do. It takes the signals and the standard streams.
+//! The parts of `minikafka dev` that an embedded cluster must not run: signal handling and use of the standard streams.
 
 use std::io::{self, Write};
 use std::process::ExitCode;

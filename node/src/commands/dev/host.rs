@@ -1,4 +1,4 @@
-//! Where `minikafka dev` listens for clients: the option `--host`, and what the start says about it.
+//! The `--host` option of `minikafka dev`, and the startup messages about it.
 
 use std::net::{IpAddr, TcpListener};
 

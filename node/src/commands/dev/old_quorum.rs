@@ -1,4 +1,5 @@
-//! Makes the first node the only voter in a folder from the time when `dev --brokers N` had three voters.
+//! Converts a `dev` data directory with three voters, as earlier releases created, to one in which the first node is the only
+//! voter.
 //!
 //! Any of the three may lack committed records. So the first node gets the best metadata log of all ([`choice`]), and the
 //! other nodes fetch it from there. Their old logs are kept in `metadata.old`.
@@ -6,7 +7,7 @@
 //! The process may end at any moment:
 //!
 //! 1. The new log is written to `metadata.tmp`. The next start removes that.
-//! 2. The folder is renamed to `metadata.new`. From now on, the next start goes on with step 3.
+//! 2. The directory is renamed to `metadata.new`. From now on, the next start goes on with step 3.
 //! 3. The logs of all nodes move to `metadata.old`.
 //! 4. The new log moves to the first node.
 
@@ -29,7 +30,7 @@ use self::choice::{Entry, History, Rival};
 /// How many of the first nodes were voters.
 const VOTERS: usize = 3;
 
-/// Why the folder cannot be used with one voter.
+/// Why the directory cannot be used with one voter.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum MigrationError {
     /// A directory is in use, or cannot be read.
@@ -97,7 +98,7 @@ fn rename(from: &Path, to: &Path) -> Result<(), StorageError> {
     [to, from].into_iter().filter_map(Path::parent).try_for_each(storage::durable::sync_dir)
 }
 
-/// Whether the election state or the first epoch in the log of a node has several voters. This is all that other folders
+/// Whether the election state or the first epoch in the log of a node has several voters. This is all that other directories
 /// pay. What cannot be read here is reported by the node.
 pub(super) fn had_several_voters(node: &Path) -> bool {
     let Ok(log) = StoredLog::list(&node.join(CLUSTER_METADATA_DIR)) else { return false };

@@ -1,6 +1,6 @@
-//! `dev --security-protocol`: makes the users and the certificate of a cluster, and says how clients get in.
+//! `dev --security-protocol`: generates the users, the certificate and the matching client properties.
 //!
-//! All secrets are new at each start, and are in no file and no log. Steering tells them, to those who may steer.
+//! Secrets are generated at each startup and never written to a file or the log. Only the control API reveals them.
 
 use std::collections::BTreeMap;
 

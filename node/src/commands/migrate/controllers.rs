@@ -1,4 +1,4 @@
-//! Asks whether the new quorum works already.
+//! Checks whether the new KRaft quorum is already running.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The folders of a broker's replicas. Before the broker leaves ZooKeeper, they must be complete, and each must have the id of
+//! The directories of a broker's replicas. Before the broker leaves ZooKeeper, they must be complete, and each must have the id of
 //! its topic: Apache Kafka takes a log without an id for a stray one.
 
 use std::collections::BTreeSet;
@@ -12,15 +12,15 @@ use storage::dirs::{
 use storage::names::{PartitionDir, TopicPartition};
 
 /// How many partitions a message names.
-const NAMED: usize = 5;
+const MAX_PARTITIONS_IN_MESSAGE: usize = 5;
 
-/// The partitions that `broker` has all committed records of according to ZooKeeper, and that have no folder in `dirs`.
+/// The partitions that `broker` has all committed records of according to ZooKeeper, and that have no directory in `dirs`.
 ///
-/// A replica outside of the in-sync set may still be without a folder. Others have its records.
+/// A replica outside of the in-sync set may still be without a directory. Others have its records.
 ///
 /// # Errors
 ///
-/// A directory cannot be read, or has a folder that is none of Kafka's.
+/// A directory cannot be read, or has a directory that is none of Kafka's.
 pub(super) fn missing<'a>(
     image: &MetadataImage,
     broker: i32,
@@ -84,7 +84,7 @@ pub(super) fn remove_derived_ids<'a>(dirs: impl IntoIterator<Item = &'a LogDir>)
     Ok(())
 }
 
-/// The folders of replicas, and of copies that move to another directory.
+/// The directories of replicas, and of copies that move to another directory.
 fn replicas(dir: &LogDir) -> Result<Vec<(PathBuf, TopicPartition)>, DirError> {
     let dirs = dir.partition_dirs()?.into_iter();
     let replicas = dirs.filter_map(|(path, kind)| match kind {
@@ -96,7 +96,8 @@ fn replicas(dir: &LogDir) -> Result<Vec<(PathBuf, TopicPartition)>, DirError> {
 
 /// The first partitions of a list, and how many there are.
 pub(super) fn name_some(partitions: &[TopicPartition]) -> String {
-    let named: Vec<String> = partitions.iter().take(NAMED).map(ToString::to_string).collect();
+    let named: Vec<String> =
+        partitions.iter().take(MAX_PARTITIONS_IN_MESSAGE).map(ToString::to_string).collect();
     let more = partitions.len() - named.len();
     let more = if more == 0 { String::new() } else { format!(" and {more} more") };
     named.join(", ") + &more

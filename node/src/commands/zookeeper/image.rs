@@ -1,6 +1,6 @@
-//! A container in the place of an image for ZooKeeper: `zkServer.sh` and `zkCli.sh`.
+//! `zkServer.sh`, `zkCli.sh` and `zookeeper-shell`.
 //!
-//! `zkServer.sh` reads the variables of these images by itself, so the server and the question for its status agree on the port.
+//! `zkServer.sh` reads the container's variables itself, so that the server and the status check agree on the port.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
-//! The levels of the log: as text at the start (`warn,kafka.request.logger=debug`), and as loggers of Kafka later.
+//! Log levels: parsed from a filter such as `warn,kafka.request.logger=debug` at startup, and changed later as Kafka loggers.
 //!
-//! Invariant: no text turns off errors. They are all that tells why a node has ended.
+//! Invariant: no filter turns off errors, because only they explain why a node has exited.
 
 use std::collections::BTreeSet;
 
@@ -29,7 +29,7 @@ const WELL_KNOWN: &str = "minikafka minikafka_broker minikafka_controller minika
     org.apache.kafka.raft.KafkaRaftClient org.apache.kafka.storage.internals.log.LogCleaner org.apache.zookeeper \
     state.change.logger";
 /// How many loggers can have a level, and how long their names can be. Each event is compared with all of them.
-const MOST_LOGGERS: usize = 256;
+const MAX_LOGGERS: usize = 256;
 
 /// The filter of the running process.
 pub(super) struct Running(pub(super) reload::Handle<Targets, Registry>);
@@ -55,7 +55,7 @@ impl LogLevels for Running {
         let mut known: BTreeSet<String> = self.list().into_iter().map(|(name, _)| name).collect();
         for logger in loggers {
             let may_be_new =
-                is_target(logger) && *logger != TARGET && logger.len().max(known.len()) < MOST_LOGGERS;
+                is_target(logger) && *logger != TARGET && logger.len().max(known.len()) < MAX_LOGGERS;
             if known.insert((*logger).to_owned()) && !may_be_new {
                 return Err(logger);
             }

@@ -1,4 +1,4 @@
-//! The targets that modules had in the first release. A filter that names one counts for its successor too.
+//! Log targets of released versions. A filter that names one also applies to the module that replaced it.
 
 /// The crate, the old module, and the new one.
 const MOVED: &[(&str, &str, &str)] = &[

@@ -1,4 +1,4 @@
-//! The way of Linux, which tells most things in `/proc`.
+//! The Linux backend, which mostly reads `/proc`.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! The way of macOS and other Unix systems.
+//! The portable backend, for macOS and other Unix systems.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Signed tokens: the keys of those who issue them (JWK, RFC 7517), and the check of a signature (RFC 7515).
+//! Signed tokens: parses the issuer's keys (JWK, RFC 7517) and verifies signatures (RFC 7515).
 
 use std::fmt;
 use std::sync::Arc;

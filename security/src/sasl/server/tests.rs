@@ -1,4 +1,4 @@
-//! Replays what a client sent to Apache Kafka 4.1, and compares every answer byte for byte.
+//! Replays what a client sent to Apache Kafka 4.1, and compares every response byte for byte.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -41,10 +41,10 @@ fn rules() -> Arc<SaslRules> {
     let plain = parse_entry("a.B required user_ann=\"golden-secret\";").unwrap();
     let bearer = BearerRules::of(&parse_entry("a.B required;").unwrap()).unwrap();
     let ways = [
-        (Way::Plain(PlainUsers::of(&[plain])), None),
-        (Way::Scram(ScramMechanism::Sha512), Some(3000)),
-        (Way::Scram(ScramMechanism::Sha256), None),
-        (Way::OauthBearer(bearer), None),
+        (ServerMechanism::Plain(PlainUsers::of(&[plain])), None),
+        (ServerMechanism::Scram(ScramMechanism::Sha512), Some(3000)),
+        (ServerMechanism::Scram(ScramMechanism::Sha256), None),
+        (ServerMechanism::OauthBearer(bearer), None),
     ];
     Arc::new(SaslRules { offers: ways.map(|(way, max_session_ms)| Offer { way, max_session_ms }).into() })
 }
@@ -87,7 +87,7 @@ fn replay(case: &Value) {
         now_ms = recorded_ms(step).max(now_ms);
         let (nonce, salt) = chosen(step).unwrap_or_default();
         let credentials = Users { salt };
-        let at = Circumstances { now_ms, nonce: &nonce, credentials: &credentials };
+        let at = LoginContext { now_ms, nonce: &nonce, credentials: &credentials };
         let got = step["got"].as_str().map(bytes);
         if let Some(open) = &mut session
             && login.is_none()
@@ -148,7 +148,7 @@ fn exchanges_are_those_of_kafka() {
 fn a_stranger_cannot_fill_the_log() {
     // SaslHandshake version 1 without a client id, and the length of the name.
     let frame = [bytes("0011000100000001ffff7000"), vec![b'x'; 0x7000]].concat();
-    let at = Circumstances { now_ms: 0, nonce: "n", credentials: &Users { salt: Vec::new() } };
+    let at = LoginContext { now_ms: 0, nonce: "n", credentials: &Users { salt: Vec::new() } };
     let Step::Refused(_, logged) = Login::new(rules()).step(&frame, &at) else { panic!("not refused") };
     assert!(logged.len() < 100, "{} bytes", logged.len());
 }

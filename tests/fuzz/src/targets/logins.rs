@@ -11,7 +11,9 @@ use protocol::scram::{ScramMechanism, TokenLogin};
 use security::old_certificate::{OldCertificate, has_common_name, is_authority, validity};
 use security::principal_rules::PrincipalRules;
 use security::sasl::client::{parse_token_answer, token_end_ms};
-use security::sasl::server::{Circumstances, Credentials, Login, Offer, SaslRules, Session, Step, Way};
+use security::sasl::server::{
+    Credentials, Login, LoginContext, Offer, SaslRules, ServerMechanism, Session, Step,
+};
 use security::sasl::{BearerRules, KeySet, KeySource, PlainUsers, SignedTokens};
 use security::stores::{self, Passwords};
 use security::{certificate_name, jaas};
@@ -52,8 +54,9 @@ static ANN: LazyLock<Ann> = LazyLock::new(|| {
 
 static RULES: LazyLock<Arc<SaslRules>> = LazyLock::new(|| {
     let entry = jaas::parse_entry(&format!("a.B required user_ann=\"{PASSWORD}\";")).expect("a valid text");
-    let plain = Way::Plain(PlainUsers::of(&[entry]));
-    let ways = [plain, Way::Scram(ScramMechanism::Sha256), Way::OauthBearer(signed())];
+    let plain = ServerMechanism::Plain(PlainUsers::of(&[entry]));
+    let ways =
+        [plain, ServerMechanism::Scram(ScramMechanism::Sha256), ServerMechanism::OauthBearer(signed())];
     Arc::new(SaslRules { offers: ways.map(|way| Offer { way, max_session_ms: Some(5000) }).into() })
 });
 
@@ -90,7 +93,7 @@ fn log_in(mut rest: &[u8]) {
             login = Login::again(&RULES, open, now_ms);
         }
         let Some(going) = &mut login else { continue };
-        match going.step(frame, &Circumstances { now_ms, nonce: "nonce", credentials: &*ANN }) {
+        match going.step(frame, &LoginContext { now_ms, nonce: "nonce", credentials: &*ANN }) {
             Step::AskVersions => going.versions_answered(frame.len() % 2 == 0),
             Step::Answer(_) => {}
             Step::LoggedIn(_, logged_in) => {
