@@ -3,7 +3,7 @@
 //! Only one product runs at a time, because an idle JVM is not idle. Each value is measured once. A value that a product
 //! does not deliver in time becomes a remark, and the run goes on.
 
-mod sheet;
+pub(crate) mod sheet;
 mod tools;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,9 +11,10 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
-use minikafka_tests::cluster::{Mode, Role};
+use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::failover::scene::{Fault, Scene, Settings, StoodStill};
-use minikafka_tests::node::process::resident_kib;
+use minikafka_tests::node::process::data_kib;
+use minikafka_tests::setup::NEW_KAFKA;
 use rustix::process::{Pid, Signal, kill_process};
 
 use self::sheet::{CONSUMED, LATENCY, MEMORY, Measure, OTHERS, PRODUCED, SERVER_TIME, Sheet};
@@ -57,7 +58,7 @@ impl Comparison {
         for side in sheet::SIDES.into_iter().filter(|_| self.others) {
             let start = attempt(|| Ok(startup::round(side)?[1]));
             run.note(&OTHERS, "start to first record, ms", side, start)?;
-            run.note(&OTHERS, "fail-over after kill -9, ms", side, attempt(|| fail_over(side)))?;
+            run.note(&OTHERS, sheet::FAILOVER, side, attempt(|| fail_over(side)))?;
         }
         println!("\n{}\nresults: {}.*", run.sheet.markdown(), results.stem().display());
         Ok(())
@@ -131,6 +132,7 @@ impl Run<'_> {
         let (stem, machine) = (self.results.stem(), self.results.machine());
         let head: String = machine.iter().map(|line| format!("- {line}\n")).collect();
         fs::write(stem.with_extension("md"), format!("{head}\n{}", self.sheet.markdown()))?;
+        fs::write(stem.with_extension("json"), format!("{:#}\n", self.sheet.json(machine)))?;
         fs::write(stem.with_extension("svg"), self.sheet.svg(&machine[2]))
     }
 }
@@ -150,14 +152,18 @@ fn with<A, T>(before: &Result<A, String>, work: impl FnOnce(&A) -> io::Result<T>
 }
 
 fn memory(server: &Server) -> io::Result<f64> {
-    Ok(server.pids().into_iter().map(resident_kib).sum::<u64>() as f64 / 1024.0)
+    Ok(server.pids().into_iter().map(data_kib).sum::<u64>() as f64 / 1024.0)
 }
 
 /// Kills a broker that is not the active controller, with Kafka's default timeouts. Returns the milliseconds until all
 /// partitions that it led were written to again.
 fn fail_over(side: Side) -> io::Result<f64> {
     let properties = Settings::Default.properties();
-    let mut scene = Scene::start(side.target(), &[Role::Combined; 3], Mode::KRAFT, &properties);
+    let mut cluster = Cluster::prepared(&[side.target(); 3], &[Role::Combined; 3], Mode::KRAFT, &properties);
+    cluster.nodes.iter_mut().for_each(|node| node.set_apache_version(NEW_KAFKA));
+    cluster.format();
+    cluster.start_all();
+    let mut scene = Scene::of(cluster);
     let mut times = StoodStill::default();
     scene.strike(scene.cluster.controller() % 3 + 1, Fault::Kill, &mut times);
     if times.led.count() == 0 {

@@ -5,7 +5,7 @@
 //! header and calls `sendfile`. Like any good server, it first handles all requests that arrived together, and then
 //! sends their answers at once.
 //!
-//! Several floors can replicate each other, see [`Place`]. A batch is then acknowledged when all have written it.
+//! Several floors can replicate each other, see [`Peers`]. A batch is then acknowledged when all have written it.
 //!
 //! The floor has no validation, no configuration and no recovery. A request may name only one
 //! partition. A topic is created when a request first names it.
@@ -22,20 +22,20 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use self::connection::Connection;
-pub use self::followers::Place;
+pub use self::followers::Peers;
 use self::partition::Partition;
 
 /// The partitions of the floor, by topic and index.
 pub(crate) struct Partitions {
     data: PathBuf,
-    place: Place,
+    peers: Peers,
     open: Mutex<HashMap<(String, i32), Arc<Partition>>>,
 }
 
 /// Serves connections forever. The files are in `data`.
-pub fn serve(listener: TcpListener, data: PathBuf, place: Place) -> io::Result<()> {
+pub fn serve(listener: TcpListener, data: PathBuf, peers: Peers) -> io::Result<()> {
     std::fs::create_dir_all(&data)?;
-    let partitions = Arc::new(Partitions { data, place, open: Mutex::default() });
+    let partitions = Arc::new(Partitions { data, peers, open: Mutex::default() });
     for stream in listener.incoming() {
         let stream = stream?;
         let partitions = partitions.clone();

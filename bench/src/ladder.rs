@@ -32,7 +32,7 @@ const REASONS: &[(&str, &str)] = &[
     ("start-acls", "it reads each ACL from the metadata"),
 ];
 
-/// The cells that have a bar of their own, with the largest growth.
+/// The cells that have a limit of their own, with the largest growth.
 const BARS: &[(&str, f64)] = &[("produce-partitions", 1.5), ("fetch-partitions", 1.5)];
 
 /// What a run of the ladder measures.

@@ -2,7 +2,7 @@
 //! minikafka with it and with Apache Kafka.
 //!
 //! ```text
-//!   section (columns, bars) ── report, picture, results
+//!   section (columns) ── report, picture, results
 //!        │
 //!   measure/ (a module for each section), clients/ ── turns (the order of the sides)
 //!        │
@@ -10,7 +10,8 @@
 //!                              └── usage (processor time, switches, system calls)
 //! ```
 //!
-//! [`ladder`] and [`compare`] use the same servers, and have tables of their own.
+//! [`ladder`], [`compare`] and [`instructions`] use the same servers, and have tables of their own. [`publish`] puts results
+//! into the documentation.
 //!
 //! The sides of a cell run in turns, A B B A, so that other work on the machine affects them equally. The result is the
 //! median of the ratios between the sides of each turn. A log stays below 256 MiB for each partition. A scratch file
@@ -21,6 +22,7 @@ pub mod clients;
 pub mod compare;
 pub mod floor;
 pub mod frames;
+pub mod instructions;
 pub mod ladder;
 pub mod load;
 pub mod measure;
@@ -28,6 +30,7 @@ pub mod picture;
 pub mod placement;
 pub mod plan;
 pub mod profile;
+pub mod publish;
 pub mod report;
 pub mod results;
 pub mod section;

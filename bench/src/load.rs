@@ -134,10 +134,10 @@ impl Load {
             client.send(&self.frames, self.walk, wanted as usize)?;
         }
         let mut events = Vec::with_capacity(256);
-        let patience = rustix::time::Timespec { tv_sec: RESPONSE_TIMEOUT.as_secs() as i64, tv_nsec: 0 };
+        let timeout = rustix::time::Timespec { tv_sec: RESPONSE_TIMEOUT.as_secs() as i64, tv_nsec: 0 };
         while self.clients.iter().any(|c| c.under_way > 0) {
             events.clear();
-            epoll::wait(&self.epoll, rustix::buffer::spare_capacity(&mut events), Some(&patience))?;
+            epoll::wait(&self.epoll, rustix::buffer::spare_capacity(&mut events), Some(&timeout))?;
             if events.is_empty() {
                 return Err(io::Error::other(format!("no answer for {RESPONSE_TIMEOUT:?}")));
             }

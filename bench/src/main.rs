@@ -24,7 +24,7 @@ use minikafka_bench::section::{
 };
 use minikafka_bench::server::{Server, Side};
 use minikafka_bench::turns::Rounds;
-use minikafka_bench::{floor, profile, report};
+use minikafka_bench::{floor, instructions, profile, publish, report};
 use minikafka_tests::setup;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
@@ -35,7 +35,7 @@ const REPLICATED_RATE: u64 = 1000;
 
 #[derive(Parser)]
 #[command(name = "cargo xtask bench", about = "How fast, beside what the machine itself costs", version)]
-#[command(args_conflicts_with_subcommands = true)]
+#[command(args_conflicts_with_subcommands = true, args_override_self = true)]
 struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -74,6 +74,21 @@ enum Command {
     },
     /// Compare with Apache Kafka by its own performance tools; writes a Markdown table and a picture
     Compare(Compare),
+    /// Count the instructions per request with valgrind, and compare them with bench/instructions.txt
+    Instructions {
+        /// Make these counts the reference, with this description of the commit and the build
+        #[arg(long)]
+        record: Option<String>,
+    },
+    /// Measure every figure of docs/performance.md, and replace its tables
+    Publish {
+        /// Only tables whose heading contains this text; can be repeated
+        #[arg(long)]
+        only: Vec<String>,
+        /// Check that everything runs, with minimal rounds, and leave the page unchanged
+        #[arg(long)]
+        trial: bool,
+    },
     /// Run the floor server
     #[command(hide = true)]
     Floor {
@@ -114,6 +129,9 @@ struct Compare {
     /// Do not measure start and fail-over
     #[arg(long)]
     tools_only: bool,
+    /// Only measure start and fail-over
+    #[arg(long, conflicts_with = "tools_only")]
+    no_tools: bool,
     /// Directory for the data of the nodes; default: the temporary directory
     #[arg(long)]
     data: Option<PathBuf>,
@@ -219,6 +237,10 @@ fn main() -> ExitCode {
         Some(Command::Ladder { top, only, seconds, data }) => keep_data_in(&data)
             .and_then(|()| Ladder { top: top as usize, time: Duration::from_secs_f64(seconds), only }.run()),
         Some(Command::Compare(options)) => compare(options),
+        Some(Command::Instructions { record }) => instructions::run(record.as_deref()),
+        Some(Command::Publish { only, trial }) => {
+            begin_results(None).and_then(|results| publish::run(&results, &only, trial))
+        }
         Some(Command::Floor { ports, node, data }) => serve_floor(&ports, node, data),
         Some(Command::ClientJob { words }) => client_job(&words),
     };
@@ -232,15 +254,25 @@ fn main() -> ExitCode {
 }
 
 fn compare(options: Compare) -> io::Result<()> {
-    let Compare { records, round_trips, replicas, mut partitions, limit, tools_only, data, results } =
-        options;
+    let Compare {
+        records,
+        round_trips,
+        replicas,
+        mut partitions,
+        limit,
+        tools_only,
+        no_tools,
+        data,
+        results,
+    } = options;
     if replicas.iter().any(|count| ![1, 3].contains(count)) || partitions.contains(&0) {
         return Err(io::Error::other("a topic has 1 or 3 replicas, and at least one partition"));
     }
     // Without Apache Kafka's jars this ends the run and says how to get them, before any cell fails for that reason.
-    setup::class_path(setup::KAFKA);
+    setup::class_path(setup::NEW_KAFKA);
     data.as_deref().map_or(Ok(()), keep_data_in)?;
     partitions.sort_unstable();
+    let replicas = if no_tools { Vec::new() } else { replicas };
     let (limit, others) = (Duration::from_secs(limit), !tools_only);
     Comparison { records, round_trips, replicas, partitions, limit, others }.run(&begin_results(results)?)
 }
@@ -264,7 +296,7 @@ fn serve_floor(ports: &[u16], node: usize, data: PathBuf) -> io::Result<()> {
     }
     let mut others: Vec<_> = ports.iter().map(|port| SocketAddr::from(([127, 0, 0, 1], *port))).collect();
     let listener = TcpListener::bind(others.remove(node))?;
-    floor::serve(listener, data, floor::Place { node, others })
+    floor::serve(listener, data, floor::Peers { node, others })
 }
 
 fn client_job(words: &[String]) -> io::Result<()> {
@@ -457,7 +489,6 @@ fn measure(run: &Run) -> io::Result<()> {
             bench.show(&REPLICATED, &cell.to_string(), &sides, &rounds)?;
         }
     }
-    report::bars(bench.results.rows()).iter().for_each(|bar| println!("{bar}"));
     println!("results: {}.*", bench.results.stem().display());
     Ok(())
 }
@@ -535,17 +566,9 @@ fn measure_other(bench: &mut Bench, plan: &Plan, name: &str, other: Other) -> io
 fn flame_graph(name: &str, seconds: f64, out: &std::path::Path) -> io::Result<()> {
     let cell = cell::table().into_iter().find(|cell| cell.to_string() == name);
     let cell = cell.ok_or_else(|| io::Error::other("no such cell: `cargo xtask bench --list` names them"))?;
-    let plan = Plan {
-        rounds: 1,
-        time: Duration::from_secs(2),
-        acks: -1,
-        syscalls: false,
-        jvm_warm: Duration::ZERO,
-        restart_bytes: 0,
-    };
     let server =
         if cell.kind == Kind::Replicated { Server::cluster(Side::Ours) } else { Server::start(Side::Ours) }?;
-    profile::run(&cell, &plan, &server, Duration::from_secs_f64(seconds), out)?;
+    profile::run(&cell, &Plan::PROFILED, &server, Duration::from_secs_f64(seconds), out)?;
     println!("{}", out.display());
     Ok(())
 }

@@ -18,3 +18,15 @@ pub struct Plan {
     /// Bytes of data for the restart cells.
     pub restart_bytes: u64,
 }
+
+impl Plan {
+    /// The settings for a load that a profiler watches.
+    pub const PROFILED: Plan = Plan {
+        rounds: 1,
+        time: Duration::from_secs(2),
+        acks: -1,
+        syscalls: false,
+        jvm_warm: Duration::ZERO,
+        restart_bytes: 0,
+    };
+}

@@ -1,10 +1,10 @@
-//! Evaluates the rounds: medians, ratios with their intervals, the table as text and JSON, and the bars.
+//! Evaluates the rounds: medians, ratios with their intervals, and the table as text and JSON.
 
 use std::fmt::Write as _;
 
 use serde_json::{Value, json};
 
-use crate::section::{BARS, Bar, Limit, Section};
+use crate::section::Section;
 use crate::server::Side;
 use crate::turns::Rounds;
 
@@ -134,7 +134,7 @@ fn width(heading: &str) -> usize {
     heading.len().max(6) + 2
 }
 
-/// The complete table as text: the sections one after the other, then the bars.
+/// The complete table as text: the sections one after the other.
 pub fn text(rows: &[Row]) -> String {
     let mut text = String::new();
     let mut before = "";
@@ -145,47 +145,7 @@ pub fn text(rows: &[Row]) -> String {
         }
         let _ = writeln!(text, "{}", line(row));
     }
-    for bar in bars(rows) {
-        let _ = writeln!(text, "{bar}");
-    }
     text
-}
-
-/// A line for each bar whose cell was measured.
-pub fn bars(rows: &[Row]) -> Vec<String> {
-    let mut lines = Vec::new();
-    for Bar(name, column, limit) in BARS {
-        let begins = |row: &&Row, name: &str| {
-            row.cell.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-        };
-        for ours in rows.iter().filter(|r| r.side == Side::Ours && begins(r, name)) {
-            let Some(i) = ours.section.columns.iter().position(|c| c.name == *column) else { continue };
-            let placement = &ours.cell[name.len()..];
-            let found = match limit {
-                Limit::Most(most) => Some((ours.values[i], *most, String::new())),
-                Limit::Times(side, most) => {
-                    let other = rows.iter().find(|r| r.side == *side && r.cell == ours.cell);
-                    let ratio = other.and_then(|r| r.ratios[i]);
-                    ratio.map(|r| (r.median, *most, format!(" of {side}")))
-                }
-                Limit::TimesCell(cell, most) => {
-                    let cell = format!("{cell}{placement}");
-                    let other = rows.iter().find(|r| r.side == Side::Ours && r.cell == cell);
-                    other.map(|r| (ours.values[i] / r.values[i], *most, format!(" of {cell}")))
-                }
-            };
-            if let Some((value, most, what)) = found {
-                let verdict = if value <= most { "met   " } else { "MISSED" };
-                // Small limits, such as a twelfth, need more than two digits.
-                let digits = if most < 0.1 { 4 } else { 2 };
-                lines.push(format!(
-                    "bar {verdict} {}: {column} {value:.digits$}{what}, at most {most:.digits$}",
-                    ours.cell
-                ));
-            }
-        }
-    }
-    lines
 }
 
 /// A row as JSON.

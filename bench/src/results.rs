@@ -33,7 +33,7 @@ impl Results {
         let processors = std::thread::available_parallelism()?;
         let machine = vec![
             format!("run: {words}"),
-            format!("when and what: {date} UTC, commit {commit}"),
+            format!("date: {date} UTC, commit {commit}"),
             format!("machine: {processors} x {}", first("/proc/cpuinfo", "model name")),
             format!("memory: {}; kernel {}", first("/proc/meminfo", "MemTotal"), says("uname", &["-r"])),
         ];
@@ -44,16 +44,11 @@ impl Results {
     pub fn add(&mut self, rows: Vec<Row>) -> io::Result<()> {
         self.rows.extend(rows);
         let rows: Vec<_> = self.rows.iter().map(report::to_json).collect();
-        let json = json!({ "machine": self.machine, "rows": rows, "bars": report::bars(&self.rows) });
+        let json = json!({ "machine": self.machine, "rows": rows });
         fs::write(self.stem.with_extension("json"), format!("{json:#}\n"))?;
         let head = self.machine.join("\n");
         fs::write(self.stem.with_extension("txt"), format!("{head}\n\n{}", report::text(&self.rows)))?;
         fs::write(self.stem.with_extension("svg"), picture::svg(&self.machine[1], &self.rows))
-    }
-
-    /// All rows so far.
-    pub fn rows(&self) -> &[Row] {
-        &self.rows
     }
 
     /// The lines that describe the run: its words, its commit, the processors, and the memory.

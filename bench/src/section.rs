@@ -1,6 +1,4 @@
-//! The sections of the table with their columns, and the bars: the limits that the project sets for itself.
-
-use crate::server::Side;
+//! The sections of the table with their columns.
 
 /// A column of a section.
 pub struct Column {
@@ -45,7 +43,7 @@ pub const REQUESTS: Section = Section {
         column("switches/req", 2),
         column("calls/req", 2),
         column("futex/req", 2),
-        column("RSS MiB", 1),
+        column("anon MiB", 1),
         column("peak MiB", 1),
         column("others", 2),
     ],
@@ -66,7 +64,7 @@ pub const REPLICATED: Section = Section {
         column("switches/req", 2),
         column("calls/req", 2),
         column("futex/req", 2),
-        column("RSS MiB", 1),
+        column("anon MiB", 1),
         column("peak MiB", 1),
         column("others", 2),
     ],
@@ -153,7 +151,7 @@ pub const GROUPS: Section = Section {
         compared("cpu us/beat", 1),
         column("user us/beat", 1),
         compared("kbeat/s", 1),
-        column("RSS MiB", 1),
+        column("anon MiB", 1),
         column("others", 2),
     ],
     drawn: 0,
@@ -188,71 +186,13 @@ pub const DEV: Section = Section {
 /// Memory and processor time of an idle server.
 pub const IDLE: Section = Section {
     name: "idle",
-    columns: &[compared("RSS MiB", 1), compared("cpu %", 3), column("threads", 0)],
+    columns: &[compared("anon MiB", 1), column("RSS MiB", 1), compared("cpu %", 3), column("threads", 0)],
     drawn: 0,
 };
 
 /// Start with a full directory, measured from exec.
 pub const RESTART: Section = Section {
     name: "restart",
-    columns: &[compared("accept ms", 1), compared("served ms", 0), column("cpu s", 2), column("RSS MiB", 1)],
+    columns: &[compared("accept ms", 1), compared("served ms", 0), column("cpu s", 2), column("anon MiB", 1)],
     drawn: 1,
 };
-
-/// The limit for a value.
-pub enum Limit {
-    /// The value is at most this number.
-    Most(f64),
-    /// The ratio of minikafka to this side is at most this number.
-    Times(Side, f64),
-    /// The processor time of a request is at most this many times the time in another cell.
-    TimesCell(&'static str, f64),
-}
-
-/// A limit for some cells: the start of the cells' names, the column, and the limit.
-pub struct Bar(pub &'static str, pub &'static str, pub Limit);
-
-/// All bars.
-pub const BARS: &[Bar] = &[
-    Bar("produce-16KiB-1c-1p-5k", "cpu us/req", Limit::Times(Side::Floor, 1.2)),
-    Bar("produce-1MiB-1c-1p-5k", "cpu us/req", Limit::Times(Side::Floor, 1.2)),
-    Bar("produce-100B-1c-1p-1k", "cpu us/req", Limit::Times(Side::Floor, 1.5)),
-    Bar("produce-100B-1c-1p-64k", "cpu us/req", Limit::Times(Side::Floor, 1.7)),
-    Bar("fetch-1MiB-1c-1p-1k", "cpu us/req", Limit::Times(Side::Floor, 1.3)),
-    Bar("produce-16KiB-100c-1p-5k", "cpu us/req", Limit::TimesCell("produce-16KiB-1c-1p-5k", 1.3)),
-    Bar("fetch-16KiB-100c-1p-1k", "cpu us/req", Limit::TimesCell("fetch-16KiB-1c-1p-1k", 1.3)),
-    // Compared with one partition, a second of processor time must handle at least 0.8 times as many requests.
-    Bar("produce-16KiB-1c-1000p-5k", "cpu us/req", Limit::TimesCell("produce-16KiB-1c-1p-5k", 1.0 / 0.8)),
-    Bar("fetch-16KiB-1c-1000p-1k", "cpu us/req", Limit::TimesCell("fetch-16KiB-1c-1p-1k", 1.0 / 0.8)),
-    Bar("latency-1000", "p50 us", Limit::Most(100.0)),
-    Bar("latency-1000", "p99 us", Limit::Most(500.0)),
-    Bar("transactions", "us/txn", Limit::Times(Side::Kafka, 1.0 / 3.0)),
-    Bar("transactions", "cpu us/txn", Limit::Times(Side::Kafka, 0.1)),
-    Bar("tls", "times plain", Limit::Most(1.5)),
-    Bar("tls", "us/req", Limit::Times(Side::Kafka, 1.0 / 3.0)),
-    Bar("client", "send ns", Limit::Times(Side::Rdkafka, 1.0)),
-    Bar("client", "send cpu", Limit::Times(Side::Rdkafka, 1.0)),
-    Bar("client", "read ns", Limit::Times(Side::Rdkafka, 1.0)),
-    Bar("client", "read cpu", Limit::Times(Side::Rdkafka, 1.0)),
-    Bar("client-latency", "p50 us", Limit::Times(Side::Rdkafka, 1.0)),
-    Bar("client-latency", "p99 us", Limit::Times(Side::Rdkafka, 1.0)),
-    Bar("groups-1000g-10000m", "cpu us/beat", Limit::Most(10.0)),
-    Bar("groups-failover", "first ms", Limit::Most(1000.0)),
-    Bar("startup", "accept ms", Limit::Most(15.0)),
-    Bar("startup", "record ms", Limit::Most(60.0)),
-    Bar("dev", "record ms", Limit::Most(25.0)),
-    Bar("dev", "join ms", Limit::Most(25.0)),
-    Bar("dev", "txn ms", Limit::Most(25.0)),
-    Bar("dev", "advance ms", Limit::Most(300.0)),
-    Bar("idle-0p-1c", "RSS MiB", Limit::Most(12.0)),
-    Bar("idle-0p-1c", "cpu %", Limit::Most(0.1)),
-    Bar("idle-1000p-1c", "RSS MiB", Limit::Most(20.0)),
-    Bar("idle-1000p-1c", "cpu %", Limit::Most(0.3)),
-    Bar("idle-replicated-10000p", "cpu %", Limit::Most(1.0)),
-    Bar("replicated-rack", "p50 us", Limit::Most(2000.0)),
-    Bar("replicated-16KiB", "cpu s/GB", Limit::Times(Side::Floor, 1.3)),
-    Bar("replicated-16KiB", "cpu s/GB", Limit::Times(Side::Kafka, 1.0 / 12.0)),
-    Bar("replicated-latency-1000", "p50 us", Limit::Most(250.0)),
-    Bar("replicated-latency-1000", "p99 us", Limit::Most(2000.0)),
-    Bar("restart-unclean", "served ms", Limit::Most(3000.0)),
-];

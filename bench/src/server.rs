@@ -12,6 +12,7 @@ use minikafka_tests::certificates::{Authority, STORE_PASSWORD, shown};
 use minikafka_tests::cluster::{Cluster, Quorum, Role};
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::node::{Node, Target};
+use minikafka_tests::setup::NEW_KAFKA;
 use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::Wire;
 use tempfile::TempDir;
@@ -162,6 +163,7 @@ impl Server {
             Process::Floor(Floors::prepare(1)?)
         } else {
             let mut node = Node::prepared(side.target(), PROPERTIES);
+            node.set_apache_version(NEW_KAFKA);
             node.set_jvm_options(KAFKA_JVM);
             node.format();
             Process::Node(Box::new(node))
@@ -195,6 +197,7 @@ impl Server {
         let quorum = Quorum::Dynamic(CLUSTER.len());
         let mut cluster = Cluster::prepared(&targets, &CLUSTER, quorum, CLUSTER_PROPERTIES);
         for (at, node) in cluster.nodes.iter_mut().enumerate() {
+            node.set_apache_version(NEW_KAFKA);
             node.set_jvm_options(KAFKA_JVM);
             own(at).iter().for_each(|(key, value)| node.set(key, Some(value)));
         }
@@ -222,6 +225,16 @@ impl Server {
                 server.spawn()?;
                 server.accepting()?;
             }
+        }
+        Ok(server)
+    }
+
+    /// Starts minikafka under another program, such as valgrind.
+    pub fn under(launcher: &'static [&'static str]) -> io::Result<Server> {
+        let mut server = Server::prepare(Side::Ours)?;
+        if let Process::Node(node) = &mut server.process {
+            node.set_launcher(launcher);
+            node.start();
         }
         Ok(server)
     }

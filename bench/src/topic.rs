@@ -20,7 +20,7 @@ const TOPIC_TIMEOUT: Duration = Duration::from_secs(300);
 /// The most partitions that one request creates. A controller limits the records of a request.
 const IN_REQUEST: usize = 5000;
 /// Pause between two checks.
-const PAUSE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The topics of one server or cluster.
 pub struct Topics<'a> {
@@ -111,7 +111,7 @@ impl<'a> Topics<'a> {
                 if Instant::now() > deadline {
                     return Err(io::Error::other(format!("the files of {topic} stay")));
                 }
-                std::thread::sleep(PAUSE);
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
         Ok(())
@@ -135,6 +135,6 @@ pub fn wait_served(wire: &mut Wire, topic: &str, partitions: impl Iterator<Item 
         if Instant::now() > deadline {
             return Err(io::Error::other(format!("not all partitions of {topic} are served")));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

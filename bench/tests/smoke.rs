@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use minikafka_bench::cell::SHAPES;
-use minikafka_bench::floor::{self, Place};
+use minikafka_bench::floor::{self, Peers};
 use minikafka_bench::frames::Frames;
 use minikafka_bench::ladder::{self, operations::OPERATIONS, stage::Stage, things::THINGS};
 use minikafka_bench::load::{Burst, Limit, Load, Walk};
@@ -25,7 +25,7 @@ fn the_floor_takes_and_gives_back_every_shape() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
     let dir = data.path().to_path_buf();
-    std::thread::spawn(move || floor::serve(listener, dir, Place::default()));
+    std::thread::spawn(move || floor::serve(listener, dir, Peers::default()));
     let mut wire = Wire::connect(&address.to_string()).expect("it listens");
     for shape in SHAPES {
         let (batch, records) = shape.batch(1_700_000_000_000);
@@ -67,7 +67,7 @@ fn each_node_gets_the_partitions_that_it_leads() {
     for (i, listener) in listeners.into_iter().enumerate() {
         let dir = data.path().join(i.to_string());
         std::fs::create_dir(&dir).expect("a directory");
-        std::thread::spawn(move || floor::serve(listener, dir, Place::default()));
+        std::thread::spawn(move || floor::serve(listener, dir, Peers::default()));
     }
     let mut wires: Vec<_> =
         nodes.iter().map(|node| Wire::connect(&node.to_string()).expect("it listens")).collect();
@@ -102,7 +102,7 @@ fn an_acknowledged_batch_is_on_all_three_floors() {
     for (node, listener) in listeners.into_iter().enumerate() {
         let (dir, mut others) = (data.path().join(node.to_string()), nodes.clone());
         others.remove(node);
-        std::thread::spawn(move || floor::serve(listener, dir, Place { node, others }));
+        std::thread::spawn(move || floor::serve(listener, dir, Peers { node, others }));
     }
     let (batch, records) = SHAPES[1].batch(1_700_000_000_000);
     // Two connections write to each partition, so a follower gets its batches from two sides.
@@ -129,7 +129,7 @@ fn an_answer_with_an_error_ends_the_run() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
     let dir = data.path().to_path_buf();
-    std::thread::spawn(move || floor::serve(listener, dir, Place::default()));
+    std::thread::spawn(move || floor::serve(listener, dir, Peers::default()));
     // The topic is empty, so a fetch cannot return a record.
     let frames = Frames::fetch("empty", 1, 100, 100);
     let mut load = Load::connect(&[address], 1, 1, frames, Walk { step: 1, end: 10 }).expect("it listens");

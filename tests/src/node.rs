@@ -141,6 +141,8 @@ pub struct Node {
     registration: Option<(Znodes, String)>,
     /// The most open files of the node; `None` for the limit of the test.
     open_files: Option<u32>,
+    /// The program that runs the node, with its options. Usually empty.
+    launcher: &'static [&'static str],
     /// The value of `MINIKAFKA_LOG`; `None` for the default.
     log_level: Option<&'static str>,
     child: Option<Child>,
@@ -192,6 +194,7 @@ impl Node {
             jvm: Jvm::kraft(),
             registration: None,
             open_files: None,
+            launcher: &[],
             log_level: None,
             child: None,
             output: Output::default(),
@@ -221,6 +224,11 @@ impl Node {
         self.log_level = Some(level);
     }
 
+    /// Runs the node under this program and its options from the next start on. The program must not fork.
+    pub fn set_launcher(&mut self, launcher: &'static [&'static str]) {
+        self.launcher = launcher;
+    }
+
     /// Sets the limit of open files for the next start.
     pub fn set_open_files(&mut self, open_files: u32) {
         self.open_files = Some(open_files);
@@ -243,6 +251,7 @@ impl Node {
             jvm: Jvm::kraft(),
             registration: None,
             open_files: None,
+            launcher: &[],
             log_level: None,
             _temporary: None,
         }
@@ -321,6 +330,11 @@ impl Node {
         let config = self.config();
         let words = ["start", &config];
         let mut command = self.target.command(self.namespace.as_deref(), self.jvm, "kafka.Kafka", &words);
+        if let [program, options @ ..] = self.launcher {
+            let mut outer = dying_with_the_test(program);
+            outer.args(options).arg(command.get_program()).args(command.get_args());
+            command = outer;
+        }
         if let Some(files) = self.open_files {
             command = under("prlimit", &format!("--nofile={files}:{files}"), &command);
         }

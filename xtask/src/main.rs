@@ -229,8 +229,8 @@ fn failover(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
 
 /// Builds the node and the benchmark, and runs the benchmark.
 fn bench(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
-    if words.contains(&"client") {
-        return bench_clients(shell, words);
+    if words.contains(&"client") || words.contains(&"publish") {
+        build_rdkafka_bench(shell)?;
     }
     let node = measured_node(shell)?;
     shell.run("cargo", &["build", "--profile", "dist", "-p", "minikafka-bench"])?;
@@ -242,16 +242,13 @@ fn measured_node(shell: &Shell) -> Result<String, Failed> {
     std::env::var("MINIKAFKA_BIN").or_else(|_| shell.build_node("dist"))
 }
 
-/// Like [`bench()`], with programs of all client libraries.
-fn bench_clients(shell: &Shell, words: &[&str]) -> Result<(), Failed> {
-    let node = measured_node(shell)?;
-    shell.run("cargo", &["build", "--profile", "clients", "-p", "minikafka-bench"])?;
+/// Builds the program that the client library is compared with.
+fn build_rdkafka_bench(shell: &Shell) -> Result<(), Failed> {
     let manifest = shell.root().join("tests/clients/rdkafka/Cargo.toml").display().to_string();
     let target = shell.program("rdkafka");
     let program: [&str; 6] =
         ["--bin", "rdkafka-bench", "--manifest-path", &manifest, "--target-dir", &target];
-    shell.run("cargo", &[&["build", "--release", "--locked"][..], &program].concat())?;
-    shell.run_with(&[("MINIKAFKA_BIN", &node)], &shell.program("clients/minikafka-bench"), words)
+    shell.run("cargo", &[&["build", "--release", "--locked"][..], &program].concat())
 }
 
 /// Like [`bench()`], but the node has frame pointers for perf. It is built in a separate directory.

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use serde_json::json;
+
 use crate::picture::{colour, escape};
 use crate::server::Side;
 
@@ -10,18 +12,20 @@ pub(super) const SIDES: [Side; 2] = [Side::Ours, Side::Kafka];
 const NAMES: [&str; 2] = ["minikafka", "Apache Kafka"];
 
 /// What is measured: a part of the table, and a panel of the picture.
-pub(super) struct Measure {
-    pub(super) name: &'static str,
+pub(crate) struct Measure {
+    pub(crate) name: &'static str,
     more_is_better: bool,
 }
 
-pub(super) const PRODUCED: Measure = Measure { name: "Producer, records/s", more_is_better: true };
-pub(super) const CONSUMED: Measure = Measure { name: "Consumer, records/s", more_is_better: true };
-pub(super) const LATENCY: Measure = Measure { name: "End-to-end latency, ms", more_is_better: false };
-pub(super) const SERVER_TIME: Measure =
+pub(crate) const PRODUCED: Measure = Measure { name: "Producer, records/s", more_is_better: true };
+pub(crate) const CONSUMED: Measure = Measure { name: "Consumer, records/s", more_is_better: true };
+pub(crate) const LATENCY: Measure = Measure { name: "End-to-end latency, ms", more_is_better: false };
+pub(crate) const SERVER_TIME: Measure =
     Measure { name: "Broker CPU per record written, µs", more_is_better: false };
-pub(super) const MEMORY: Measure = Measure { name: "Memory of all brokers, MiB", more_is_better: false };
-pub(super) const OTHERS: Measure = Measure { name: "Start and fail-over", more_is_better: false };
+pub(crate) const MEMORY: Measure = Measure { name: "Memory of all brokers, MiB", more_is_better: false };
+pub(crate) const OTHERS: Measure = Measure { name: "Start and fail-over", more_is_better: false };
+/// A case of [`OTHERS`].
+pub(crate) const FAILOVER: &str = "fail-over after kill -9, ms";
 const MEASURES: [Measure; 6] = [PRODUCED, CONSUMED, LATENCY, SERVER_TIME, MEMORY, OTHERS];
 
 /// Widths and heights in the picture.
@@ -55,6 +59,18 @@ impl Sheet {
 
     fn lines(&self, measure: &Measure) -> impl Iterator<Item = &Line> {
         self.0.iter().filter(|line| line.measure == measure.name)
+    }
+
+    /// The values in the format of [`crate::results`].
+    pub(super) fn json(&self, machine: &[String]) -> serde_json::Value {
+        let mut rows = Vec::new();
+        for line in &self.0 {
+            for (side, value) in SIDES.iter().zip(&line.values) {
+                let values = json!({ line.measure: value.clone().and_then(Result::ok) });
+                rows.push(json!({ "cell": line.case, "side": side.to_string(), "values": values }));
+            }
+        }
+        json!({ "machine": machine, "rows": rows })
     }
 
     pub(super) fn markdown(&self) -> String {
@@ -140,7 +156,7 @@ impl Sheet {
 }
 
 /// A value with at least three digits, and commas between its thousands.
-pub(super) fn shown(value: Option<&Value>) -> String {
+pub(crate) fn shown(value: Option<&Value>) -> String {
     match value {
         None => String::new(),
         Some(Err(why)) => why.clone(),

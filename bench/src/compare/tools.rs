@@ -50,7 +50,7 @@ impl Tools {
 
     /// Returns the value that `value` finds in the tool's output.
     fn run(&self, class: &str, words: &str, value: impl Fn(&str) -> Option<f64>) -> io::Result<f64> {
-        let (java, mut output) = (node::java(setup::KAFKA), tempfile::tempfile()?);
+        let (java, mut output) = (node::java(setup::NEW_KAFKA), tempfile::tempfile()?);
         let mut command = dying_with_the_test(&java[0]);
         // The language decides how numbers are printed.
         command.arg("-Duser.language=en").args(&java[1..]).arg(format!("org.apache.kafka.tools.{class}"));

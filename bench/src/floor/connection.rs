@@ -97,7 +97,7 @@ impl Connection {
             }
             // Any other request than Produce may send the waiting answers.
             if !self.input[start + 4..end].starts_with(&[0, 0]) {
-                self.followers.replicate(&self.partitions.place, &self.input[unsent..start])?;
+                self.followers.replicate(&self.partitions.peers, &self.input[unsent..start])?;
             }
             if self.followers.lacking.is_empty() {
                 unsent = start;
@@ -109,7 +109,7 @@ impl Connection {
             served?;
             start = end;
         };
-        self.followers.replicate(&self.partitions.place, &self.input[unsent..start])?;
+        self.followers.replicate(&self.partitions.peers, &self.input[unsent..start])?;
         self.input.copy_within(start..self.filled, 0);
         self.filled -= start;
         Ok(wanted)
@@ -119,11 +119,11 @@ impl Connection {
         match parse(frame)? {
             (id, Request::Produce { topic, partition: index, acks, records }) => {
                 let partition = self.partition(&frame[topic.clone()], index)?;
-                if !self.partitions.place.leads(index) {
+                if !self.partitions.peers.leads(index) {
                     self.output.put_u8(0);
                     return partition.copy(&frame[records]);
                 }
-                let is_alone = self.partitions.place.others.is_empty();
+                let is_alone = self.partitions.peers.others.is_empty();
                 let (base, end) = partition.append(&mut frame[records], is_alone)?;
                 if !is_alone {
                     self.followers.lacking.push((partition, end));

@@ -10,16 +10,16 @@ use std::sync::Arc;
 
 use super::partition::{End, Partition};
 
-/// The place of a floor among those that replicate each other. The default is a floor that is alone.
+/// A floor and the others that it replicates with. The default is a floor that is alone.
 #[derive(Clone, Debug, Default)]
-pub struct Place {
+pub struct Peers {
     /// Its number, counted from 0. Of `n` nodes, the node `p % n` leads partition `p`.
     pub node: usize,
     /// The addresses of all other nodes.
     pub others: Vec<SocketAddr>,
 }
 
-impl Place {
+impl Peers {
     pub(super) fn leads(&self, partition: i32) -> bool {
         self.others.is_empty() || partition as usize % (self.others.len() + 1) == self.node
     }
@@ -36,11 +36,11 @@ pub(super) struct Followers {
 
 impl Followers {
     /// Sends the frames of the lacking batches. When all followers have them, consumers may read them.
-    pub(super) fn replicate(&mut self, place: &Place, frames: &[u8]) -> io::Result<()> {
+    pub(super) fn replicate(&mut self, peers: &Peers, frames: &[u8]) -> io::Result<()> {
         if self.lacking.is_empty() {
             return Ok(());
         }
-        for address in &place.others[self.streams.len()..] {
+        for address in &peers.others[self.streams.len()..] {
             let stream = TcpStream::connect(address)?;
             stream.set_nodelay(true)?;
             self.streams.push(stream);

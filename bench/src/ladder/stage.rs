@@ -50,7 +50,7 @@ const PROPERTIES: &[(&str, &str)] = &[
 /// The longest wait for an answer or a state.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before a request is repeated.
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 /// So many requests are sent before the first answer is read.
 const AT_ONCE: usize = 100;
 /// The time in which idle use is measured: that of one fetch of an idle follower.
@@ -245,7 +245,7 @@ pub(super) fn until<T>(mut ask: impl FnMut() -> io::Result<Option<T>>) -> io::Re
         if let Some(answer) = ask()? {
             return Ok(answer);
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(RETRY_BACKOFF);
     }
     Err(failure("the cluster is not ready after", STAGE_TIMEOUT))
 }

@@ -8,7 +8,7 @@ use std::collections::btree_map::Entry;
 use std::io;
 use std::time::{Duration, Instant};
 
-use minikafka_tests::node::process::{resident_kib, user_time};
+use minikafka_tests::node::process::{data_kib, user_time};
 use minikafka_tests::wire::{Wire, name};
 use protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use protocol::messages::{
@@ -34,7 +34,7 @@ const AT_ONCE: usize = 100;
 /// The longest time until all members have their partitions, and until a new coordinator answers.
 const REBALANCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The pause before a request is repeated.
-const PAUSE: Duration = Duration::from_millis(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 
 /// Measures heartbeats. The columns are those of [`crate::section::GROUPS`].
 pub fn run(plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
@@ -64,7 +64,7 @@ fn round(plan: &Plan, server: &Server, members: &mut Members) -> io::Result<Vec<
         used.cpu.as_secs_f64() * 1e6 / count as f64,
         user_time(server.pid()).saturating_sub(own).as_secs_f64() * 1e6 / count as f64,
         count as f64 / wall.as_secs_f64() / 1e3,
-        resident_kib(server.pid()) as f64 / 1024.0,
+        data_kib(server.pid()) as f64 / 1024.0,
         others,
     ])
 }
@@ -110,7 +110,7 @@ fn coordinators(wire: &mut Wire, groups: &[String]) -> io::Result<BTreeMap<Strin
         if Instant::now() > deadline {
             return Err(io::Error::other("not every group has a coordinator"));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(RETRY_BACKOFF);
     }
 }
 
@@ -237,7 +237,7 @@ impl Members {
                 }
             }
             waiting = left;
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(RETRY_BACKOFF);
         }
         Ok(times)
     }

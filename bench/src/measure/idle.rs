@@ -62,10 +62,11 @@ fn window(pids: Vec<u32>) -> io::Result<Vec<f64>> {
     let span = Span::begin(pids.clone());
     std::thread::sleep(WINDOW);
     let (used, _) = span.end(WINDOW);
-    let (mut kib, mut threads) = (0, 0);
-    for pid in pids {
-        kib += process::resident_kib(pid);
+    let mib = |kib: fn(u32) -> u64| pids.iter().copied().map(kib).sum::<u64>() as f64 / 1024.0;
+    let mut threads = 0;
+    for pid in &pids {
         threads += fs::read_dir(format!("/proc/{pid}/task"))?.count();
     }
-    Ok(vec![kib as f64 / 1024.0, used.cpu.as_secs_f64() / WINDOW.as_secs_f64() * 100.0, threads as f64])
+    let cpu_percent = used.cpu.as_secs_f64() / WINDOW.as_secs_f64() * 100.0;
+    Ok(vec![mib(process::data_kib), mib(process::resident_kib), cpu_percent, threads as f64])
 }

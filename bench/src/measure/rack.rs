@@ -23,7 +23,7 @@ const SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector
 /// The node from which the consumer reads, counted from 0.
 const FOLLOWER: usize = 1;
 /// The pause before each record. In this time the fetches of the consumer and of the followers begin to wait.
-const PAUSE: Duration = Duration::from_millis(5);
+const RECORD_INTERVAL: Duration = Duration::from_millis(5);
 /// The longest time until a record arrives.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -60,7 +60,7 @@ fn round(plan: &Plan, cluster: &Server) -> io::Result<Vec<f64>> {
 fn pass(producer: &mut Wire, consumer: &mut Wire, topic: &str, offset: i64) -> io::Result<Duration> {
     let fetch = fetch_request(topic, 0, offset, 1 << 20, 500).with_rack_id(text(&rack(FOLLOWER)));
     let mut id = consumer.send(FETCH_VERSION, &fetch)?;
-    std::thread::sleep(PAUSE);
+    std::thread::sleep(RECORD_INTERVAL);
     let (error, _) = producer.produce(topic, 0, batch(&[[b'x'; 100]]))?;
     let acknowledged = Instant::now();
     if error != ErrorCode::NONE {

@@ -34,7 +34,7 @@ const FILL_REQUESTS: u64 = 100_000;
 pub fn run(cell: &Cell, plan: &Plan, servers: &[Server]) -> io::Result<Rounds> {
     let mut stages = Vec::new();
     for server in servers {
-        let mut stage = Stage::set(cell, plan, server)?;
+        let mut stage = Stage::set(cell, plan, server, FILL_REQUESTS)?;
         if server.side == Side::Kafka {
             let warm = Instant::now() + plan.jvm_warm;
             while Instant::now() < warm {
@@ -64,13 +64,23 @@ pub fn repeat(
     server: &Server,
     mut more: impl FnMut(usize) -> io::Result<bool>,
 ) -> io::Result<()> {
-    let mut stage = Stage::set(cell, plan, server)?;
+    let mut stage = Stage::set(cell, plan, server, FILL_REQUESTS)?;
     let mut rounds = 0;
     while more(rounds)? {
         stage.round()?;
         rounds += 1;
     }
     stage.clear()
+}
+
+/// Calls `work` with the connections of a cell. A topic for fetches gets up to `fill` batches first.
+pub fn with_load<T>(
+    cell: &Cell,
+    server: &Server,
+    fill: u64,
+    work: impl FnOnce(&mut Load) -> io::Result<T>,
+) -> io::Result<T> {
+    work(&mut Stage::set(cell, &Plan::PROFILED, server, fill)?.load()?.0)
 }
 
 /// A cell on one server, ready for its rounds.
@@ -88,7 +98,7 @@ struct Stage<'a> {
 }
 
 impl<'a> Stage<'a> {
-    fn set(cell: &'a Cell, plan: &'a Plan, server: &'a Server) -> io::Result<Stage<'a>> {
+    fn set(cell: &'a Cell, plan: &'a Plan, server: &'a Server, fill: u64) -> io::Result<Stage<'a>> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let (batch, records) = cell.shape.batch(now.as_millis() as i64);
         let topics = Topics::of(server)?;
@@ -96,7 +106,7 @@ impl<'a> Stage<'a> {
         let mut stage = Stage { cell, plan, server, topics, batch, records, filled: None, written };
         if cell.kind == Kind::Fetch {
             let name = stage.topics.create(cell.partitions)?;
-            let batches = (stage.most_requests().min(FILL_REQUESTS) / cell.partitions as u64).max(1);
+            let batches = (stage.most_requests().min(fill) / cell.partitions as u64).max(1);
             let frames = Frames::produce(&name, cell.partitions, &stage.batch, -1);
             let mut load = Load::connect(&server.addresses(), 1, FILL_IN_FLIGHT, frames, Walk::NONE)?;
             let requests = batches * cell.partitions as u64;
@@ -165,7 +175,7 @@ impl<'a> Stage<'a> {
             used.switches as f64 / requests,
             f64::NAN,
             f64::NAN,
-            mib(&pids, process::resident_kib),
+            mib(&pids, process::data_kib),
             mib(&pids, usage::peak_kib),
             others,
         ])

@@ -65,6 +65,6 @@ fn restart(server: &mut Server, topic: &str, clean: bool) -> io::Result<Vec<f64>
         (accepted - started).as_secs_f64() * 1e3,
         served.as_secs_f64() * 1e3,
         process::processor_time(pid).as_secs_f64(),
-        process::resident_kib(pid) as f64 / 1024.0,
+        process::data_kib(pid) as f64 / 1024.0,
     ])
 }

@@ -2,7 +2,7 @@
 //! begins.
 //!
 //! The producer speaks transactions v2 (KIP-890): Produce adds the partition, and EndTxn returns the next epoch. If the server
-//! still ends the last transaction, the producer asks again after [`PAUSE`].
+//! still ends the last transaction, the producer asks again after [`RETRY_BACKOFF`].
 
 use std::io;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -29,7 +29,7 @@ const PRODUCE_VERSION: i16 = 12;
 const END_TXN_VERSION: i16 = 5;
 const ID: &str = "bench";
 /// The pause before a request is repeated. Clients wait longer.
-const PAUSE: Duration = Duration::from_millis(1);
+const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 /// The longest time for which a request is repeated.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -127,7 +127,9 @@ fn until_ready<T>(mut ask: impl FnMut() -> io::Result<(ErrorCode, T)>) -> io::Re
     loop {
         match ask()? {
             (ErrorCode::NONE, answer) => return Ok(answer),
-            (error, _) if error.is_retriable() && Instant::now() < deadline => std::thread::sleep(PAUSE),
+            (error, _) if error.is_retriable() && Instant::now() < deadline => {
+                std::thread::sleep(RETRY_BACKOFF)
+            }
             (error, _) => return Err(io::Error::other(format!("a transaction ended with {error:?}"))),
         }
     }

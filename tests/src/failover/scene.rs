@@ -108,7 +108,11 @@ pub struct Scene {
 impl Scene {
     /// Starts the cluster, creates the topic and starts the probers.
     pub fn start(target: Target, roles: &[Role], mode: Mode, properties: &[(&str, &str)]) -> Scene {
-        let cluster = Cluster::start(target, roles, mode, properties);
+        Scene::of(Cluster::start(target, roles, mode, properties))
+    }
+
+    /// Creates the topic in a running cluster, and starts the probers.
+    pub fn of(cluster: Cluster) -> Scene {
         let brokers = cluster.brokers();
         let error = create_topic(&mut cluster.admin(brokers[0]), TOPIC, PARTITIONS as i32, 3);
         assert_eq!(error.expect("an answer to CreateTopics"), ErrorCode::NONE);

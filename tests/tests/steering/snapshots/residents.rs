@@ -1,6 +1,6 @@
 //! An application outlives many resets: an idempotent producer, and a consumer in a group.
 //!
-//! `MINIKAFKA_RESETS` sets their number. The times are printed, for docs/performance.md.
+//! `MINIKAFKA_RESETS` sets their number. The times are printed.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, Command, Stdio};

@@ -1,0 +1,120 @@
+//! The tables of `docs/performance.md`, with the commands that measure them.
+
+use crate::compare::sheet::{CONSUMED, FAILOVER, LATENCY, OTHERS, PRODUCED, SERVER_TIME};
+use crate::server::Side::{self, Floor, Kafka, Ours, Rdkafka};
+
+pub(super) struct Table {
+    pub(super) heading: &'static str,
+    /// The arguments of each run of the benchmark.
+    pub(super) runs: &'static [&'static str],
+    pub(super) sides: &'static [Side],
+    /// The label of each row, and the cell and the column of the results that it shows.
+    pub(super) rows: &'static [(&'static str, &'static str, &'static str)],
+}
+
+const ONE_PARTITION: &str = "1 replica, 1 partition";
+
+pub(super) const TABLES: &[Table] = &[
+    Table {
+        heading: "Startup and memory",
+        runs: &[
+            "startup restart --vs kafka --rounds 3 --restart-gb 2",
+            "idle --only idle-0p --only idle-1000p --vs kafka --rounds 1",
+        ],
+        sides: &[Ours, Kafka],
+        rows: &[
+            ("Process start to first acknowledged record, ms", "startup", "record ms"),
+            ("Idle memory, MiB", "idle-0p-1c", "anon MiB"),
+            ("Idle memory with 1,000 partitions, MiB", "idle-1000p-1c", "anon MiB"),
+            ("Idle memory with 1,000 connections, MiB", "idle-0p-1000c", "anon MiB"),
+            ("Idle resident set, including mapped code, MiB", "idle-0p-1c", "RSS MiB"),
+            ("Idle CPU use with 1,000 partitions, %", "idle-1000p-1c", "cpu %"),
+            ("Clean restart with 1,000 partitions and 2 GB, ms", "restart-clean", "served ms"),
+            ("The same restart after `kill -9`, ms", "restart-unclean", "served ms"),
+        ],
+    },
+    Table {
+        heading: "With Apache Kafka's own tools",
+        runs: &[
+            "compare --records 1000000 --round-trips 5000 --replicas 1 --partitions 1 --limit 180 --tools-only",
+        ],
+        sides: &[Ours, Kafka],
+        rows: &[
+            ("Producer, records/s", ONE_PARTITION, PRODUCED.name),
+            ("Consumer, records/s", ONE_PARTITION, CONSUMED.name),
+            ("End-to-end latency, ms", ONE_PARTITION, LATENCY.name),
+            ("Broker CPU time per produced record, µs", ONE_PARTITION, SERVER_TIME.name),
+        ],
+    },
+    Table {
+        heading: "CPU time per request",
+        runs: &[
+            "produce fetch --only 100B-1c-1p-1k --only produce-16KiB-1c-1p --only produce-16KiB-100c-1p \
+             --only fetch-1MiB-1c-1p --vs floor,kafka --rounds 11 --seconds 0.5 --jvm-warm 35 --no-syscalls",
+            "replicated --only 16KiB-1c-1p --vs floor,kafka --rounds 11 --seconds 0.5 --jvm-warm 150 --no-syscalls",
+        ],
+        sides: &[Ours, Floor, Kafka],
+        rows: &[
+            ("Produce one 100-byte record, µs", "produce-100B-1c-1p-1k", "cpu us/req"),
+            ("Produce 16 KiB, µs", "produce-16KiB-1c-1p-5k", "cpu us/req"),
+            ("Produce 16 KiB from 100 connections, µs", "produce-16KiB-100c-1p-5k", "cpu us/req"),
+            ("Produce 16 KiB to three replicas, µs", "replicated-16KiB-1c-1p-5k", "cpu us/req"),
+            ("Fetch one 100-byte record, µs", "fetch-100B-1c-1p-1k", "cpu us/req"),
+            ("Fetch 1 MiB, µs", "fetch-1MiB-1c-1p-1k", "cpu us/req"),
+        ],
+    },
+    Table {
+        heading: "TLS",
+        runs: &["tls --vs kafka --rounds 11 --seconds 0.5 --jvm-warm 40"],
+        sides: &[Ours, Kafka],
+        rows: &[
+            ("CPU time per request, µs", "tls", "cpu us/req"),
+            ("Relative to plaintext", "tls", "times plain"),
+        ],
+    },
+    Table {
+        heading: "Synced writes",
+        runs: &["synced --only 1r --vs kafka --rounds 3"],
+        sides: &[Ours, Kafka],
+        rows: &[
+            ("One producer, requests/s", "synced-1r", "req/s of 1"),
+            ("16 producers, requests/s", "synced-1r", "req/s of 16"),
+        ],
+    },
+    Table {
+        heading: "Failover",
+        runs: &["compare --no-tools"],
+        sides: &[Ours, Kafka],
+        rows: &[("From `kill -9` until its partitions accept writes, ms", FAILOVER, OTHERS.name)],
+    },
+    Table {
+        heading: "A cluster for tests",
+        runs: &["dev --rounds 7"],
+        sides: &[Ours],
+        rows: &[
+            ("Process start to first fully replicated record, ms", "dev-kraft", "record ms"),
+            ("The same in ZooKeeper mode, ms", "dev-zookeeper", "record ms"),
+            ("First group join, ms", "dev-kraft", "join ms"),
+            ("First transactional InitProducerId, ms", "dev-kraft", "txn ms"),
+            ("Cluster reset with no clients connected, ms", "dev-kraft", "reset ms"),
+            ("Clock advance that expires 1,000 segments and 10,000 offsets, ms", "dev-kraft", "advance ms"),
+        ],
+    },
+    Table {
+        heading: "The client library",
+        runs: &["client --only 1KiB-1p-none --only 100B-10p-zstd --only latency --rounds 3"],
+        sides: &[Ours, Rdkafka],
+        rows: &[
+            ("Produce 1 KiB records, one partition, 1,000 records/s", "client-1KiB-1p-none", "send krec/s"),
+            ("Consume them, 1,000 records/s", "client-1KiB-1p-none", "read krec/s"),
+            (
+                "Produce 100-byte records, 10 partitions, zstd, 1,000 records/s",
+                "client-100B-10p-zstd",
+                "send krec/s",
+            ),
+            ("Consume them, 1,000 records/s", "client-100B-10p-zstd", "read krec/s"),
+            ("Median latency at one record per millisecond, µs", "client-latency-1000", "p50 us"),
+            ("CPU time per record at that rate, µs", "client-latency-1000", "cpu us/msg"),
+        ],
+    },
+];
