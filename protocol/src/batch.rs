@@ -151,6 +151,7 @@ impl BatchHeader {
     }
 
     /// Like [`BatchHeader::parse`], but the old formats are an error.
+    #[inline]
     pub fn parse_current(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
         if bytes.len() < HEADER_SIZE {
             if bytes.len() >= PREFIX_SIZE {
@@ -303,6 +304,7 @@ impl<'a> RawBatch<'a> {
     }
 
     /// Reads the header.
+    #[inline]
     pub fn header(&self) -> Result<BatchHeader, BatchError> {
         BatchHeader::parse(self.bytes)
     }
@@ -399,6 +401,7 @@ impl Batches<'_> {
 impl<'a> Iterator for Batches<'a> {
     type Item = Result<RawBatch<'a>, BatchError>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.failed {
             return None;
@@ -420,6 +423,7 @@ impl<'a> Iterator for Batches<'a> {
 }
 
 /// The size of the batch at the front of `bytes`; `None` if there are fewer than [`PREFIX_SIZE`] bytes.
+#[inline]
 pub fn batch_size(bytes: &[u8]) -> Result<Option<usize>, BatchError> {
     if bytes.len() >= LENGTH_OVERHEAD {
         let length = i32_at(bytes, AT_LENGTH);
@@ -434,6 +438,7 @@ pub fn batch_size(bytes: &[u8]) -> Result<Option<usize>, BatchError> {
 }
 
 /// Reads size and magic. `bytes` must have at least [`PREFIX_SIZE`] bytes.
+#[inline]
 fn prefix(bytes: &[u8]) -> Result<(usize, i8), BatchError> {
     let length = i32_at(bytes, AT_LENGTH);
     if length < MIN_LENGTH {
@@ -507,14 +512,17 @@ pub fn patch_crc(batch: &mut [u8]) {
     batch[AT_CRC..AT_CRC + 4].copy_from_slice(&crc.to_be_bytes());
 }
 
+#[inline]
 fn i16_at(bytes: &[u8], at: usize) -> i16 {
     i16::from_be_bytes([bytes[at], bytes[at + 1]])
 }
 
+#[inline]
 fn i32_at(bytes: &[u8], at: usize) -> i32 {
     i32::from_be_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
 }
 
+#[inline]
 fn i64_at(bytes: &[u8], at: usize) -> i64 {
     let mut field = [0; 8];
     field.copy_from_slice(&bytes[at..at + 8]);

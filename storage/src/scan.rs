@@ -99,6 +99,7 @@ impl<'a> BatchScan<'a> {
     }
 
     /// Reads the batch that begins where the last one ended.
+    #[inline]
     pub(crate) fn step(&mut self) -> io::Result<Step> {
         self.position = self.next;
         let left = self.end.saturating_sub(self.position);
@@ -136,6 +137,7 @@ impl<'a> BatchScan<'a> {
     }
 
     /// The result for bytes that are no valid batch of a known format. The file has `left` bytes from there on.
+    #[cold]
     fn refuse(&self, left: u64, reason: &'static str) -> io::Result<Step> {
         let bytes = self.buffered();
         if self.depth == Depth::Checked
@@ -165,11 +167,17 @@ impl<'a> BatchScan<'a> {
     }
 
     /// Reads until the buffer has `len` bytes from the current position on. The file must have them.
+    #[inline]
     fn fill(&mut self, len: usize) -> io::Result<bool> {
         let available = (self.buffer_at + self.filled as u64).saturating_sub(self.position);
         if self.position >= self.buffer_at && available >= len as u64 {
-            return Ok(true);
+            Ok(true)
+        } else {
+            self.read_chunk(len)
         }
+    }
+
+    fn read_chunk(&mut self, len: usize) -> io::Result<bool> {
         let chunk = match self.depth {
             Depth::Checked => BATCH_CHUNK,
             // The next batch is probably as large as the last one. Then a chunk has only one header.

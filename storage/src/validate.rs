@@ -297,10 +297,8 @@ fn validate_uncompressed(
     args: &ValidateArgs<'_>,
 ) -> Result<ValidatedBatch, ValidateError> {
     let mut check = RecordCheck::new(header, args);
-    for record in Records::new(header.records_count, &batch[HEADER_SIZE..]).skims() {
-        let record = record?;
-        check.record(record.timestamp_delta, record.offset_delta, record.has_key);
-    }
+    Records::new(header.records_count, &batch[HEADER_SIZE..])
+        .skim(|record| check.record(record.timestamp_delta, record.offset_delta, record.has_key))?;
     check.finish().map(|max_timestamp| stamp(batch, header, max_timestamp, args))
 }
 
@@ -376,23 +374,36 @@ struct RecordCheck<'a> {
     args: &'a ValidateArgs<'a>,
     index: i32,
     max_timestamp: i64,
+    /// The timestamp delta of the last valid record, and whether it had a key.
+    accepted: Option<(i64, bool)>,
     problems: Problems,
 }
 
 impl<'a> RecordCheck<'a> {
     fn new(header: &'a BatchHeader, args: &'a ValidateArgs<'a>) -> Self {
-        RecordCheck { header, args, index: 0, max_timestamp: NO_TIMESTAMP, problems: Problems::default() }
+        RecordCheck {
+            header,
+            args,
+            index: 0,
+            max_timestamp: NO_TIMESTAMP,
+            accepted: None,
+            problems: Problems::default(),
+        }
     }
 
     /// Checks the next record.
     #[inline]
     fn record(&mut self, timestamp_delta: i64, offset_delta: i32, has_key: bool) {
-        let timestamp = self.header.timestamp_of_delta(timestamp_delta);
-        self.max_timestamp = self.max_timestamp.max(timestamp);
-        if let Some(problem) = self.problem(timestamp, offset_delta, has_key) {
-            self.problems.push(self.index, problem);
+        // Neighbouring records usually have the same timestamp.
+        if self.accepted != Some((timestamp_delta, has_key)) {
+            let timestamp = self.header.timestamp_of_delta(timestamp_delta);
+            self.max_timestamp = self.max_timestamp.max(timestamp);
+            match self.problem(timestamp, offset_delta, has_key) {
+                Some(problem) => self.problems.push(self.index, problem),
+                None => self.accepted = Some((timestamp_delta, has_key)),
+            }
         }
-        self.index = self.index.saturating_add(1);
+        self.index += 1;
     }
 
     #[inline]

@@ -6,7 +6,9 @@
 
 use bytes::BufMut;
 
-use super::varint::{put_varint, put_varlong, take_varint, take_varlong, varint_size, varlong_size};
+use super::varint::{
+    put_varint, put_varlong, take_length, take_varint, take_varlong, varint_size, varlong_size,
+};
 
 /// What is wrong with the records of a batch. The error code is always INVALID_RECORD.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -139,26 +141,16 @@ impl<'a> Records<'a> {
         self.left
     }
 
-    /// The facts about the records, which cost less than the records.
-    pub fn skims(mut self) -> impl Iterator<Item = Result<RecordSkim, RecordFormatError>> {
-        std::iter::from_fn(move || self.step(take_skim))
-    }
-
-    #[inline]
-    fn step<T>(
-        &mut self,
-        take: impl FnOnce(&mut &'a [u8]) -> Result<T, RecordFormatError>,
-    ) -> Option<Result<T, RecordFormatError>> {
-        let record = if self.left > 0 && !self.bytes.is_empty() {
-            self.left -= 1;
-            take(&mut self.bytes)
-        } else {
-            Err(self.end()?)
-        };
-        if record.is_err() {
-            *self = Records::new(0, &[]);
+    /// Checks all records, and passes the facts about each one to `visit`. This costs less than iterating.
+    // In a function of its own, the loop keeps its state in registers.
+    #[inline(never)]
+    pub fn skim(self, mut visit: impl FnMut(RecordSkim)) -> Result<(), RecordFormatError> {
+        let Records { mut left, mut bytes } = self;
+        while left > 0 && !bytes.is_empty() {
+            left -= 1;
+            visit(take_skim(&mut bytes)?);
         }
-        Some(record)
+        Records { left, bytes }.end().map_or(Ok(()), Err)
     }
 
     /// What is wrong if no record can follow.
@@ -176,7 +168,16 @@ impl<'a> Iterator for Records<'a> {
     type Item = Result<RecordRef<'a>, RecordFormatError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.step(take_record)
+        let record = if self.left > 0 && !self.bytes.is_empty() {
+            self.left -= 1;
+            take_record(&mut self.bytes)
+        } else {
+            Err(self.end()?)
+        };
+        if record.is_err() {
+            *self = Records::new(0, &[]);
+        }
+        Some(record)
     }
 }
 
@@ -186,7 +187,7 @@ pub fn take_record<'a>(bytes: &mut &'a [u8]) -> Result<RecordRef<'a>, RecordForm
 }
 
 /// Reads the facts about the record at the front of `bytes`, with all checks.
-#[inline]
+#[inline(always)]
 pub(super) fn take_skim(bytes: &mut &[u8]) -> Result<RecordSkim, RecordFormatError> {
     take(bytes).map(|record| RecordSkim {
         attributes: record.attributes,
@@ -202,13 +203,20 @@ pub(super) fn take_skim(bytes: &mut &[u8]) -> Result<RecordSkim, RecordFormatErr
 fn take<'a>(bytes: &mut &'a [u8]) -> Result<RecordRef<'a>, RecordFormatError> {
     let before = bytes.len();
     let mut rest = *bytes;
-    let size = take_varint(&mut rest).ok_or(RecordFormatError::Structure)?;
-    let left = rest.len();
-    let wrong = || RecordFormatError::Size { size, left };
-    let len = usize::try_from(size).map_err(|_| wrong())?;
-    let (mut body, rest) = rest.split_at_checked(len).ok_or_else(wrong)?;
+    let len = take_length(&mut rest).ok_or(RecordFormatError::Structure)?;
+    let wrong = |size| RecordFormatError::Size { size, left: rest.len() };
+    let len = len.map_err(wrong)?;
+    let (mut body, rest) = rest.split_at_checked(len).ok_or_else(|| wrong(len as i32))?;
     *bytes = rest;
     let record = take_body(&mut body, before - rest.len()).ok_or(RecordFormatError::Structure)?;
+    // Most records end with a header count of 0.
+    let headers = if body == [0] { Headers::default() } else { check_headers(body)? };
+    Ok(RecordRef { headers, ..record })
+}
+
+/// Checks the rest of a record: the number of headers, and the headers.
+#[inline(never)]
+fn check_headers(mut body: &[u8]) -> Result<Headers<'_>, RecordFormatError> {
     let count = take_varint(&mut body).ok_or(RecordFormatError::Structure)?;
     let count = usize::try_from(count)
         .ok()
@@ -218,10 +226,7 @@ fn take<'a>(bytes: &mut &'a [u8]) -> Result<RecordRef<'a>, RecordFormatError> {
     for _ in 0..count {
         take_header(&mut body)?;
     }
-    if !body.is_empty() {
-        return Err(RecordFormatError::Structure);
-    }
-    Ok(RecordRef { headers, ..record })
+    if body.is_empty() { Ok(headers) } else { Err(RecordFormatError::Structure) }
 }
 
 /// Reads the fields between the size and the headers.
@@ -242,7 +247,7 @@ fn take_body<'a>(body: &mut &'a [u8], size: usize) -> Option<RecordRef<'a>> {
 
 #[inline(always)]
 fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
-    let Ok(len) = usize::try_from(take_varint(bytes)?) else {
+    let Ok(len) = take_length(bytes)? else {
         return Some(None);
     };
     let (field, rest) = bytes.split_at_checked(len)?;
@@ -250,9 +255,10 @@ fn take_nullable<'a>(bytes: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     Some(Some(field))
 }
 
+#[inline(always)]
 fn take_header<'a>(bytes: &mut &'a [u8]) -> Result<HeaderRef<'a>, RecordFormatError> {
-    let len = take_varint(bytes).ok_or(RecordFormatError::Structure)?;
-    let key_len = usize::try_from(len).map_err(|_| RecordFormatError::HeaderKey(len))?;
+    let key_len =
+        take_length(bytes).ok_or(RecordFormatError::Structure)?.map_err(RecordFormatError::HeaderKey)?;
     let (key, rest) = bytes.split_at_checked(key_len).ok_or(RecordFormatError::Structure)?;
     *bytes = rest;
     let value = take_nullable(bytes).ok_or(RecordFormatError::Structure)?;

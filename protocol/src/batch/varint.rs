@@ -44,6 +44,7 @@ pub(super) fn take(bytes: &mut &[u8], max: u32) -> Option<u64> {
 }
 
 /// Returns the integer and its length. The length is 0 if there is no integer.
+#[cold]
 #[inline(never)]
 fn take_long(bytes: &[u8], max: u32) -> (u64, usize) {
     let mut value = 0u64;
@@ -64,6 +65,14 @@ pub(super) fn take_varint(bytes: &mut &[u8]) -> Option<i32> {
 #[inline(always)]
 pub(super) fn take_varlong(bytes: &mut &[u8]) -> Option<i64> {
     take(bytes, MAX_VARLONG).map(unzigzag)
+}
+
+/// Reads a varint that should not be negative. If it is, the inner error has its value.
+#[inline(always)]
+pub(super) fn take_length(bytes: &mut &[u8]) -> Option<Result<usize, i32>> {
+    // The lowest bit is the sign.
+    take(bytes, MAX_VARINT)
+        .map(|n| if n & 1 == 0 { Ok((n as u32 >> 1) as usize) } else { Err(unzigzag32(n)) })
 }
 
 /// Appends a varint.

@@ -314,9 +314,9 @@ fn read_one(
         request.log_start_offset < result.log_start && !state.isr.contains(&follower.id)
     };
     result.behind = is_in_old_segment || limits.follower.is_some_and(starts_lower);
+    result.owner = (slice.len > 0).then(|| Owner::of(partition, &ctx.replicas));
     result.slice = Some(slice);
     result.to_follower = limits.follower.is_some();
-    result.owner = Some(Owner::of(partition, &ctx.replicas));
     Ok(result)
 }
 
