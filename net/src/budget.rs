@@ -169,6 +169,7 @@ impl Account {
     }
 
     /// Reports how much the connection holds.
+    #[inline]
     pub(crate) fn set(&mut self, bytes: usize) {
         if self.holding.differs_from(bytes) {
             self.half.change(|ledger| ledger.set(&mut self.holding, bytes));

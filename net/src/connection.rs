@@ -12,7 +12,7 @@
 //! [`crate::budget`] has the rules about memory, and [`timeouts`] those about slow peers.
 //!
 //! Invariants: answers leave in the order of their requests. A connection that waits for its next request holds no
-//! buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits. A parked
+//! read buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits. A parked
 //! request hears that its peer has left before it is polled again.
 
 mod link;
@@ -47,10 +47,10 @@ use crate::transport::Transport;
 
 /// Requests that are handled before the task yields to others.
 const TURN_REQUESTS: usize = 64;
-/// Further reads in one turn, while all requests are parked.
-const TURN_READS: usize = 3;
 /// Once this many bytes of answers are waiting, they are written.
 const FLUSH_BYTES: usize = 64 * 1024;
+/// An idle connection keeps an outbox of up to this size, so that a small response needs no allocation.
+const IDLE_OUTBOX_BYTES: usize = 256;
 /// How long a connection waits for its remaining answers after the peer has closed its sending side.
 const HALF_CLOSED: Duration = Duration::from_secs(1);
 /// While a request is parked, the responses after it take memory. No more requests are
@@ -296,7 +296,7 @@ impl<S: Service> Connection<S> {
         let mut idle = Box::pin(tokio::time::sleep_until(self.deadline()));
         loop {
             self.wait_for_link(&mut cancelled).await?;
-            let handled = self.take_turn();
+            let handled = self.handle_frames();
             self.service.turn_ended(&mut self.session);
             if self.frames.is_counted() && !self.frames.has_free_pass(0) {
                 // A peer that sends without a pause would keep its large buffer for ever.
@@ -472,27 +472,6 @@ impl<S: Service> Connection<S> {
         if self.out.is_empty() && self.out.memory() > FLUSH_BYTES {
             self.out.release();
         }
-    }
-
-    /// Like [`Self::handle_frames`], also for the bytes that did not fit into the buffer. Requests that were sent together
-    /// then wait together: their batches travel in one fetch of each follower, and their responses in one write.
-    fn take_turn(&mut self) -> Result<bool, End> {
-        for _ in 0..TURN_READS {
-            let more = self.handle_frames()?;
-            let reads_on = !more
-                && self.read.is_full()
-                && self.read.first_frame_bytes() <= BUFFER_BYTES
-                && self.out.is_empty()
-                && !self.parked.is_empty()
-                && self.has_room()
-                && !self.kept.is_waiting();
-            // The next wait finds an error or the end of the stream again.
-            let cx = &mut Context::from_waker(Waker::noop());
-            if !reads_on || !matches!(self.poll_read(cx), Poll::Ready(Ok(Wake::Read))) {
-                return Ok(more);
-            }
-        }
-        self.handle_frames()
     }
 
     /// Handles the whole frames in the buffer. Returns true if frames are left when the turn ends. After the last
@@ -760,7 +739,7 @@ impl<S: Service> Connection<S> {
         // its next request holds none.
         if self.stream.poll_read_ready(cx)?.is_pending() {
             self.read.settle();
-            if self.out.is_empty() {
+            if self.out.is_empty() && self.out.memory() > IDLE_OUTBOX_BYTES {
                 self.out.release();
             }
             return Poll::Pending;

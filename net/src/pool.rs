@@ -2,8 +2,9 @@
 
 use parking_lot::Mutex;
 
-/// Size of a pooled buffer. Most requests fit into it. For a larger frame, the buffer grows.
-pub(crate) const BUFFER_BYTES: usize = 64 * 1024;
+/// Size of a pooled buffer. It holds the five requests of 16 KiB that a Java producer has in flight by default, so they
+/// share one read, one write, and one fetch of each follower. For a larger frame, the buffer grows.
+pub(crate) const BUFFER_BYTES: usize = 128 * 1024;
 /// A buffer larger than this is freed and does not return to the pool.
 const KEEP_BYTES: usize = 2 * 1024 * 1024;
 /// The pool holds at most this many bytes.

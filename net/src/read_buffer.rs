@@ -41,11 +41,6 @@ impl ReadBuffer {
         self.start == self.end
     }
 
-    /// Whether the last read has filled a buffer from the pool. The socket probably has more then.
-    pub(crate) fn is_full(&self) -> bool {
-        self.end == self.data.len() && self.end >= BUFFER_BYTES
-    }
-
     /// The number of unread bytes.
     pub(crate) fn len(&self) -> usize {
         self.end - self.start
