@@ -103,11 +103,12 @@ impl DerefMut for LockedLog<'_> {
 impl<L: ReplicaLog> Partition<L> {
     /// Locks the partition, without a limit for the wait.
     pub(crate) fn lock(&self) -> Locked<'_, L> {
-        let (stall_detector, dir) = (&self.home.stall_detector, self.written_dir());
-        let inside = stall_detector.enter(dir);
-        let state = lock::soon(&self.state);
-        let state = state.unwrap_or_else(|| stall_detector.hand_over(dir, || self.state.lock()));
-        self.locked(state, inside)
+        self.lock_soon().unwrap_or_else(|| {
+            let stall_detector = &self.home.stall_detector;
+            let dir = self.written_dir();
+            let inside = stall_detector.enter(dir);
+            self.locked(stall_detector.hand_over(dir, || self.state.lock()), inside)
+        })
     }
 
     /// Locks the partition. Returns an error if the thread that holds the lock hangs in a directory that has failed.
@@ -170,15 +171,26 @@ impl<L: ReplicaLog> Partition<L> {
         Locked { state, inside, membership: &self.membership, committed }
     }
 
+    /// Takes the lock if it is free within a short, bounded wait.
+    ///
+    /// The thread enters the directory only afterwards. If it counted while it waits, the writers of a busy partition would
+    /// see all workers in the directory, and start another thread for each append, which would then wait here too.
+    fn lock_soon(&self) -> Option<Locked<'_, L>> {
+        let state = lock::soon(&self.state)?;
+        Some(self.locked(state, self.home.stall_detector.enter(self.written_dir())))
+    }
+
     fn lock_while(&self, may_wait: impl Fn() -> bool) -> Option<Locked<'_, L>> {
         let stall_detector = &self.home.stall_detector;
         loop {
+            if let Some(locked) = self.lock_soon() {
+                return Some(locked);
+            }
             let dir = self.written_dir();
             let inside = stall_detector.enter(dir);
             // If the holder begins to write to another directory, this thread must count there too.
             let is_here = || may_wait() && self.written_dir() == dir;
-            let state = lock::soon(&self.state);
-            match state.or_else(|| stall_detector.hand_over(dir, || lock::late(&self.state, is_here))) {
+            match stall_detector.hand_over(dir, || lock::late(&self.state, is_here)) {
                 Some(state) => return Some(self.locked(state, inside)),
                 None if !may_wait() => return None,
                 None => {}
