@@ -17,7 +17,7 @@ use metadata::config::{Layers, NoOverrides, StaticConfig, TopicConfig};
 use metadata::image::{ConfigResource, MetadataImage};
 use net::client::ClientSecurity;
 use net::{MemoryBudget, Protection};
-use protocol::batch::{NO_LEADER_EPOCH, TimestampType};
+use protocol::batch::TimestampType;
 use protocol::compress::Codec;
 use protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 use storage::validate::{CompressionType, DEFAULT_MAX_DECOMPRESSED_BYTES, ValidateArgs};
@@ -215,7 +215,6 @@ impl TopicSettings {
             topic_partition: name,
             origin: AppendOrigin::Client,
             now_ms,
-            leader_epoch: NO_LEADER_EPOCH,
             max_message_bytes: self.log.max_message_bytes,
             compression: self.compression(),
             compacted: self.log.cleanup_compact,
@@ -230,7 +229,6 @@ impl TopicSettings {
                 .topic
                 .max_decompressed_message_bytes
                 .map_or(usize::MAX, |bytes| bytes.unsigned_abs() as usize),
-            open_compressed: true,
         }
     }
 

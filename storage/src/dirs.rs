@@ -37,7 +37,7 @@ use crate::names::{PartitionDir, TopicPartition, marked_dir_name};
 use crate::platform::DirLock;
 
 pub use clean_shutdown::CleanShutdown;
-pub use meta_properties::MetaProperties;
+pub use meta_properties::{MetaProperties, MetaPropertiesError};
 pub use partition_metadata::{read_partition_metadata, remove_partition_metadata, write_partition_metadata};
 pub use versions::{UNKNOWN_REMEDY, check_versions};
 

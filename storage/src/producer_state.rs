@@ -45,8 +45,6 @@ pub enum AppendOrigin {
     Coordinator,
     /// A transaction coordinator that ends a transaction with an epoch of its own (transactions v2).
     MarkerV2,
-    /// The leader of the metadata log.
-    RaftLeader,
 }
 
 /// A batch that was appended.
@@ -350,9 +348,7 @@ impl ProducerStates {
             {
                 return Ok(Prepared::Duplicate(duplicate));
             }
-            if args.origin != AppendOrigin::RaftLeader {
-                self.check_verified(&header, entry, args.guard)?;
-            }
+            self.check_verified(&header, entry, args.guard)?;
             self.collect(&mut update, &header, &batch, Some(args.origin))?;
         }
         Ok(Prepared::Update(update))

@@ -63,13 +63,10 @@ impl CompressionType {
 pub struct ValidateArgs<'a> {
     /// The partition, for error messages.
     pub topic_partition: &'a TopicPartition,
-    /// Who appends the batches. A client may append only one batch. The batches of the metadata leader are only
-    /// checked as a whole, without their records.
+    /// Who appends the batches. A client may append only one batch.
     pub origin: AppendOrigin,
     /// Now, milliseconds since 1970.
     pub now_ms: i64,
-    /// The leader epoch that the batches of the metadata leader must already have. Not used for other batches.
-    pub leader_epoch: i32,
     /// `max.message.bytes`: limit for a batch, both as it was sent and as it is stored.
     pub max_message_bytes: u32,
     /// `compression.type`, with the level for its codec.
@@ -86,9 +83,6 @@ pub struct ValidateArgs<'a> {
     pub max_decompressed_bytes: usize,
     /// `max.decompressed.message.bytes`: limit for one record of a compressed batch.
     pub max_decompressed_record_bytes: usize,
-    /// Whether a compressed batch that stays unchanged is decompressed to check its records, as Kafka does. If not,
-    /// only its header is checked, and the max timestamp is the producer's.
-    pub open_compressed: bool,
 }
 
 /// The result of a validation: what is to be appended.
@@ -138,14 +132,13 @@ pub fn check_request(version: i16, records: &[u8]) -> Result<(), ValidateError> 
 pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated, ValidateError> {
     let (len, first) = check_batches(records, args)?;
     let append_time = args.timestamp_type == TimestampType::LogAppendTime;
-    let validates = args.origin != AppendOrigin::RaftLeader;
     let mut done = Validated {
         len,
         rewritten: None,
         first,
         records: 0,
         max_timestamp: NO_TIMESTAMP,
-        log_append_time: if append_time && validates { args.now_ms } else { NO_TIMESTAMP },
+        log_append_time: if append_time { args.now_ms } else { NO_TIMESTAMP },
         opened_bytes: 0,
     };
     let mut at = 0;
@@ -153,11 +146,7 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
         let header = BatchHeader::parse(&records[at..])?;
         let end = at + header.size();
         let batch = &mut records[at..end];
-        let outcome = if validates {
-            validate_batch(batch, &header, args)?
-        } else {
-            ValidatedBatch::in_place(header.records_count, header.max_timestamp)
-        };
+        let outcome = validate_batch(batch, &header, args)?;
         done.records += i64::from(outcome.records);
         done.max_timestamp = done.max_timestamp.max(outcome.max_timestamp);
         done.opened_bytes += outcome.opened_bytes;
@@ -179,7 +168,7 @@ pub fn validate(records: &mut [u8], args: &ValidateArgs<'_>) -> Result<Validated
 
 /// Checks whole batches without their records: size, magic, CRC, and the rules for their origin. Returns the number
 /// of bytes of the whole batches, and the first header. An incomplete batch at the end is ignored.
-pub fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, BatchHeader), ValidateError> {
+fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, BatchHeader), ValidateError> {
     let tp = args.topic_partition;
     let mut first = None;
     let mut batches = batch::batches(records);
@@ -191,9 +180,6 @@ pub fn check_batches(records: &[u8], args: &ValidateArgs<'_>) -> Result<(usize, 
             }
             header => header?,
         };
-        if args.origin == AppendOrigin::RaftLeader && header.partition_leader_epoch != args.leader_epoch {
-            return Err(invalid("Append from Raft leader did not set the batch epoch correctly".into()));
-        }
         if args.origin == AppendOrigin::Client && header.base_offset != 0 {
             return Err(invalid(format!(
                 "The baseOffset of the record batch in the append to {tp} should be 0, but it is {}",
@@ -223,12 +209,6 @@ struct ValidatedBatch {
     max_timestamp: i64,
     opened_bytes: usize,
     rewritten: Option<BytesMut>,
-}
-
-impl ValidatedBatch {
-    fn in_place(records: i32, max_timestamp: i64) -> Self {
-        ValidatedBatch { records, max_timestamp, opened_bytes: 0, rewritten: None }
-    }
 }
 
 fn validate_batch(
@@ -310,9 +290,6 @@ fn validate_compressed(
     codec: Codec,
     args: &ValidateArgs<'_>,
 ) -> Result<Option<ValidatedBatch>, ValidateError> {
-    if !args.open_compressed {
-        return Ok(Some(stamp(batch, header, header.max_timestamp, args)));
-    }
     let mut check = RecordCheck::new(header, args);
     let mut in_order = true;
     let mut opened_bytes = 0;
@@ -365,7 +342,7 @@ fn stamp(
         TimestampType::LogAppendTime => args.now_ms,
     };
     batch::patch_max_timestamp(batch, args.timestamp_type, max_timestamp);
-    ValidatedBatch::in_place(header.records_count, max_timestamp)
+    ValidatedBatch { records: header.records_count, max_timestamp, opened_bytes: 0, rewritten: None }
 }
 
 /// Checks the records of a batch one by one, and collects the results.

@@ -179,7 +179,7 @@ impl Cleaner {
     /// Like [`cleanable`], but waits for a slow directory instead of skipping it.
     fn wait_for_cleanable(&self, partition: &Partition) -> Option<(Cleanable, View)> {
         while partition.is_stalled() && !partition.is_offline() && !self.cancel.is_cancelled() {
-            std::thread::sleep(SHORTEST_PAUSE);
+            std::thread::sleep(crate::replica::stall_detector::CHECK_INTERVAL);
         }
         cleanable(&self.ctx, partition)
     }

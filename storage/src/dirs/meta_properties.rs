@@ -28,6 +28,11 @@ pub struct MetaProperties {
     pub other: BTreeMap<String, String>,
 }
 
+/// Why a text is not a valid `meta.properties`.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct MetaPropertiesError(String);
+
 impl MetaProperties {
     /// Reads the file in `dir`; `None` if it is missing.
     pub(super) fn read(dir: &Path) -> Result<Option<MetaProperties>, DirError> {
@@ -37,11 +42,15 @@ impl MetaProperties {
             Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(e) => return Err(StorageError::of("read", &path)(e).into()),
         };
-        Self::parse(&text).map(Some).map_err(|reason| DirError::Malformed { path, reason })
+        Self::decode(&text).map(Some).map_err(|reason| DirError::Malformed { path, reason })
     }
 
     /// Parses the text of a properties file.
-    pub fn parse(text: &[u8]) -> Result<MetaProperties, String> {
+    pub fn parse(text: &[u8]) -> Result<MetaProperties, MetaPropertiesError> {
+        Self::decode(text).map_err(MetaPropertiesError)
+    }
+
+    fn decode(text: &[u8]) -> Result<MetaProperties, String> {
         let pairs = text::properties::read(text).map_err(|e| format!("not a properties file: {e}"))?;
         let has_broker_id = pairs.contains_key("broker.id");
         let mut properties = MetaProperties::default();

@@ -27,7 +27,6 @@ fn args() -> ValidateArgs<'static> {
         topic_partition: tp(),
         origin: AppendOrigin::Client,
         now_ms: NOW,
-        leader_epoch: 0,
         max_message_bytes: 1 << 20,
         compression: CompressionType::Producer,
         compacted: false,
@@ -36,7 +35,6 @@ fn args() -> ValidateArgs<'static> {
         timestamp_after_max_ms: 3_600_000,
         max_decompressed_bytes: DEFAULT_MAX_DECOMPRESSED_BYTES,
         max_decompressed_record_bytes: usize::MAX,
-        open_compressed: true,
     }
 }
 
@@ -181,9 +179,6 @@ fn max_timestamp_is_put_right() {
         assert_eq!((done.max_timestamp, done.rewritten), (NOW, None));
         assert_eq!(batch, sent(codec), "{codec:?}");
     }
-    let mut lazy = edit(Codec::Zstd, |batch| batch[35..43].copy_from_slice(&5i64.to_be_bytes()));
-    let done = validate(&mut lazy, &ValidateArgs { open_compressed: false, ..args() }).unwrap();
-    assert_eq!(done.max_timestamp, 5);
 }
 
 #[test]
@@ -274,6 +269,18 @@ fn keys_in_compacted_topics() {
 }
 
 #[test]
+fn records_with_the_same_timestamp_are_refused_one_by_one() {
+    let mut builder = BatchBuilder::new(0);
+    for (age, has_key) in [(0, true), (0, false), (0, false), (0, true), (9, true), (9, true), (0, true)] {
+        builder.push_pair(NOW - age, has_key.then_some(&b"key"[..]), None);
+    }
+    let strict = ValidateArgs { compacted: true, timestamp_before_max_ms: 1, ..args() };
+    let error = validate(&mut builder.build(), &strict).unwrap_err();
+    let refused: Vec<_> = error.record_errors().iter().map(|error| error.batch_index).collect();
+    assert_eq!(refused, [1, 2, 4, 5]);
+}
+
+#[test]
 fn timestamps_out_of_range() {
     let late = ValidateArgs { timestamp_before_max_ms: 1, ..args() };
     let early = ValidateArgs { timestamp_after_max_ms: 0, now_ms: NOW - 1, ..args() };
@@ -352,13 +359,6 @@ fn other_origins() {
     assert_eq!(rewritten[..plain], both[..plain], "control records are stored as they are");
     assert_eq!(BatchHeader::parse(&rewritten[plain..]).unwrap().codec(), Some(Codec::Zstd));
     assert_eq!((done.records, done.len), (4, both.len()));
-
-    let raft = ValidateArgs { origin: AppendOrigin::RaftLeader, leader_epoch: 4, ..zstd };
-    let mut builder = BatchBuilder::new(77).leader_epoch(4);
-    builder.push_pair(NOW, None, None);
-    let done = validate(&mut builder.build(), &raft).unwrap();
-    assert_eq!((done.rewritten, done.records), (None, 1));
-    assert_eq!(code(&sent(Codec::None), &raft), ErrorCode::INVALID_RECORD);
 }
 
 #[test]

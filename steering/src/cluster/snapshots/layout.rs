@@ -18,16 +18,13 @@ use metadata::zookeeper::znode::{
 use metadata::{MetadataDelta, MetadataImage, PartitionRegistration};
 use protocol::records::{ConfigRecord, Record, TopicRecord};
 use storage::TopicPartition;
-use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint, MetaProperties};
+use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint, CleanShutdown, MetaProperties};
 use uuid::Uuid;
 use zookeeper::Znodes;
 
 use super::heard::{Highest, TRANSACTIONS_TOPIC};
 use super::saved_log::SavedLog;
 use super::snapshot::Snapshot;
-
-/// The mark of a clean stop. An empty one counts too.
-const CLEAN_FILE: &str = ".kafka_cleanshutdown";
 
 /// The text of a checkpoint file.
 pub(super) fn checkpoint<'a>(
@@ -136,7 +133,8 @@ impl Snapshot {
             other: BTreeMap::new(),
         };
         fs::write(dir.join("meta.properties"), properties.to_text())?;
-        fs::write(dir.join(CLEAN_FILE), "")
+        // An empty marker is valid too.
+        fs::write(dir.join(CleanShutdown::FILE_NAME), "")
     }
 
     fn directory_id(&self, node: i32) -> Uuid {

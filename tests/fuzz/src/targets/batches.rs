@@ -159,7 +159,6 @@ fn check(bytes: &[u8], flags: u8, (kind, times): (u8, u8)) {
         topic_partition: &topic_partition,
         origin: if flags & 4 != 0 { AppendOrigin::Coordinator } else { AppendOrigin::Client },
         now_ms: 1_700_000_000_000,
-        leader_epoch: 0,
         max_message_bytes: 1_048_588,
         compression,
         compacted: times & 1 != 0,
@@ -168,13 +167,12 @@ fn check(bytes: &[u8], flags: u8, (kind, times): (u8, u8)) {
         timestamp_after_max_ms: if times & 4 != 0 { 3_600_000 } else { i64::MAX },
         max_decompressed_bytes: LIMIT,
         max_decompressed_record_bytes: usize::MAX,
-        open_compressed: times & 8 == 0,
     };
     let mut copy = bytes.to_vec();
     let Ok(validated) = validate::validate(&mut copy, &args) else { return };
     let was_rewritten = validated.rewritten.is_some();
     let accepted = validated.rewritten.unwrap_or_else(|| BytesMut::from(&copy[..validated.len]));
-    let opened = args.open_compressed && args.origin == AppendOrigin::Client;
+    let opened = args.origin == AppendOrigin::Client;
     let mut records = 0;
     for batch in batch::batches(&accepted) {
         let batch = batch.expect("what was accepted are batches");
