@@ -24,7 +24,7 @@ use tokio::time::Sleep;
 use uuid::Uuid;
 
 use self::high_watermark_delay::HighWatermarkDelay;
-use crate::replica::waiters::{IdlePartitions, IdlePlace, Wait};
+use crate::replica::waiters::{IdlePartitions, IdleRegistration, Wait};
 use crate::wire::{PartitionKey, TopicKey};
 
 /// The session id of a request without a session.
@@ -58,7 +58,7 @@ struct Cached {
     /// If this is `None`, the next response must include the partition.
     sent_offsets: Option<(i64, i64)>,
     /// `None` while the partition is due.
-    idle: Option<IdlePlace>,
+    idle: Option<IdleRegistration>,
 }
 
 impl Cached {
@@ -308,7 +308,7 @@ impl FetchContext {
     }
 
     /// Later requests leave out these partitions.
-    pub(crate) fn set_idle(&self, places: Vec<(&PartitionKey, IdlePlace)>) {
+    pub(crate) fn set_idle(&self, places: Vec<(&PartitionKey, IdleRegistration)>) {
         let Some(mut state) = self.lock_if_last() else { return };
         let state = &mut *state;
         for (key, place) in places {

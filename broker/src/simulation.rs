@@ -2,7 +2,7 @@
 //! the code of the running broker, and a log that the simulation provides.
 //!
 //! The functions here only pass arguments on, in the same order as the request handlers, the fetchers and the applier.
-//! Leadership, epochs, the high watermark, the in-sync set, truncation, fetch sessions and the life cycle use the code of the
+//! Leadership, epochs, the high watermark, the ISR, truncation, fetch sessions and the life cycle use the code of the
 //! running broker.
 
 mod controller_requests;
@@ -173,7 +173,7 @@ impl Produced {
     }
 }
 
-/// A new in-sync set for the controller.
+/// A new ISR for the controller.
 pub struct Proposal<L>(IsrProposal<L>);
 
 /// The next step of a leader in recovery.
@@ -200,9 +200,9 @@ pub struct ReplicaState {
     pub leader_epoch: i32,
     /// The partition epoch.
     pub partition_epoch: i32,
-    /// The committed in-sync set that the replica knows.
+    /// The committed ISR that the replica knows.
     pub isr: Vec<i32>,
-    /// For a leader, the in-sync set with the proposed members. It counts for the high watermark.
+    /// For a leader, the ISR with the proposed members. It counts for the high watermark.
     pub maximal_isr: Vec<i32>,
     /// The records below this offset are committed, as far as the replica knows.
     pub high_watermark: i64,
@@ -363,7 +363,7 @@ impl<L: ReadableLog> Replica<L> {
         })
     }
 
-    /// Proposes an in-sync set without the lagging replicas. `None` if there are none.
+    /// Proposes an ISR without the lagging replicas. `None` if there are none.
     pub fn shrink_isr(&self) -> Option<Proposal<L>> {
         self.0.shrink_isr().map(Proposal)
     }

@@ -1,4 +1,4 @@
-//! Connections that somebody else has accepted for a listener. With it, a port can outlive the node that serves it.
+//! Connections that were accepted outside of a listener. This lets a port of `dev` outlive the node that serves it.
 //!
 //! So can the connections of clients: they are recalled from one run of the node, and resumed by the next one.
 
@@ -24,7 +24,7 @@ pub struct Recalled {
 
 /// What one run of a node leaves to the next one.
 #[derive(Default)]
-struct Between {
+struct Handover {
     /// The tasks of the listener that has served last.
     serving: Option<Tasks>,
     /// `Some` during a recall.
@@ -37,7 +37,7 @@ struct Between {
 pub struct Backlog {
     sender: mpsc::Sender<Accepted>,
     receiver: Mutex<mpsc::Receiver<Accepted>>,
-    between: parking_lot::Mutex<Between>,
+    between: parking_lot::Mutex<Handover>,
 }
 
 impl Default for Backlog {

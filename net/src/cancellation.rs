@@ -1,4 +1,4 @@
-//! Lets a busy task notice its cancellation for the price of one look at a flag.
+//! Lets a busy task check for its cancellation with a single atomic load.
 //!
 //! Each poll of a `CancellationToken` takes locks, and all connections of a listener share them. So the token gets a waker
 //! of its own, and is polled again only after that waker was woken.

@@ -1,9 +1,9 @@
-//! One incoming connection: requests come in pipelined, answers go out in request order, all in one task.
+//! One incoming connection: requests come in pipelined, responses go out in request order, all in one task.
 //!
 //!   socket → read buffer → frames → Service::call ─┬─ answered → outbox ────────┐
 //!                                                  └─ pending  → parked (FIFO) ─┴→ one write
 //!
-//! All whole frames that were read are handled before any answer is written. So a client with several requests
+//! All whole frames that were read are handled before any response is written. So a client with several requests
 //! in flight costs one read and one write for all of them. A request whose response is not ready is parked. If it
 //! is [`RequestOutcome::Pending`], requests that may overtake it are handled too, up to [`ConnectionLimits::parked`],
 //! and their responses wait for their turn. If it is [`RequestOutcome::Exclusive`], the requests after it wait,
@@ -11,8 +11,8 @@
 //!
 //! [`crate::budget`] has the rules about memory, and [`timeouts`] those about slow peers.
 //!
-//! Invariants: answers leave in the order of their requests. A connection that waits for its next request holds no
-//! read buffer. Nothing is read while the socket takes no answers, or while an exclusive request waits. A parked
+//! Invariants: responses leave in the order of their requests. A connection that waits for its next request holds no
+//! read buffer. Nothing is read while the socket takes no responses, or while an exclusive request waits. A parked
 //! request hears that its peer has left before it is polled again.
 
 mod link;
@@ -47,17 +47,17 @@ use crate::transport::Transport;
 
 /// Requests that are handled before the task yields to others.
 const TURN_REQUESTS: usize = 64;
-/// Once this many bytes of answers are waiting, they are written.
+/// Once this many bytes of responses are waiting, they are written.
 const FLUSH_BYTES: usize = 64 * 1024;
 /// An idle connection keeps an outbox of up to this size, so that a small response needs no allocation.
 const IDLE_OUTBOX_BYTES: usize = 256;
-/// How long a connection waits for its remaining answers after the peer has closed its sending side.
-const HALF_CLOSED: Duration = Duration::from_secs(1);
+/// How long a connection waits for its remaining responses after the peer has closed its sending side.
+const HALF_CLOSED_TIMEOUT: Duration = Duration::from_secs(1);
 /// While a request is parked, the responses after it take memory. No more requests are
 /// handled once they are this large.
 const PARKED_BYTES: usize = 256 * 1024;
 /// Used instead of an idle time that is too long for an `Instant`.
-const FAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const MAX_IDLE_TIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// Why a connection ends whose service has no response.
 const UNANSWERED: &str = "cannot respond to the request";
@@ -97,7 +97,7 @@ impl Default for ConnectionLimits {
 }
 
 /// What the connections of one listener share.
-pub(crate) struct Hall<S> {
+pub(crate) struct ListenerContext<S> {
     pub(crate) service: Arc<S>,
     pub(crate) bounds: Arc<Bounds>,
     pub(crate) protection: Protection,
@@ -114,16 +114,23 @@ pub(crate) async fn run<S: Reception>(
     unread: Vec<u8>,
     info: ConnectionInfo,
     admission: Admission,
-    hall: Arc<Hall<S>>,
+    context: Arc<ListenerContext<S>>,
 ) {
-    let ended = match &hall.protection {
+    let ended = match &context.protection {
         Protection { tls: None, sasl: None } => {
-            let state = hall.service.open(&info);
-            serve((Transport::Plain(socket), unread), &info, state, hall.service.clone(), admission, &hall)
-                .await
+            let state = context.service.open(&info);
+            serve(
+                (Transport::Plain(socket), unread),
+                &info,
+                state,
+                context.service.clone(),
+                admission,
+                &context,
+            )
+            .await
         }
         // Boxed, because it is larger than a plain connection.
-        _ => Box::pin(serve_protected(socket, info.clone(), admission, &hall)).await,
+        _ => Box::pin(serve_protected(socket, info.clone(), admission, &context)).await,
     };
     match ended {
         Ok(()) => {}
@@ -132,7 +139,7 @@ pub(crate) async fn run<S: Reception>(
         }
         Err(End::Io(e)) => tracing::debug!(peer = %info.peer, "connection lost: {e}"),
         Err(End::Http(visit)) => {
-            if let Some(site) = &hall.site {
+            if let Some(site) = &context.site {
                 site.welcome(*visit);
             }
         }
@@ -144,7 +151,7 @@ async fn serve_protected<S: Reception>(
     socket: TcpStream,
     mut info: ConnectionInfo,
     admission: Admission,
-    hall: &Hall<S>,
+    context: &ListenerContext<S>,
 ) -> Result<(), End> {
     let failed = |refused, info: &ConnectionInfo| match refused {
         Refused::Lost(error) => Err(End::Io(error)),
@@ -153,10 +160,10 @@ async fn serve_protected<S: Reception>(
             Ok(())
         }
     };
-    let (service, entrance) = (&hall.service, Entrance::new(&hall.protection));
+    let (service, entrance) = (&context.service, Entrance::new(&context.protection));
     let entered = tokio::select! {
         entered = entrance.secure(socket, &mut info) => entered,
-        () = hall.cancel.cancelled() => return Ok(()),
+        () = context.cancel.cancelled() => return Ok(()),
     };
     let mut transport = match entered {
         Ok(transport) => transport,
@@ -165,7 +172,7 @@ async fn serve_protected<S: Reception>(
     let mut state = service.open(&info);
     let session = tokio::select! {
         session = entrance.log_in(&mut transport, &**service, &mut state) => session,
-        () = hall.cancel.cancelled() => return Ok(()),
+        () = context.cancel.cancelled() => return Ok(()),
     };
     let session = match session {
         Ok(session) => session,
@@ -175,13 +182,13 @@ async fn serve_protected<S: Reception>(
         service.logged_in(&mut state, &session.principal);
         info.principal = session.principal.clone();
     }
-    match (session, &hall.protection.sasl) {
+    match (session, &context.protection.sasl) {
         (Some(session), Some(sasl)) if session.ends_ms.is_some() => {
             let expiring = Arc::new(Expiring { service: service.clone(), sasl: sasl.clone() });
             let state = ExpiringState { state, session, login: None };
-            serve((transport, Vec::new()), &info, state, expiring, admission, hall).await
+            serve((transport, Vec::new()), &info, state, expiring, admission, context).await
         }
-        _ => serve((transport, Vec::new()), &info, state, service.clone(), admission, hall).await,
+        _ => serve((transport, Vec::new()), &info, state, service.clone(), admission, context).await,
     }
 }
 
@@ -191,9 +198,9 @@ async fn serve<S: Service, R>(
     session: S::ConnectionState,
     service: Arc<S>,
     admission: Admission,
-    hall: &Hall<R>,
+    context: &ListenerContext<R>,
 ) -> Result<(), End> {
-    let bounds = hall.bounds.clone();
+    let bounds = context.bounds.clone();
     let (frames, kept) = bounds.memory.open(info);
     let connection = Connection {
         stream,
@@ -215,11 +222,11 @@ async fn serve<S: Service, R>(
         link: link::ClientLink::Unknown,
         timeouts: Timeouts::new(bounds.limits.frame),
         period: None,
-        takes_http: hall.site.is_some(),
-        backlog: hall.backlog.clone(),
+        takes_http: context.site.is_some(),
+        backlog: context.backlog.clone(),
         bounds,
     };
-    connection.serve(Cancellation::of(hall.cancel.clone())).await
+    connection.serve(Cancellation::of(context.cancel.clone())).await
 }
 
 enum Parked {
@@ -257,13 +264,13 @@ struct Connection<S: Service> {
     is_half_closed: bool,
     last_active: Instant,
     admission: Admission,
-    /// Bytes of the parked answers.
+    /// Bytes of the parked responses.
     parked_bytes: usize,
     /// The memory of the read buffer.
     frames: Account,
     /// The part of it that the first frame has asked for, although the buffer may not have grown so far yet.
     granted: usize,
-    /// The memory of parked requests and unsent answers.
+    /// The memory of parked requests and unsent responses.
     kept: Account,
     /// The first frame has waited for room in `kept`, and has it now.
     is_admitted: bool,
@@ -349,7 +356,7 @@ impl<S: Service> Connection<S> {
                 Wake::EndOfStream => {
                     self.is_half_closed = true;
                     self.tell_peer_left();
-                    idle.as_mut().reset(Instant::now() + HALF_CLOSED);
+                    idle.as_mut().reset(Instant::now() + HALF_CLOSED_TIMEOUT);
                 }
                 Wake::Timer if self.is_half_closed => return Ok(()),
                 Wake::Timer => {
@@ -406,7 +413,9 @@ impl<S: Service> Connection<S> {
 
     /// The time at which the connection has been idle for too long.
     fn deadline(&self) -> Instant {
-        self.last_active.checked_add(self.bounds.limits.idle).unwrap_or_else(|| Instant::now() + FAR)
+        self.last_active
+            .checked_add(self.bounds.limits.idle)
+            .unwrap_or_else(|| Instant::now() + MAX_IDLE_TIME)
     }
 
     /// Whether another request may be handled.
@@ -583,7 +592,7 @@ impl<S: Service> Connection<S> {
         }
     }
 
-    /// Moves ready answers from the front of the parked requests to the outbox.
+    /// Moves ready responses from the front of the parked requests to the outbox.
     fn take_ready(&mut self) {
         while matches!(self.parked.front(), Some(Parked::Answered(_))) {
             if let Some(Parked::Answered(out)) = self.parked.pop_front() {
@@ -685,7 +694,7 @@ impl<S: Service> Connection<S> {
         .await
     }
 
-    /// Moves all ready answers from the front of the parked requests to the outbox. Answers that become ready
+    /// Moves all ready responses from the front of the parked requests to the outbox. Responses that become ready
     /// together are sent with one write.
     fn poll_parked(&mut self, cx: &mut Context<'_>) -> Poll<Result<Wake, End>> {
         let mut wake = Poll::Pending;

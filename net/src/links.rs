@@ -1,4 +1,4 @@
-//! The links of the nodes of one process: which node has opened a connection, and which ways a test has cut.
+//! Applies injected network faults to connections, and tracks which node of the process has opened each one.
 //!
 //! Whoever moves the bytes of a connection asks a [`Gate`] first. Between nodes that is the one who has connected, once for
 //! requests and once for responses. For a client it is the listener. Under `minikafka start` no thread belongs to a node

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 
 use crate::backlog::{Backlog, Recalled};
-use crate::connection::{self, Bounds, Hall};
+use crate::connection::{self, Bounds, ListenerContext};
 use crate::dns::{addresses_to_bind, bind_first, resolve};
 use crate::http::site::Site;
 use crate::login::Protection;
@@ -26,7 +26,7 @@ const BACKLOG: u32 = 4096;
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The number of rejected connections that wait for their end. Any more are closed at once, since each takes an open file.
-const DELAYED: usize = 100;
+const MAX_DELAYED_CLOSES: usize = 100;
 
 /// Why a listener could not be bound.
 #[derive(Debug, thiserror::Error)]
@@ -126,9 +126,10 @@ impl Listener {
         let mut resumed = self.backlog().map(|backlog| backlog.served_by(&tasks)).unwrap_or_default();
         // The state of a login cannot be handed on.
         let backlog = self.backlog().filter(|_| protection.tls.is_none() && protection.sasl.is_none());
-        let hall = Arc::new(Hall { service, bounds: bounds.clone(), protection, site, cancel, backlog });
+        let context =
+            Arc::new(ListenerContext { service, bounds: bounds.clone(), protection, site, cancel, backlog });
         let nobody = Arc::new(Principal::anonymous());
-        let delayed = Arc::new(Semaphore::new(DELAYED));
+        let delayed = Arc::new(Semaphore::new(MAX_DELAYED_CLOSES));
         loop {
             let (stream, peer) = tokio::select! {
                 biased;
@@ -159,7 +160,7 @@ impl Listener {
             };
             let started = stream.0.local_addr().and_then(|local| {
                 let info = ConnectionInfo { listener: name.clone(), peer, local, principal: nobody.clone() };
-                start(stream, info, admission, &hall, &tasks)
+                start(stream, info, admission, &context, &tasks)
             });
             if let Err(e) = started {
                 tracing::debug!(%peer, "connection lost before its first request: {e}");
@@ -232,13 +233,13 @@ fn start<S: Reception>(
     (stream, unread): (TcpStream, Vec<u8>),
     info: ConnectionInfo,
     admission: Admission,
-    hall: &Arc<Hall<S>>,
+    context: &Arc<ListenerContext<S>>,
     tasks: &Tasks,
 ) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    let (id, hall) = (admission.id(), hall.clone());
-    let quotas = hall.bounds.quotas.clone();
-    let task = tasks.spawn(contained(connection::run(stream, unread, info, admission, hall)));
+    let (id, context) = (admission.id(), context.clone());
+    let quotas = context.bounds.quotas.clone();
+    let task = tasks.spawn(contained(connection::run(stream, unread, info, admission, context)));
     Admission::served_by(&quotas, id, task.abort_handle());
     Ok(())
 }

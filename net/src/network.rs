@@ -1,4 +1,4 @@
-//! The nodes of a cluster in one process, and the ways between them that a test has cut.
+//! The nodes of an in-process cluster, and the links between them that fault injection has cut.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

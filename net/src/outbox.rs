@@ -1,4 +1,4 @@
-//! Answers that wait to be sent: bytes, and ranges of files that the kernel sends directly.
+//! Responses that wait to be sent: bytes, and ranges of files that the kernel sends directly.
 //!
 //! Pieces keep their order. Neighbouring bytes share one buffer. A file range keeps its file open, so that a response
 //! stays complete even if the segment is deleted.
@@ -18,7 +18,7 @@ use crate::transport::{TlsStream, Transport};
 /// Measured: below 4 to 8 KiB the additional system call costs more than the copy. This applies to a single range.
 /// While the outbox is small, the caller may read larger ranges into it.
 pub const SENDFILE_MIN_BYTES: usize = 8 * 1024;
-/// Bytes per `sendfile` call. The limit keeps one answer from blocking the other tasks of a worker.
+/// Bytes per `sendfile` call. The limit keeps one response from blocking the other tasks of a worker.
 const SENDFILE_STEP_BYTES: usize = 1024 * 1024;
 /// Bytes that a connection sends before it yields to others.
 const TURN_BYTES: usize = 4 * 1024 * 1024;
@@ -26,12 +26,12 @@ const TURN_BYTES: usize = 4 * 1024 * 1024;
 const RECORD_BYTES: usize = 16 * 1024;
 /// A buffer larger than this is freed after use.
 const KEEP_BYTES: usize = 256 * 1024;
-/// The size of a new buffer. Most answers fit into it, so it rarely has to grow.
+/// The size of a new buffer. Most responses fit into it, so it rarely has to grow.
 const FIRST_BYTES: usize = 256;
 
 /// A file that is the source of a response.
 pub trait FileSource: Send + Sync {
-    /// Calls `read` with the open file. It is read by position, so many answers can share it.
+    /// Calls `read` with the open file. It is read by position, so many responses can share it.
     fn with_file(&self, read: &mut dyn FnMut(&File) -> io::Result<usize>) -> io::Result<usize>;
 
     /// Called when the kernel could not read the file. The disk has failed, not the connection. The
@@ -78,7 +78,7 @@ pub(crate) enum Sent {
     Blocked,
 }
 
-/// Answers that wait to be sent, in their order.
+/// Responses that wait to be sent, in their order.
 #[derive(Default)]
 pub struct Outbox {
     buffer: Vec<u8>,
@@ -119,7 +119,7 @@ impl Outbox {
         self.buffer.capacity()
     }
 
-    /// The buffer for answers. The caller may only append to it, or change bytes that it has
+    /// The buffer for responses. The caller may only append to it, or change bytes that it has
     /// appended since the last call.
     pub fn buffer(&mut self) -> &mut Vec<u8> {
         &mut self.buffer

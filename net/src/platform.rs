@@ -1,6 +1,6 @@
 //! What differs between operating systems: how bytes and files get to a socket, and ports.
 //!
-//! Both ways have the same items. The feature `portable` selects the portable way on Linux, so that tests run it there.
+//! Both backends have the same items. The feature `portable` selects the portable backend on Linux, so that tests run it there.
 
 #[cfg(all(target_os = "linux", not(feature = "portable")))]
 mod linux;

@@ -1,4 +1,4 @@
-//! What would be the process of a node, when several nodes share one: its threads, which freeze and die together.
+//! Emulates a process for each node of an in-process cluster: a group of threads that are frozen and killed together.
 //!
 //! A node makes its runtimes and threads here. They belong to the [`Process`] of the thread that makes them. Under
 //! `minikafka start` there is none, and each function is the plain one of tokio or of the standard library.
@@ -133,10 +133,10 @@ impl Process {
         self.killed.is_cancelled()
     }
 
-    /// Blocks until all threads have ended. False if some are left after `patience`.
-    pub fn wait_for_end(&self, patience: Duration) -> bool {
+    /// Blocks until all threads have ended. False if some are left after `timeout`.
+    pub fn wait_for_end(&self, timeout: Duration) -> bool {
         let mut state = self.state.lock();
-        self.changed.wait_while_for(&mut state, |state| state.threads > 0, patience);
+        self.changed.wait_while_for(&mut state, |state| state.threads > 0, timeout);
         state.runtimes.clear();
         state.threads == 0
     }

@@ -1,4 +1,4 @@
-//! Checks from outside whether a process is alive: does it answer at its address?
+//! Probes whether a process is alive, by checking whether it responds at its address.
 //!
 //! If a process has ended, its operating system refuses connections. If a process hangs, the operating system still
 //! accepts connections for it, but no response comes. So this module asks for the API versions, which every Kafka
@@ -21,7 +21,7 @@ use crate::dns;
 use crate::links::{self, Link};
 
 /// Number of attempts if a connection is accepted but closed without a response. The listener may just be closing.
-const LOOKS: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 /// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ async fn ask(host: &str, port: u16, question: &[u8], patience: Duration) -> Reac
         let Ok(Ok(addresses)) = tokio::time::timeout(patience / 2, dns::resolve(host, port)).await else {
             return Reach::Unknown;
         };
-        for _ in 0..LOOKS {
+        for _ in 0..MAX_ATTEMPTS {
             if links::may_connect(port).await.is_err() {
                 return Reach::Refused;
             }
@@ -147,13 +147,13 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let closing = tokio::spawn(async move {
             let mut accepted = 0;
-            while accepted < LOOKS && listener.accept().await.is_ok() {
+            while accepted < MAX_ATTEMPTS && listener.accept().await.is_ok() {
                 accepted += 1;
             }
             (accepted, listener)
         });
         assert_eq!(look_at("127.0.0.1", port, PROBE_TIMEOUT).await, Reach::Unknown);
-        assert_eq!(closing.await.unwrap().0, LOOKS);
+        assert_eq!(closing.await.unwrap().0, MAX_ATTEMPTS);
     }
 
     #[tokio::test]

@@ -109,7 +109,7 @@ pub trait Service: Send + Sync + 'static {
     /// notify others about the changes.
     fn turn_ended(&self, _session: &mut Self::ConnectionState) {}
 
-    /// Called after answers with these labels ([`Outbox::label`]) were sent. `took` is the time of the sending.
+    /// Called after responses with these labels ([`Outbox::label`]) were sent. `took` is the time of the sending.
     fn sent(&self, _labels: &[i16], _took: Duration) {}
 }
 

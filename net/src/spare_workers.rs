@@ -20,7 +20,7 @@ use tokio::task::{block_in_place, yield_now};
 
 /// The workers count as hung after this many calls of [`SpareWorkers::workers_hang`] without progress. Until then they may
 /// just be busy, or waiting for a processor.
-const MISSED: u32 = 10;
+const MAX_MISSED_PROBES: u32 = 10;
 
 /// The spare workers of a runtime. When this is dropped, they serve.
 pub struct SpareWorkers {
@@ -89,7 +89,7 @@ impl SpareWorkers {
         } else {
             self.missed += 1;
         }
-        self.missed >= MISSED
+        self.missed >= MAX_MISSED_PROBES
     }
 
     /// Whether the probe task of [`SpareWorkers::workers_hang`] has not run yet.

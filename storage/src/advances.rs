@@ -1,4 +1,4 @@
-//! The advances by which a test has made things older than their times say.
+//! Clock advances from the control API, which make data older than its timestamps say.
 
 use std::sync::Arc;
 

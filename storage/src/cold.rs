@@ -14,9 +14,9 @@ use crate::segment_file::SegmentFile;
 
 /// Distance in bytes between two samples. Each one costs a system call. What was not read for a long time is missing in
 /// larger pieces than this.
-const STEP: u64 = 512 * 1024;
+const SAMPLE_INTERVAL_BYTES: u64 = 512 * 1024;
 /// Bytes of one read while a part is loaded.
-const CHUNK: usize = 256 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// A part of a log that has to be read from the disk.
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl ColdPart {
     pub fn load_in_pieces(&self, mut begin: impl FnMut()) {
         match &self.0 {
             Part::Records(file, bytes) => {
-                let mut chunk = vec![0; CHUNK.min((bytes.end - bytes.start) as usize)];
+                let mut chunk = vec![0; CHUNK_BYTES.min((bytes.end - bytes.start) as usize)];
                 let mut at = bytes.start;
                 while at < bytes.end {
                     begin();
@@ -82,7 +82,7 @@ fn is_in_memory(file: &impl AsFd, bytes: Range<u64>) -> bool {
     if bytes.is_empty() {
         return true;
     }
-    let mut samples = (bytes.start..bytes.end).step_by(STEP as usize).chain([bytes.end - 1]);
+    let mut samples = (bytes.start..bytes.end).step_by(SAMPLE_INTERVAL_BYTES as usize).chain([bytes.end - 1]);
     samples.all(|at| platform::is_cached(file.as_fd(), at))
 }
 

@@ -20,9 +20,9 @@ use std::path::{Path, PathBuf};
 use crate::names::FilePath;
 
 /// Entries of a block. An idle index keeps one block in memory, so 1,000 partitions cost a few megabytes.
-const BLOCK: usize = 128;
+const BLOCK_ENTRIES: usize = 128;
 /// Readers at different places for which a segment remembers where they are. Each keeps 1 KiB of the index in memory.
-pub(crate) const READERS: usize = 128;
+pub(crate) const MAX_TRACKED_READERS: usize = 128;
 
 /// An entry of fixed size.
 pub(crate) trait Entry: Copy + PartialEq + std::fmt::Debug {
@@ -62,7 +62,7 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
 
 impl Entry for OffsetEntry {
     const SIZE: usize = 8;
-    const BLOCKS_SEEN: usize = READERS;
+    const BLOCKS_SEEN: usize = MAX_TRACKED_READERS;
 
     fn encode(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.relative.to_be_bytes());
@@ -204,7 +204,7 @@ impl<E: Entry> Index<E> {
 
     /// Number of entries, in the file and in memory.
     pub(crate) fn len(&self) -> usize {
-        self.firsts().len() * BLOCK + self.tail.len()
+        self.firsts().len() * BLOCK_ENTRIES + self.tail.len()
     }
 
     /// The last entry.
@@ -218,16 +218,16 @@ impl<E: Entry> Index<E> {
         if entry.follows(self.last()) {
             self.add(entry);
         }
-        if self.tail.len() >= BLOCK { self.write() } else { Ok(()) }
+        if self.tail.len() >= BLOCK_ENTRIES { self.write() } else { Ok(()) }
     }
 
     /// Adds an entry to the tail, and drops blocks from the tail that are already in the file.
     fn add(&mut self, entry: E) {
-        while self.written >= BLOCK {
+        while self.written >= BLOCK_ENTRIES {
             let first = self.tail[0];
             self.blocks_mut().firsts.push(first);
-            self.tail.drain(..BLOCK);
-            self.written -= BLOCK;
+            self.tail.drain(..BLOCK_ENTRIES);
+            self.written -= BLOCK_ENTRIES;
         }
         // A small segment has only its final time entry.
         self.tail.reserve_exact(usize::from(self.tail.is_empty()));
@@ -244,7 +244,7 @@ impl<E: Entry> Index<E> {
             entry.encode(&mut bytes);
         }
         let file = File::options().write(true).create(true).truncate(false).open(self.path())?;
-        let written = self.firsts().len() * BLOCK + self.written;
+        let written = self.firsts().len() * BLOCK_ENTRIES + self.written;
         file.write_all_at(&bytes, (written * E::SIZE) as u64)?;
         if self.slack {
             file.set_len((self.len() * E::SIZE) as u64)?;
@@ -264,7 +264,7 @@ impl<E: Entry> Index<E> {
                 return fs::remove_file(self.path());
             };
             self.tail = block.to_vec();
-            self.written = BLOCK;
+            self.written = BLOCK_ENTRIES;
             let blocks = self.blocks_mut();
             blocks.firsts.truncate(last);
             blocks.seen.clear();
@@ -320,8 +320,8 @@ impl<E: Entry> Index<E> {
 
     /// Reads the entries of a full block, and checks that they are the entries that were written.
     fn read_block(&self, number: usize) -> io::Result<Vec<E>> {
-        let mut bytes = vec![0; BLOCK * E::SIZE];
-        File::open(self.path())?.read_exact_at(&mut bytes, (number * BLOCK * E::SIZE) as u64)?;
+        let mut bytes = vec![0; BLOCK_ENTRIES * E::SIZE];
+        File::open(self.path())?.read_exact_at(&mut bytes, (number * BLOCK_ENTRIES * E::SIZE) as u64)?;
         let entries: Vec<E> = bytes.chunks_exact(E::SIZE).map(E::decode).collect();
         let increases = entries.windows(2).all(|pair| pair[1].follows(Some(&pair[0])));
         if !increases || entries.first() != self.firsts().get(number) {
@@ -348,14 +348,14 @@ mod tests {
     fn each_reader_keeps_its_block() {
         let dir = tempfile::tempdir().unwrap();
         let mut index = OffsetIndex::create(dir.path().join("0.index")).unwrap();
-        for n in 1..=(BLOCK * (2 * READERS + 1)) as u32 {
+        for n in 1..=(BLOCK_ENTRIES * (2 * MAX_TRACKED_READERS + 1)) as u32 {
             index.push(OffsetEntry { relative: n, position: n }).unwrap();
         }
         for step in 0..3 {
-            for reader in 0..READERS {
+            for reader in 0..MAX_TRACKED_READERS {
                 let number = reader * 2 + step % 2;
-                assert_eq!(index.block(number).unwrap()[0].relative, (number * BLOCK + 1) as u32);
-                assert!(index.blocks_mut().seen.len() <= READERS);
+                assert_eq!(index.block(number).unwrap()[0].relative, (number * BLOCK_ENTRIES + 1) as u32);
+                assert!(index.blocks_mut().seen.len() <= MAX_TRACKED_READERS);
             }
         }
         index.block(0).unwrap();
@@ -405,7 +405,8 @@ mod tests {
             for mut index in [OffsetIndex::load(path.clone()).unwrap().unwrap(), made] {
                 assert_eq!(index.len(), count as usize);
                 assert!(
-                    index.tail.len() <= BLOCK && index.last().map_or(0, |last| last.relative) == count * 2
+                    index.tail.len() <= BLOCK_ENTRIES
+                        && index.last().map_or(0, |last| last.relative) == count * 2
                 );
                 for i in 0..=count {
                     let at_or_below = Some(i * 2).filter(|at| *at > 0);

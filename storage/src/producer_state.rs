@@ -288,7 +288,7 @@ impl From<AppendOrigin> for ProducerArgs {
 pub enum Prepared {
     /// The batches are accepted. The caller commits the update after it has written them.
     Update(ProducerUpdate),
-    /// The batch was sent before. The caller writes nothing, and answers with the first
+    /// The batch was sent before. The caller writes nothing, and responds with the first
     /// offset and timestamp given here.
     Duplicate(BatchMetadata),
 }

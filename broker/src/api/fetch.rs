@@ -336,7 +336,7 @@ impl Fetch {
             .then(|| session.high_watermark_delay.linger())
     }
 
-    /// Drops the results of partitions whose right was taken away during the wait.
+    /// Drops the results of partitions whose permission was taken away during the wait.
     fn check_again(&mut self, access: &Access, results: &mut Vec<ReadResult>) {
         let (image, is_follower) = (self.ctx.metadata.image(), self.limits.follower.is_some());
         let lost = authorize::forbidden(&image, access, is_follower, &mut self.session.partitions);

@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 /// The wait after which the first warning comes. Each further one comes after twice the time.
 const FIRST_WARNING: Duration = Duration::from_secs(3);
 /// The longest pause between two warnings.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
-const LOOK: Duration = Duration::from_millis(250);
+const MAX_WARNING_INTERVAL: Duration = Duration::from_secs(300);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 static WAITS: Mutex<Waits> = Mutex::new(Waits { next: 0, under_way: BTreeMap::new(), is_watched: false });
 
@@ -34,7 +34,7 @@ impl Wait {
     fn is_due(&mut self, waited: Duration) -> bool {
         let is_due = waited >= self.warn_after;
         if is_due {
-            self.warn_after = waited + waited.min(LONGEST_PAUSE);
+            self.warn_after = waited + waited.min(MAX_WARNING_INTERVAL);
         }
         is_due
     }
@@ -69,7 +69,7 @@ impl Drop for DiskWait {
 
 fn watch() {
     loop {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(CHECK_INTERVAL);
         let mut waits = WAITS.lock();
         if waits.under_way.is_empty() {
             waits.is_watched = false;

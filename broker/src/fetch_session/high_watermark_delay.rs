@@ -1,4 +1,4 @@
-//! When a follower that serves consumers hears of a new high watermark (KIP-392).
+//! Decides when to send a new high watermark to a follower that serves consumers (KIP-392).
 //!
 //! Apache Kafka tells it with the next records, or at the end of the long poll. A response of its own costs a round trip. So it
 //! is sent at once, unless records follow each other so closely that the next ones will bring the high watermark with them.

@@ -1,4 +1,4 @@
-//! What the log cleaner has done.
+//! The metrics of the log cleaner.
 
 use std::time::{Duration, Instant};
 

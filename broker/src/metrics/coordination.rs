@@ -1,4 +1,4 @@
-//! What a broker does for transactions and share groups.
+//! The metrics of transactions and share groups.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -26,9 +26,9 @@ pub enum Flow {
     Flushes,
     /// The time of all syncs, in nanoseconds.
     FlushNanoseconds,
-    /// How often the in-sync set lost members while this replica was the leader.
+    /// How often the ISR lost members while this replica was the leader.
     IsrShrinks,
-    /// How often the in-sync set got new members while this replica was the leader.
+    /// How often the ISR got new members while this replica was the leader.
     IsrExpands,
     /// Bytes of batches that were copied from the leader.
     ReplicationBytesIn,

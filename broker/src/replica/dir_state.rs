@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::blocking::blocking;
 
 /// The number of threads that read data from the disk.
-const READERS: usize = 4;
+const READ_THREADS: usize = 4;
 
 /// A locked log directory.
 pub(crate) struct DirState {
@@ -60,7 +60,7 @@ impl DirState {
             offline: AtomicBool::new(false),
             cordoned: AtomicBool::new(false),
             replicas: AtomicUsize::new(0),
-            readers: Arc::new(Semaphore::new(READERS)),
+            readers: Arc::new(Semaphore::new(READ_THREADS)),
         }
     }
 

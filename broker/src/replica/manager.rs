@@ -87,7 +87,7 @@ pub(crate) struct ReplicaManager {
     pub(crate) compacted: ReplicaSet<Partition>,
     /// The replicas with `flush.ms`.
     pub(crate) flushed_by_time: ReplicaSet<Partition>,
-    /// Set only in a steered cluster.
+    /// Set only in a `dev` cluster.
     pub(crate) ages: OnceLock<Arc<Ages>>,
     unavailable: Mutex<Unavailable>,
     stall_probe: Mutex<StallProbe>,

@@ -1,4 +1,5 @@
-//! Appends a batch that the broker has made itself, such as a marker or a dead letter, as a produce with acks=all would.
+//! Appends a batch that the broker has built itself, such as a transaction marker or a dead-letter record, as a Produce
+//! request with acks=all would.
 
 use std::sync::Arc;
 

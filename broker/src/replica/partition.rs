@@ -6,7 +6,7 @@
 //! Invariants:
 //! - log start <= last stable offset <= high watermark <= log end.
 //! - Only a leader appends for clients.
-//! - The high watermark of a leader moves only while the in-sync set has `min.insync.replicas` members (KIP-966).
+//! - The high watermark of a leader moves only while the ISR has `min.insync.replicas` members (KIP-966).
 //! - It does not pass records that wait for a sync ([`syncing`]).
 
 mod activity;
@@ -77,7 +77,7 @@ pub(crate) struct PartitionState<L = Log> {
     pub(crate) leader_epoch: i32,
     pub(crate) partition_epoch: i32,
     pub(crate) isr: Brokers,
-    /// Whether the controller may elect this replica: it is in the in-sync set or among the eligible replicas.
+    /// Whether the controller may elect this replica: it is in the ISR or among the eligible replicas.
     may_be_elected: bool,
     /// Whether a reassignment is adding this replica.
     is_being_added: bool,
@@ -420,7 +420,7 @@ impl<L: ReplicaLog> Partition<L> {
         let now_ms = self.home.clock.now_ms();
         state.has_rejoined = false;
         match &mut state.role {
-            // This replica has added the next leader to the in-sync set.
+            // This replica has added the next leader to the ISR.
             Role::Recovering(_) if state.isr.len() > 1 => Ok(Applied::Unchanged),
             Role::Recovering(recovery) if new_epoch != NewEpoch::Leader && recovery.goes_on(registration) => {
                 Ok(Applied::Unchanged)

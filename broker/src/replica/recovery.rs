@@ -1,6 +1,6 @@
 //! The first task of a leader whose log may lack records: to find out whether other replicas have them.
 //!
-//! A leader may be elected from outside the in-sync set. This happens when all replicas died together, or when
+//! A leader may be elected from outside the ISR. This happens when all replicas died together, or when
 //! unclean elections are allowed. The controller does not know which records its log has. But its followers
 //! fetch from it, and each fetch shows where the follower's log ends. The leader serves no client until all
 //! followers have sent a fetch. Then it leads, or it gives the leadership to the replica that has more records.
@@ -38,7 +38,7 @@ pub(crate) struct Own<'a, L> {
     pub(crate) lost_from: Option<i64>,
     /// At least the records below this offset were committed.
     pub(crate) high_watermark: i64,
-    /// Whether the replica was the last member of the in-sync set. Then its log had everything that was committed.
+    /// Whether the replica was the last member of the ISR. Then its log had everything that was committed.
     pub(crate) was_last_in_sync: bool,
 }
 
@@ -176,14 +176,14 @@ mod tests {
     #[test]
     fn who_does_not_come_is_not_waited_for_for_ever() {
         let silent = |is_alive| Peer { id: 3, is_alive, told: None };
-        for (peer, lack, patience) in [
+        for (peer, lack, timeout) in [
             (silent(true), Lack::Nothing, LIVE_REPLICA_TIMEOUT_MS),
             (silent(false), Lack::Nothing, STARTING_MS),
             (silent(false), Lack::Some, LIVE_REPLICA_TIMEOUT_MS),
             (peer(3, false, 31, true), Lack::Nothing, STARTING_MS),
         ] {
-            assert_eq!(course(&[peer], lack, patience - 1), Course::Wait, "{peer:?}");
-            assert_eq!(course(&[peer], lack, patience), Course::Lead, "{peer:?}");
+            assert_eq!(course(&[peer], lack, timeout - 1), Course::Wait, "{peer:?}");
+            assert_eq!(course(&[peer], lack, timeout), Course::Lead, "{peer:?}");
         }
     }
 

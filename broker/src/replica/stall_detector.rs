@@ -30,11 +30,11 @@ pub(crate) const HUNG_AFTER: Duration = Duration::from_secs(1);
 /// See [`StallDetector::grace`].
 const STEERED_GRACE: Duration = Duration::from_secs(5);
 /// A directory that this many threads have entered is stalled at once. Otherwise all threads could hang in it.
-const CROWD: usize = 256;
+const MAX_THREADS_PER_DIR: usize = 256;
 /// The most threads that wait in [`StallDetector::responds_soon`]. The others are needed for directories that respond.
 const WAITING_THREADS: usize = 64;
 /// The checks pause after this many found no activity. So a waiting consumer rarely wakes an idle node.
-const QUIET_LOOKS: u32 = 1;
+const QUIET_CHECKS: u32 = 1;
 
 /// The checks are paused.
 const ASLEEP: u8 = 0;
@@ -58,8 +58,8 @@ pub(crate) struct StallDetector {
     /// The number of stalled directories.
     stalled: AtomicUsize,
     activity: AtomicU8,
-    quiet_looks: AtomicU32,
-    look_now: Notify,
+    quiet_checks: AtomicU32,
+    check_now: Notify,
     answers: watch::Sender<()>,
     /// A clock that advances only with the checks. So it leaves out time in which the whole process was frozen.
     awake_us: AtomicU64,
@@ -67,7 +67,7 @@ pub(crate) struct StallDetector {
     /// See [`serving_threads`].
     serving: usize,
     waiting_threads: Semaphore,
-    /// Set only in a node that is steered.
+    /// Set only in a node of `dev`.
     pub(crate) faults: OnceLock<Arc<dyn Faults>>,
 }
 
@@ -119,7 +119,7 @@ impl Drop for DirGuard<'_> {
         let before = self.progress.inside[self.generation].fetch_sub(1, Ordering::SeqCst);
         if before == 1 && self.progress.stalled_us.load(Ordering::Relaxed) > 0 {
             // The directory may respond again.
-            self.stall_detector.look_now.notify_one();
+            self.stall_detector.check_now.notify_one();
         }
     }
 }
@@ -142,8 +142,8 @@ impl StallDetector {
             dirs: std::iter::repeat_with(DirProgress::default).take(dirs).collect(),
             stalled: AtomicUsize::new(0),
             activity: AtomicU8::new(ASLEEP),
-            quiet_looks: AtomicU32::new(0),
-            look_now: Notify::new(),
+            quiet_checks: AtomicU32::new(0),
+            check_now: Notify::new(),
             answers: watch::Sender::new(()),
             awake_us: AtomicU64::new(0),
             works: Mutex::default(),
@@ -188,7 +188,7 @@ impl StallDetector {
         if self.activity.load(Ordering::SeqCst) != BUSY
             && self.activity.swap(BUSY, Ordering::SeqCst) == ASLEEP
         {
-            self.look_now.notify_one();
+            self.check_now.notify_one();
         }
     }
 
@@ -235,16 +235,16 @@ impl StallDetector {
         self.any_stalled() && self.stalled_for(dir) > self.grace()
     }
 
-    /// How long a directory may be stalled before requests get errors. This is above zero only in a steered node: on a
+    /// How long a directory may be stalled before requests get errors. This is above zero only in a node of `dev`: on a
     /// machine that runs many tests, a thread more likely waits for a processor than for the disk.
     fn grace(&self) -> Duration {
         self.faults.get().filter(|faults| !faults.is_slow()).map_or(Duration::ZERO, |_| STEERED_GRACE)
     }
 
     /// Whether a directory is still stalled after the given timeout. This blocks the thread.
-    pub(crate) fn hangs(&self, dir: usize, patience: Duration) -> bool {
+    pub(crate) fn hangs(&self, dir: usize, timeout: Duration) -> bool {
         let began = Instant::now();
-        while self.is_stalled(dir) && began.elapsed() < patience {
+        while self.is_stalled(dir) && began.elapsed() < timeout {
             std::thread::sleep(CHECK_INTERVAL);
         }
         self.is_stalled(dir)
@@ -281,13 +281,13 @@ impl StallDetector {
     }
 
     /// Waits until the next check is due.
-    pub(crate) async fn next_look(&self) {
+    pub(crate) async fn next_check(&self) {
         if self.falls_asleep() {
-            self.look_now.notified().await;
+            self.check_now.notified().await;
         }
         tokio::select! {
             () = tokio::time::sleep(CHECK_INTERVAL) => {}
-            () = self.look_now.notified(), if self.any_stalled() => {}
+            () = self.check_now.notified(), if self.any_stalled() => {}
         }
     }
 
@@ -299,7 +299,7 @@ impl StallDetector {
         let is_empty =
             |progress: &DirProgress| progress.inside.iter().all(|inside| inside.load(Ordering::SeqCst) == 0);
         let is_idle = self.dirs.iter().all(is_empty) && self.works.lock().under_way.is_empty();
-        if self.quiet_looks.load(Ordering::Relaxed) < QUIET_LOOKS || !is_idle || self.any_stalled() {
+        if self.quiet_checks.load(Ordering::Relaxed) < QUIET_CHECKS || !is_idle || self.any_stalled() {
             return false;
         }
         // This fails if a thread has entered a directory since the check above.
@@ -309,19 +309,19 @@ impl StallDetector {
     /// Checks every directory. `since` is the time since the last check.
     pub(crate) fn look(&self, since: Duration) -> Vec<DirHealth> {
         match self.activity.swap(QUIET, Ordering::SeqCst) {
-            BUSY => self.quiet_looks.store(0, Ordering::Relaxed),
-            _ => drop(self.quiet_looks.fetch_add(1, Ordering::Relaxed)),
+            BUSY => self.quiet_checks.store(0, Ordering::Relaxed),
+            _ => drop(self.quiet_checks.fetch_add(1, Ordering::Relaxed)),
         }
         // If the whole process was frozen, this time does not count against the disk.
         let us = u64::try_from(since.min(2 * CHECK_INTERVAL).as_micros()).unwrap_or(0).max(1);
         self.awake_us.fetch_add(us, Ordering::Relaxed);
         let sync_hangs =
             |dir| self.longest(|operation| operation.is_sync && operation.dir == dir) >= HUNG_AFTER;
-        let looks: Vec<DirHealth> =
+        let states: Vec<DirHealth> =
             self.dirs.iter().enumerate().map(|(dir, progress)| progress.look(us, sync_hangs(dir))).collect();
-        let stalled = looks.iter().filter(|look| matches!(look, DirHealth::Stalled(_))).count();
+        let stalled = states.iter().filter(|look| matches!(look, DirHealth::Stalled(_))).count();
         self.stalled.store(stalled, Ordering::Relaxed);
-        looks
+        states
     }
 }
 
@@ -332,7 +332,7 @@ impl DirProgress {
     }
 
     fn is_crowded(&self) -> bool {
-        self.inside() >= CROWD
+        self.inside() >= MAX_THREADS_PER_DIR
     }
 
     fn look(&self, us: u64, sync_hangs: bool) -> DirHealth {
@@ -397,7 +397,7 @@ mod tests {
     #[test]
     fn a_crowd_stalls_a_directory_at_once() {
         let stall_detector = StallDetector::new(2);
-        let mut crowd: Vec<_> = (1..CROWD).map(|_| stall_detector.enter(1)).collect();
+        let mut crowd: Vec<_> = (1..MAX_THREADS_PER_DIR).map(|_| stall_detector.enter(1)).collect();
         stall_detector.hand_over(1, || ());
         assert!(!stall_detector.any_stalled());
         crowd.push(stall_detector.enter(1));
@@ -415,7 +415,7 @@ mod tests {
     fn an_operation_that_does_not_end_shows_that_a_directory_hangs() {
         let stall_detector = StallDetector::new(2);
         let work = stall_detector.work(1);
-        for looks in 1..5 {
+        for states in 1..5 {
             assert_eq!(
                 stall_detector.look(CHECK_INTERVAL),
                 [DirHealth::Responsive, DirHealth::Responsive],
@@ -423,7 +423,7 @@ mod tests {
             );
             assert_eq!(
                 [0, 1].map(|at| stall_detector.hangs_for(at)),
-                [Duration::ZERO, CHECK_INTERVAL * looks]
+                [Duration::ZERO, CHECK_INTERVAL * states]
             );
         }
         stall_detector.look(Duration::from_secs(100));
@@ -445,9 +445,9 @@ mod tests {
             stall_detector.look(CHECK_INTERVAL);
             !stall_detector.falls_asleep()
         };
-        assert!((0..3 * QUIET_LOOKS).all(|_| look_on()), "a thread is inside");
+        assert!((0..3 * QUIET_CHECKS).all(|_| look_on()), "a thread is inside");
         drop(stays);
-        assert!((0..2 * QUIET_LOOKS).any(|_| !look_on()));
+        assert!((0..2 * QUIET_CHECKS).any(|_| !look_on()));
         drop(stall_detector.enter(0));
         assert!(!stall_detector.falls_asleep());
     }

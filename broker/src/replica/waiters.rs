@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use self::idle::IdleIn;
-pub(crate) use self::idle::{IdlePartitions, IdlePlace};
+pub(crate) use self::idle::{IdlePartitions, IdleRegistration};
 
 /// One waiting request. It may wait for many partitions.
 #[derive(Default)]
@@ -179,8 +179,8 @@ pub(crate) enum WaitsFor {
 
 impl Waiters {
     /// Registers a request until the guard is dropped.
-    pub(crate) fn add(self: &Arc<Self>, wait: &Arc<Wait>, waits_for: WaitsFor) -> WaitPlace {
-        let registration = WaitPlace { waiters: self.clone(), wait: wait.clone(), waits_for };
+    pub(crate) fn add(self: &Arc<Self>, wait: &Arc<Wait>, waits_for: WaitsFor) -> WaitRegistration {
+        let registration = WaitRegistration { waiters: self.clone(), wait: wait.clone(), waits_for };
         registration.list().lock().push(wait.clone());
         self.count.fetch_add(1, Ordering::SeqCst);
         registration
@@ -257,13 +257,13 @@ impl Waiters {
 }
 
 /// The place of a request in the list of one partition.
-pub(crate) struct WaitPlace {
+pub(crate) struct WaitRegistration {
     waiters: Arc<Waiters>,
     wait: Arc<Wait>,
     waits_for: WaitsFor,
 }
 
-impl WaitPlace {
+impl WaitRegistration {
     fn list(&self) -> &Mutex<Vec<Arc<Wait>>> {
         match self.waits_for {
             WaitsFor::Commits => &self.waiters.fetches,
@@ -273,7 +273,7 @@ impl WaitPlace {
     }
 }
 
-impl Drop for WaitPlace {
+impl Drop for WaitRegistration {
     fn drop(&mut self) {
         let mut fetches = self.list().lock();
         if let Some(at) = fetches.iter().position(|w| Arc::ptr_eq(w, &self.wait)) {

@@ -27,7 +27,7 @@ const OF_BROKERS: [i16; 7] = [
 ];
 
 /// What the costs of a request depend on.
-struct Bill {
+struct QuotaCharge {
     ctx: Arc<Context>,
     muting: Arc<Muting>,
     principal: Arc<Principal>,
@@ -48,7 +48,7 @@ pub(crate) fn call(
         return RequestOutcome::Early(Box::pin(tokio::time::sleep_until(until)));
     }
     let Ok(header) = HeaderView::parse(frame) else { return serve(connection, frame, out) };
-    let bill = Bill {
+    let bill = QuotaCharge {
         ctx: ctx.clone(),
         muting: connection.muting.clone(),
         principal: connection.principal.clone(),
@@ -77,7 +77,7 @@ pub(crate) fn call(
     }
 }
 
-impl Bill {
+impl QuotaCharge {
     /// The request counts at once: its client can leave before the response is ready.
     fn settle_later(self, answer: PendingResponse, nanos: f64) -> PendingResponse {
         let throttle_ms = self.count_request(nanos);

@@ -34,7 +34,7 @@ impl Broker {
     }
 }
 
-/// The in-sync sets and the directories that the controller must hear of.
+/// The ISRs and the directories that the controller must hear of.
 pub struct ControllerQueues<L> {
     node_id: i32,
     isr: RequestQueue<IsrProposal<L>>,
@@ -42,7 +42,7 @@ pub struct ControllerQueues<L> {
 }
 
 impl<L: ReplicaLog> ControllerQueues<L> {
-    /// Queues new in-sync sets.
+    /// Queues new ISRs.
     pub fn propose(&mut self, proposals: impl IntoIterator<Item = Proposal<L>>) {
         proposals.into_iter().for_each(|proposal| self.isr.push(proposal.0));
     }

@@ -38,9 +38,9 @@ use crate::replica::partition::{LockedLog, Partition};
 use crate::tasks::maintenance;
 
 /// The longest pause for `log.cleaner.io.max.bytes.per.second`. After it, the worker reads the setting again.
-const LONGEST_PAUSE: Duration = Duration::from_millis(100);
+const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
 /// Shorter pauses are added up.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
+const MIN_THROTTLE_SLEEP: Duration = Duration::from_millis(2);
 /// After this time without a confirmation of the ISR, a cleaning goes on and keeps all tombstones and markers.
 const ISR_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -316,13 +316,13 @@ impl Cleaner {
         loop {
             let rate = self.ctx.settings().log_cleaner_io_max_bytes_per_second;
             let pause = self.pace.lock().pause(moved, rate, Instant::now());
-            if pause < SHORTEST_PAUSE {
+            if pause < MIN_THROTTLE_SLEEP {
                 return false;
             }
             if is_over() {
                 return true;
             }
-            std::thread::sleep(pause.min(LONGEST_PAUSE));
+            std::thread::sleep(pause.min(MAX_THROTTLE_SLEEP));
             moved = 0;
         }
     }

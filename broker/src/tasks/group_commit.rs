@@ -19,7 +19,7 @@ use crate::tasks::maintenance;
 /// The most syncs at a time in one log directory, so that a hung disk cannot take all threads.
 const SYNCS_PER_DIR: usize = 32;
 /// The pause after a sync has failed although the disk works, because too many files were open.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Starts a task for each partition that requests a sync, until `tasks` are cancelled.
 pub(crate) async fn run(
@@ -66,7 +66,7 @@ async fn sync_while_needed(
             Ok(NextSync::Linger(over, limit)) => _ = tokio::time::timeout(limit, over).await,
             Err(error) => {
                 partition.fail_acks(error);
-                tokio::time::sleep(RETRY_PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Sends new in-sync sets of led partitions to the controller
+//! Sends new ISRs of led partitions to the controller
 //! (AlterPartition), and passes the results to the partitions.
 //!
 //! A proposal becomes invalid when its partition changes.
@@ -24,13 +24,13 @@ use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{CommittedIsr, IsrProposal};
 
 /// The number of checks for lagging followers per `replica.lag.time.max.ms`.
-const LOOKS_PER_LAG: i64 = 4;
+const CHECKS_PER_LAG: i64 = 4;
 
 /// Checks for lagging followers four times per `replica.lag.time.max.ms`, until cancelled. Kafka checks
 /// only twice. There, a write may wait up to half of this time longer for a follower that hangs.
 pub(crate) async fn watch_lag(ctx: Arc<Context>, cancel: CancellationToken) {
     loop {
-        let period = millis(ctx.settings().replica_lag_time_max_ms / LOOKS_PER_LAG);
+        let period = millis(ctx.settings().replica_lag_time_max_ms / CHECKS_PER_LAG);
         tokio::select! {
             () = cancel.cancelled() => return,
             () = tokio::time::sleep(period) => {}

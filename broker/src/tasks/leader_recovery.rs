@@ -1,4 +1,4 @@
-//! Completes the recovery of leaders whose log may lack records, such as those from outside the in-sync set
+//! Completes the recovery of leaders whose log may lack records, such as those from outside the ISR
 //! ([`crate::replica::recovery`]).
 
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use crate::replica::partition::{Partition, RecoveryStep};
 use crate::tasks::applier;
 
 /// The pause between two checks of the followers' responses.
-const LOOK: Duration = Duration::from_millis(20);
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 /// The largest number of partitions that are received at once.
-const MOST: usize = 10_000;
+const MAX_PARTITIONS_PER_RECEIVE: usize = 10_000;
 
 /// Runs until cancelled. It waits while no leader has to recover.
 pub(crate) async fn run(
@@ -27,9 +27,9 @@ pub(crate) async fn run(
     loop {
         let look = async {
             if recovering.is_empty() {
-                elected.recv_many(&mut recovering, MOST).await;
+                elected.recv_many(&mut recovering, MAX_PARTITIONS_PER_RECEIVE).await;
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
         };
         tokio::select! {
             () = cancel.cancelled() => return,

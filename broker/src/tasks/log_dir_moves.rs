@@ -25,9 +25,9 @@ use crate::replica::manager::moves::{Move, MoveError, Progress};
 use crate::tasks::controller_requests;
 
 /// The pause while the throttle is exceeded, the controller cannot be reached, or the log is busy.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// The time between two lines of the log about a move that cannot go on.
-const REPORT_PAUSE: Duration = Duration::from_secs(60);
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Runs until cancelled.
 pub(crate) async fn run(
@@ -45,14 +45,14 @@ pub(crate) async fn run(
             }
             let Some((next, mut reported_at)) = waiting.pop_front() else { continue };
             let Err(reason) = carry_out(&ctx, &next).await else { continue };
-            if reported_at.is_none_or(|at| at.elapsed() >= REPORT_PAUSE) {
+            if reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 tracing::warn!(
                     "{}: the move to another directory has to wait: {reason}",
                     next.partition.name
                 );
                 reported_at = Some(Instant::now());
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
             waiting.extend(std::iter::from_fn(|| moves.try_recv().ok()).map(|new| (new, None)));
             waiting.push_back((next, reported_at));
         }
@@ -65,7 +65,7 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String>
     while !is_in_vain(ctx, moving) {
         let rate = ctx.settings().replica_alter_log_dirs_io_max_bytes_per_second;
         if ctx.throttles.log_dirs.is_exceeded(rate, net::steady_ms()) {
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
             continue;
         }
         let (replicas, step) = (ctx.replicas.clone(), moving.clone());
@@ -90,7 +90,7 @@ async fn carry_out(ctx: &Arc<Context>, moving: &Arc<Move>) -> Result<(), String>
                 };
                 match finished {
                     Ok(Progress::Over) => return Ok(()),
-                    Ok(_) => tokio::time::sleep(PAUSE).await,
+                    Ok(_) => tokio::time::sleep(RETRY_BACKOFF).await,
                     Err(error) => return failed(&ctx, moving, &error),
                 }
             }

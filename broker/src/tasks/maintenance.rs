@@ -27,7 +27,7 @@ use crate::replica::manager::{FlushRequest, Removal, ReplicaManager};
 use crate::replica::partition::{Locked, Partition};
 
 /// The longest time that the task waits for one piece of work before it continues with the next.
-const TURN: Duration = Duration::from_secs(30);
+const JOB_WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time between two checks of `flush.ms`.
 const FLUSH_CHECK: Duration = Duration::from_millis(100);
 /// The pause after a log could not be opened, because too many files were open.
@@ -166,7 +166,7 @@ async fn until(deadline: Option<Instant>) {
 /// may hang in one directory, and other directories must not wait.
 async fn for_a_while(work: impl FnOnce() + Send + 'static) {
     // After the timeout, the work continues on its own.
-    let _ = tokio::time::timeout(TURN, blocking(work)).await;
+    let _ = tokio::time::timeout(JOB_WAIT_TIMEOUT, blocking(work)).await;
 }
 
 /// Syncs the log below `up_to`. If the directory does not respond, a later flush does this work.

@@ -27,12 +27,12 @@ use crate::context::Context;
 /// The versions of WriteTxnMarkers that this broker sends. Apache Kafka has version 2 since 4.2.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=2;
 /// The pause before a marker is sent again, or the end of a transaction is written again.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// After this time, a request no longer delays the next one to the same broker.
-const SLOW: Duration = Duration::from_millis(100);
+const SLOW_REQUEST_AFTER: Duration = Duration::from_millis(100);
 /// The largest number of requests in progress for each broker.
-const MOST: usize = 8;
+const MAX_IN_FLIGHT: usize = 8;
 
 /// The connections to one broker.
 #[derive(Default)]
@@ -47,7 +47,7 @@ impl Lane {
     fn may_send(&self) -> bool {
         match self.in_progress {
             0 => true,
-            some => some < MOST && self.sent.is_none_or(|sent| sent.elapsed() >= SLOW),
+            some => some < MAX_IN_FLIGHT && self.sent.is_none_or(|sent| sent.elapsed() >= SLOW_REQUEST_AFTER),
         }
     }
 }
@@ -76,7 +76,7 @@ pub(crate) async fn run(
         () = cancel.cancelled() => return,
         () = sender.ctx.gate.opened() => {}
     }
-    let mut again = tokio::time::interval(RETRY);
+    let mut again = tokio::time::interval(RETRY_BACKOFF);
     again.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         sender.send();

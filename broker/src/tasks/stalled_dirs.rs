@@ -20,18 +20,18 @@ use crate::replica::stall_detector::{CHECK_INTERVAL, DirHealth, HUNG_AFTER};
 
 /// For this long after a directory stalls, requests for other directories are woken at each check: a blocked thread may
 /// have been about to wake them.
-const FRESH: Duration = Duration::from_millis(100);
+const WAKE_OTHERS_FOR: Duration = Duration::from_millis(100);
 /// The spare threads serve until nothing has hung for this long.
-const CALM: Duration = Duration::from_secs(1);
+const SPARE_WORKER_LINGER: Duration = Duration::from_secs(1);
 /// The shortest hang that takes a directory offline, even if `replica.lag.time.max.ms` is shorter.
-const LEAST_TIMEOUT: Duration = Duration::from_secs(10);
+const MIN_OFFLINE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Watches the directories until `tasks` are cancelled. `data` is the runtime
 /// whose threads may hang. This function must run in another runtime.
 pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Tasks) {
     let cancelled = tasks.cancelled();
     let stall_detector = replicas.stall_detector();
-    let patience = replicas.lag_max().max(LEAST_TIMEOUT);
+    let timeout = replicas.lag_max().max(MIN_OFFLINE_TIMEOUT);
     let mut told = vec![false; replicas.dirs().len()];
     let mut spares = SpareWorkers::of(data);
     spares.rest();
@@ -41,11 +41,11 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
         tokio::select! {
             () = cancelled.cancelled() => return,
             () = tokio::time::sleep(CHECK_INTERVAL), if spares.may_be_missed() => {}
-            () = stall_detector.next_look(), if !spares.may_be_missed() => {}
+            () = stall_detector.next_check(), if !spares.may_be_missed() => {}
         }
         let since = std::mem::replace(&mut last, Instant::now()).elapsed();
-        let looks = stall_detector.look(since);
-        for (at, look) in looks.iter().enumerate() {
+        let states = stall_detector.look(since);
+        for (at, look) in states.iter().enumerate() {
             match look {
                 DirHealth::Responsive => {}
                 DirHealth::Recovered => {
@@ -55,7 +55,7 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
                     }
                 }
                 DirHealth::Stalled(duration) => {
-                    if *duration <= FRESH {
+                    if *duration <= WAKE_OTHERS_FOR {
                         replicas.wake_others(at);
                     }
                     if *duration >= HUNG_AFTER && !std::mem::replace(&mut told[at], true) {
@@ -68,8 +68,8 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
             }
         }
         for (at, dir) in replicas.dirs().iter().enumerate() {
-            if !dir.is_offline() && stall_detector.hangs_for(at) >= patience {
-                replicas.give_up_dir(at, patience);
+            if !dir.is_offline() && stall_detector.hangs_for(at) >= timeout {
+                replicas.give_up_dir(at, timeout);
             }
         }
         if spares.workers_hang() || stall_detector.any_stalled() {
@@ -79,7 +79,7 @@ pub(crate) async fn watch(replicas: Arc<ReplicaManager>, data: Handle, tasks: Ta
             );
             spares.serve();
             calm_since = last;
-        } else if last.duration_since(calm_since) >= CALM {
+        } else if last.duration_since(calm_since) >= SPARE_WORKER_LINGER {
             spares.rest();
         }
     }

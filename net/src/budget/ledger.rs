@@ -15,7 +15,7 @@ use std::task::Waker;
 /// What each connection may hold without asking.
 pub(crate) const OWN_BYTES: usize = 4 * 1024;
 /// Each doubling of a request's size lowers its ceiling by one of this many parts of the limit, down to half of it.
-const STEPS: usize = 32;
+const CEILING_STEPS: usize = 32;
 /// A request may skip the ledger only if it is smaller than the limit divided by this number.
 const SMALL_PART: usize = 32;
 
@@ -184,7 +184,7 @@ impl Ledger {
 
     fn ceiling(&self, size: usize) -> usize {
         let doublings = (size / OWN_BYTES).max(1).ilog2() as usize;
-        self.limit - self.limit / STEPS * doublings.min(STEPS / 2)
+        self.limit - self.limit / CEILING_STEPS * doublings.min(CEILING_STEPS / 2)
     }
 
     /// Whether there is room for a request, if others of its client take `promised` bytes first.

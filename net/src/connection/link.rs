@@ -1,4 +1,5 @@
-//! The link of a client to a node of a steered cluster. While it is cut, the connection handles no request and sends no response.
+//! Injected network faults between a client and a node. While the link is cut, the connection handles no request and sends
+//! no response.
 
 use std::task::Context;
 

@@ -1,4 +1,4 @@
-//! The end of a connection whose listener stops. If it is recalled, the next run of the node goes on with it.
+//! Ends a connection whose listener stops. During a reset it is *recalled* instead: handed to the restarted node.
 //!
 //! Invariant: a connection is handed on only between two requests. Each request is either answered, or not handled at all.
 

@@ -1,4 +1,4 @@
-//! The way of Linux: the kernel sends file ranges by itself.
+//! The Linux backend, which sends file ranges with `sendfile`.
 
 use std::fs::{self, File};
 use std::io;

@@ -1,4 +1,4 @@
-//! The way of macOS, Windows and other systems: this process reads file ranges and sends them.
+//! The portable backend, for macOS, Windows and other systems. It reads file ranges into memory to send them.
 //!
 //! A send to a peer that has left raises no SIGPIPE. On macOS tokio makes its sockets with `SO_NOSIGPIPE`, and an accepted
 //! socket inherits that from its listener. Elsewhere the standard library sends with `MSG_NOSIGNAL`.

@@ -8,12 +8,12 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 
 /// How often a thread tries a taken lock before it sleeps. This takes about 50 us.
-const LOOKS: usize = 100;
+const SPIN_ATTEMPTS: usize = 100;
 /// The number of spins between two tries.
-const LOOK_SPINS: usize = 16;
+const SPINS_PER_ATTEMPT: usize = 16;
 /// How long a thread sleeps for the lock before it hands its connections to another thread. When all processors are busy,
 /// the holder may be preempted for some milliseconds, and one more thread would only make that worse.
-const NAP: Duration = Duration::from_millis(20);
+const HAND_OVER_AFTER: Duration = Duration::from_millis(20);
 /// The time between two calls of `may_wait`.
 const LOCK_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(20);
 
@@ -22,15 +22,15 @@ const LOCK_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(20);
 /// Most holders release the lock after one `pwrite`. For such a short time, trying again costs
 /// less than sleeping. A sleep costs two thread switches, and a yield gives away the time slice.
 pub fn soon<T>(mutex: &Mutex<T>) -> Option<MutexGuard<'_, T>> {
-    for _ in 0..LOOKS {
+    for _ in 0..SPIN_ATTEMPTS {
         if let Some(guard) = mutex.try_lock() {
             return Some(guard);
         }
-        for _ in 0..LOOK_SPINS {
+        for _ in 0..SPINS_PER_ATTEMPT {
             std::hint::spin_loop();
         }
     }
-    mutex.try_lock_for(NAP)
+    mutex.try_lock_for(HAND_OVER_AFTER)
 }
 
 /// Waits for the lock as long as `may_wait` returns true. Call this function in [`tokio::task::block_in_place`].

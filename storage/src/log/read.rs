@@ -1,4 +1,4 @@
-//! Reads: finds the place of an offset in the files.
+//! Reads: finds the file position of an offset.
 
 use std::sync::atomic::Ordering;
 

@@ -25,7 +25,7 @@ use crate::segment_file::SegmentFile;
 /// Bytes that are copied in one step.
 const COPY_CHUNK: usize = 1 << 20;
 /// The kernel writes a file back in pages of at least this size, in any order.
-const PAGE: u64 = 4096;
+const PAGE_BYTES: u64 = 4096;
 /// The reason for a batch that looks like one of a later format.
 const LATER_FORMAT: &str = "unknown magic";
 
@@ -164,7 +164,7 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
                 let (end, next_offset) = found.unwrap_or((file_size, checked.next_offset));
                 let first_offset = checked.next_offset;
                 // The last page of a file is shorter.
-                let pages_end = if found.is_some() { end } else { end.next_multiple_of(PAGE) };
+                let pages_end = if found.is_some() { end } else { end.next_multiple_of(PAGE_BYTES) };
                 let is_unwritten =
                     is_cut_off && found.is_none() || has_unwritten_page(file, position..pages_end)?;
                 checked.damage.push(Damage {
@@ -182,9 +182,9 @@ pub(super) fn check(file: &SegmentFile, bounds: Bounds, synced_to: i64) -> io::R
 
 /// Whether `bytes` has a page of zeros. Of the first page, an earlier part may have been written.
 fn has_unwritten_page(file: &SegmentFile, bytes: Range<u64>) -> io::Result<bool> {
-    let mut page = [0; PAGE as usize];
-    for end in ((bytes.start + 1).next_multiple_of(PAGE)..=bytes.end).step_by(PAGE as usize) {
-        let start = bytes.start.max(end - PAGE);
+    let mut page = [0; PAGE_BYTES as usize];
+    for end in ((bytes.start + 1).next_multiple_of(PAGE_BYTES)..=bytes.end).step_by(PAGE_BYTES as usize) {
+        let start = bytes.start.max(end - PAGE_BYTES);
         let filled = file.read_at(&mut page[..(end - start) as usize], start)?;
         // A good batch begins with a few zeros too: the upper bytes of its offset.
         if filled >= size_of::<i64>() && page[..filled].iter().all(|byte| *byte == 0) {

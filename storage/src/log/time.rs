@@ -27,7 +27,7 @@ enum Offer {
 }
 
 /// The bytes of a segment to search for a record.
-struct Place {
+struct SearchRange {
     file: Arc<SegmentFile>,
     path: PathBuf,
     start: u64,
@@ -168,7 +168,7 @@ impl Log {
     }
 
     /// The bytes to search in the segment that contains `from`.
-    fn place(&self, from: i64, timestamp: i64, in_log: bool) -> Result<Place, ReadError> {
+    fn place(&self, from: i64, timestamp: i64, in_log: bool) -> Result<SearchRange, ReadError> {
         let at = self.segment_index(from.max(self.log_start_offset));
         let segment = self.opened(at);
         let first_offset = if in_log { self.log_start_offset } else { segment.base_offset() };
@@ -177,7 +177,7 @@ impl Log {
             let first = self.find_in(at, first_offset)?;
             start = start.max(first.map_or(segment.size(), |first| first.position));
         }
-        Ok(Place {
+        Ok(SearchRange {
             file: segment.file()?,
             path: segment.path(FileKind::Log),
             start,
@@ -189,12 +189,12 @@ impl Log {
     }
 
     /// Whether this is still the log of `place`, and it was not truncated since then.
-    fn is_as_in(&self, place: &Place) -> bool {
+    fn is_as_in(&self, place: &SearchRange) -> bool {
         self.generation == place.generation && Arc::ptr_eq(&self.dir, &place.of)
     }
 }
 
-impl Place {
+impl SearchRange {
     /// Finds the first record in this range with a timestamp of at least `timestamp`.
     fn search(&self, timestamp: i64) -> Result<Option<TimestampOffset>, ReadError> {
         let failed = || StorageError::of("read", &self.path);

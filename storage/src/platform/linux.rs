@@ -1,4 +1,4 @@
-//! The way of Linux.
+//! The Linux backend.
 
 use std::fs::File;
 use std::io::{self, IoSliceMut};

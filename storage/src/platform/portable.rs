@@ -1,4 +1,4 @@
-//! The way of macOS and other Unix systems.
+//! The portable backend, for macOS and other Unix systems.
 //!
 //! On macOS `fsync` only hands data to the drive. `F_FULLFSYNC` also empties the drive's cache, with everything that was
 //! handed over before. `File::sync_all` and `File::sync_data` are `F_FULLFSYNC` there, and `rustix::fs::fsync` is not.

@@ -16,8 +16,8 @@ use super::{BatchMetadata, ProducerEntry, ProducerStates, is_expired};
 
 const VERSION: i16 = 1;
 const CRC_END: usize = 6;
-const HEADER: usize = 10;
-const ENTRY: usize = 46;
+const HEADER_BYTES: usize = 10;
+const ENTRY_BYTES: usize = 46;
 
 /// What is wrong with a snapshot. The caller removes the file and loads an older one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -65,13 +65,13 @@ impl Fields<'_> {
 /// Reads a snapshot. Returns the entries with their producer ids.
 fn decode(bytes: &[u8]) -> Result<Vec<(i64, ProducerEntry)>, SnapshotError> {
     let size = SnapshotError::Size(bytes.len());
-    let (header, entries) = bytes.split_first_chunk::<HEADER>().ok_or(size)?;
+    let (header, entries) = bytes.split_first_chunk::<HEADER_BYTES>().ok_or(size)?;
     let [v0, v1, c0, c1, c2, c3, count @ ..] = *header;
     let version = i16::from_be_bytes([v0, v1]);
     if version != VERSION {
         return Err(SnapshotError::Version(version));
     }
-    let (entries, rest) = entries.as_chunks::<ENTRY>();
+    let (entries, rest) = entries.as_chunks::<ENTRY_BYTES>();
     if !rest.is_empty() || usize::try_from(i32::from_be_bytes(count)) != Ok(entries.len()) {
         return Err(size);
     }
@@ -83,7 +83,7 @@ fn decode(bytes: &[u8]) -> Result<Vec<(i64, ProducerEntry)>, SnapshotError> {
     Ok(entries.iter().map(decode_entry).collect())
 }
 
-fn decode_entry(bytes: &[u8; ENTRY]) -> (i64, ProducerEntry) {
+fn decode_entry(bytes: &[u8; ENTRY_BYTES]) -> (i64, ProducerEntry) {
     let mut fields = Fields(bytes);
     let producer_id = fields.i64();
     let mut entry = ProducerEntry::empty();
@@ -111,7 +111,7 @@ fn kept(entry: &ProducerEntry) -> &[BatchMetadata] {
 
 fn encode(producers: &[(i64, ProducerEntry)]) -> Vec<u8> {
     let count: usize = producers.iter().map(|(_, entry)| kept(entry).len().max(1)).sum();
-    let mut out = Vec::with_capacity(HEADER + count * ENTRY);
+    let mut out = Vec::with_capacity(HEADER_BYTES + count * ENTRY_BYTES);
     out.put_i16(VERSION);
     out.put_u32(0);
     out.put_i32(count as i32);

@@ -10,7 +10,7 @@ use crate::segment_file::SegmentFile;
 /// Bytes that are searched in one step.
 const SEARCH_CHUNK: usize = 1 << 20;
 /// All checks of possible batches together may read at most this many times the size of the segment.
-const EFFORT: u64 = 16;
+const MAX_READ_FACTOR: u64 = 16;
 
 /// The offsets that a segment may hold.
 #[derive(Debug, Clone, Copy)]
@@ -34,7 +34,7 @@ impl Bounds {
 /// A search within one segment.
 ///
 /// Records may contain bytes that look like headers of large batches. To check such a header, the search must
-/// read everything that it claims to contain. So all searches together read the segment at most [`EFFORT`] times.
+/// read everything that it claims to contain. So all searches together read the segment at most [`MAX_READ_FACTOR`] times.
 /// After that they find nothing.
 #[derive(Debug)]
 pub(crate) struct Search<'a> {
@@ -50,7 +50,7 @@ pub(crate) struct Search<'a> {
 impl<'a> Search<'a> {
     /// A search in the first `end` bytes of a segment.
     pub(crate) fn new(file: &'a SegmentFile, end: u64, bounds: Bounds) -> Self {
-        Search { file, end, bounds, left: end.saturating_mul(EFFORT), buffer: Vec::new() }
+        Search { file, end, bounds, left: end.saturating_mul(MAX_READ_FACTOR), buffer: Vec::new() }
     }
 
     /// Searches byte by byte from `from` on for a batch with a right checksum and an offset of at least

@@ -5,15 +5,15 @@ use std::ops::Range;
 use super::Segment;
 use crate::cold::ColdPart;
 use crate::error::ReadError;
-use crate::index::{OffsetEntry, READERS};
+use crate::index::{MAX_TRACKED_READERS, OffsetEntry};
 use crate::names::FileKind;
 
 /// Bytes that are looked at, or loaded, at least: a reader usually continues where it is.
-const AHEAD: u64 = 1 << 20;
+const READ_AHEAD_BYTES: u64 = 1 << 20;
 /// A batch may begin up to this many bytes after its index entry.
-const SLACK: u64 = 64 * 1024;
+const INDEX_SLACK_BYTES: u64 = 64 * 1024;
 /// Number of reads after which the segment checks again whether the bytes are still in memory.
-const READS: u32 = 64;
+const READS_PER_CHECK: u32 = 64;
 
 /// A part of the segment that was found in memory.
 #[derive(Debug)]
@@ -61,8 +61,8 @@ impl Segment {
         self.load(&mut lazy)?;
         let entry = lazy.indexes.as_mut().and_then(|indexes| self.entry_before(indexes, offset).ok()?);
         let start = entry.map_or(0, |entry| u64::from(entry.position));
-        let wanted = max_bytes as u64 + SLACK;
-        let end = self.size.min(start.saturating_add(wanted.max(AHEAD)));
+        let wanted = max_bytes as u64 + INDEX_SLACK_BYTES;
+        let end = self.size.min(start.saturating_add(wanted.max(READ_AHEAD_BYTES)));
         let cold = ColdPart::of_records(&self.file_in(&mut lazy)?, start..end);
         if cold.is_none() {
             // A read from this entry on would need bytes after `end`.
@@ -76,10 +76,15 @@ impl Segment {
             let end_offset = next.map_or(i64::MAX, |next| i64::from(next.relative) + self.base_offset);
             // The reader has left this part, or will leave it soon.
             lazy.warm.retain(|warm| !(warm.bytes.start..=warm.bytes.end).contains(&start));
-            if lazy.warm.len() == READERS {
+            if lazy.warm.len() == MAX_TRACKED_READERS {
                 lazy.warm.remove(0);
             }
-            lazy.warm.push(Warm { bytes: start..end, offsets: offset..end_offset, max_bytes, reads: READS });
+            lazy.warm.push(Warm {
+                bytes: start..end,
+                offsets: offset..end_offset,
+                max_bytes,
+                reads: READS_PER_CHECK,
+            });
         }
         Ok(cold)
     }

@@ -1,7 +1,7 @@
 //! The positions of the last batches of a segment. A read near the end needs no search with them.
 
 /// Number of batches that are remembered.
-const SIZE: usize = 32;
+const MAX_BATCHES: usize = 32;
 
 /// A ring buffer of the last batches. The newest one is at `next - 1`.
 #[derive(Debug, Default)]
@@ -14,14 +14,14 @@ pub(super) struct Tail {
 impl Tail {
     pub(super) fn push(&mut self, base_offset: i64, last_offset: i64, position: u64) {
         let entry = (base_offset, last_offset, position);
-        if self.ring.len() < SIZE {
+        if self.ring.len() < MAX_BATCHES {
             // A log that gets a single batch now and then needs room for one.
             self.ring.reserve_exact(usize::from(self.ring.is_empty()));
             self.ring.push(entry);
-            self.next = self.ring.len() % SIZE;
+            self.next = self.ring.len() % MAX_BATCHES;
         } else {
             self.ring[self.next] = entry;
-            self.next = (self.next + 1) % SIZE;
+            self.next = (self.next + 1) % MAX_BATCHES;
         }
     }
 
@@ -32,7 +32,7 @@ impl Tail {
 
     /// Whether `offset` is at or above the oldest batch in the ring.
     pub(super) fn reaches_back_to(&self, offset: i64) -> bool {
-        let oldest = if self.ring.len() < SIZE { 0 } else { self.next };
+        let oldest = if self.ring.len() < MAX_BATCHES { 0 } else { self.next };
         self.ring.get(oldest).is_some_and(|(base_offset, ..)| *base_offset <= offset)
     }
 

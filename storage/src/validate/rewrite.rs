@@ -8,7 +8,7 @@ use protocol::compress::Codec;
 use super::{RecordCheck, ValidateArgs, ValidateError, ValidatedBatch};
 
 /// A buffer larger than this is freed after use.
-const KEEP: usize = 4 * 1024 * 1024;
+const MAX_KEPT_BYTES: usize = 4 * 1024 * 1024;
 
 thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
@@ -23,7 +23,7 @@ pub(super) fn rewrite(
 ) -> Result<ValidatedBatch, ValidateError> {
     let mut scratch = SCRATCH.take();
     let result = rewrite_through(&mut scratch, batch, header, target, args);
-    if scratch.len() <= KEEP {
+    if scratch.len() <= MAX_KEPT_BYTES {
         SCRATCH.set(scratch);
     }
     result

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::fetch_session::{FetchContext, Quiet};
 use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{Partition, PartitionState, Role};
-use crate::replica::waiters::{IdlePlace, WaitsFor};
+use crate::replica::waiters::{IdleRegistration, WaitsFor};
 
 /// Later requests of the session leave out those of these partitions that are idle.
 pub(super) fn set_aside(ctx: &Context, fetch: &FetchContext, limits: &Limits, quiet: &[Quiet]) {
@@ -32,7 +32,7 @@ pub(crate) fn place<L: ReplicaLog>(
     limits: &Limits,
     quiet: &Quiet,
     is_redirected: impl FnOnce(&PartitionState<L>) -> bool,
-) -> Option<IdlePlace> {
+) -> Option<IdleRegistration> {
     let (request, session) = (&quiet.request, fetch.session.as_ref()?);
     let mut state = partition.try_enter()?;
     let (reader, offsets) = (reader(request, limits), partition.offsets(&state));

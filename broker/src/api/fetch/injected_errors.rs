@@ -1,4 +1,4 @@
-//! The partitions of a fetch that fail because a test wants it.
+//! Errors that fault injection adds to the partitions of a fetch.
 //!
 //! The session goes on, and each partition has the error. Clients take an error of the whole response as one of the
 //! session, and would not show it.

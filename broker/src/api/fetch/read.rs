@@ -151,7 +151,7 @@ pub(crate) fn read_all(
     ctx: &Context,
     partitions: &[PartitionRequest],
     limits: &Limits,
-    look: ReadPass,
+    pass: ReadPass,
 ) -> Vec<ReadResult> {
     let mut left = limits.max_bytes;
     let mut is_first = true;
@@ -160,7 +160,7 @@ pub(crate) fn read_all(
         let result = match ctx.replicas.find(&request.key.0, request.key.1) {
             Ok(partition) => {
                 let max_bytes = usize::try_from(request.max_bytes).unwrap_or(0).min(left);
-                let how = ReadOne { max_bytes, min_one_batch: is_first, look };
+                let how = ReadOne { max_bytes, min_one_batch: is_first, pass };
                 read_one(ctx, &partition, request, limits, how).unwrap_or_else(|error| {
                     if error == ErrorCode::CORRUPT_MESSAGE {
                         partition.traffic.add(Flow::FetchFailures, 1);
@@ -186,7 +186,7 @@ pub(crate) fn read_all(
 
 /// How often a request loads its cold data into memory. If the data is gone again
 /// after that, memory is short, and the request reads from the disk in its own thread.
-const LOADS: usize = 8;
+const MAX_COLD_LOADS: usize = 8;
 
 /// Reads all partitions again. Other threads load the data that is
 /// not in memory, so that no other request waits for the disk.
@@ -195,7 +195,7 @@ pub(crate) async fn read_loaded(
     partitions: &[PartitionRequest],
     limits: &Limits,
 ) -> Vec<ReadResult> {
-    for _ in 0..LOADS {
+    for _ in 0..MAX_COLD_LOADS {
         let mut results = read_all(ctx, partitions, limits, ReadPass::Again);
         let cold: Vec<_> = results.iter_mut().filter_map(|result| result.cold.take()).collect();
         if cold.is_empty() {
@@ -218,7 +218,7 @@ pub(crate) async fn read_loaded(
 struct ReadOne {
     max_bytes: usize,
     min_one_batch: bool,
-    look: ReadPass,
+    pass: ReadPass,
 }
 
 /// The reader and its position.
@@ -276,7 +276,7 @@ fn read_one(
         return Ok(result);
     }
     let read_failed = |error| ctx.replicas.read_failed(partition, &error);
-    let cold = match how.look {
+    let cold = match how.pass {
         ReadPass::Blocking => None,
         _ => state.log.cold_part(request.fetch_offset, how.max_bytes).map_err(read_failed)?,
     };
@@ -288,7 +288,7 @@ fn read_one(
             Some(slice.map_err(read_failed)?)
         }
     };
-    if let Some(follower) = limits.follower.filter(|_| how.look == ReadPass::First) {
+    if let Some(follower) = limits.follower.filter(|_| how.pass == ReadPass::First) {
         note_follower(ctx, partition, &mut state, request, follower)?;
     }
     result.set_offsets(&partition.offsets(&state));

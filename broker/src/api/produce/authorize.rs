@@ -1,5 +1,5 @@
-//! Which partitions of a Produce request its client may write: it needs Write on each topic, and on the transactional id
-//! if the request has one. A forbidden partition has a permit that says no. So has one that a test refuses.
+//! Authorizes the partitions of a Produce request. The client needs Write on each topic, and on the transactional id if the
+//! request has one. A partition that is denied, or has an injected error, gets a `Permit::Forbidden`.
 
 use metadata::authorizer::{Access, Resource};
 use protocol::ErrorCode;

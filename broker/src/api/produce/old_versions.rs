@@ -1,4 +1,4 @@
-//! Where a Produce request before version 3 runs. All its records are converted, so never on a thread that serves others.
+//! Schedules Produce requests before version 3. Their records must be converted, so they run as blocking work.
 
 use net::RequestOutcome;
 

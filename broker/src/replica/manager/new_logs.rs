@@ -26,7 +26,7 @@ use crate::replica::manager::{ReplicaError, ReplicaManager, STRAY, SettingsOfTop
 use crate::replica::partition::FoundLog;
 
 /// The number of threads that create logs.
-const MAKERS: usize = 16;
+const CREATE_THREADS: usize = 16;
 /// From this many logs on, the file system is synced as a whole. That also waits for the data of all other logs.
 const SYNC_TOGETHER: usize = 500;
 
@@ -101,7 +101,7 @@ impl ReplicaManager {
             // If no more threads can be started, this thread does the work alone.
             let more = |_: &usize| thread::Builder::new().spawn_scoped(scope, make).is_ok();
             // Threads that wait for no sync would only wait for the lock of the directory.
-            let makers = if is_together { 2 } else { MAKERS.min(orders.len()) };
+            let makers = if is_together { 2 } else { CREATE_THREADS.min(orders.len()) };
             (1..makers).take_while(more).for_each(drop);
             make();
         });

@@ -26,7 +26,7 @@ use crate::replica::log::Loss;
 use crate::replica::partition::{FoundLog, IsrProposal, Partition};
 
 /// The number of producer ids in a block of the controller.
-const BLOCK: i64 = 1_000;
+const PRODUCER_ID_BLOCK_SIZE: i64 = 1_000;
 
 /// The administrator creates this file in a log directory. It has the number of the restore.
 const SIGNAL_FILE: &str = "metadata-restored";
@@ -146,7 +146,7 @@ impl ReplicaManager {
 
     /// Notes a producer id that must not be granted again.
     pub(crate) fn note_producer_id(&self, id: i64) {
-        let last_of_block = (id - id % BLOCK).saturating_add(BLOCK - 1);
+        let last_of_block = (id - id % PRODUCER_ID_BLOCK_SIZE).saturating_add(PRODUCER_ID_BLOCK_SIZE - 1);
         self.used_producer_ids.send_if_modified(|used| used.insert(last_of_block));
     }
 

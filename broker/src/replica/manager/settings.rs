@@ -1,4 +1,4 @@
-//! The settings of topics, for many replicas in a row.
+//! Caches topic configurations while many replicas are updated.
 
 use std::sync::Arc;
 

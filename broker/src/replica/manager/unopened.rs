@@ -1,4 +1,4 @@
-//! Logs that the start has left closed, so that a node with very many of them serves at once.
+//! Logs that are opened lazily after startup, so that a node with very many of them serves at once.
 //!
 //! Each is the only replica of its partition, and was closed by a clean stop ([`may_wait`]). It is opened and checked by the
 //! first request for it, or else by a task that begins when the broker serves. Until then it has no [`Partition`], the applier
@@ -131,16 +131,16 @@ impl ReplicaManager {
         }
     }
 
-    /// The offsets of the unopened logs for a checkpoint. `None` if a log takes longer than `patience` to open.
+    /// The offsets of the unopened logs for a checkpoint. `None` if a log takes longer than `timeout` to open.
     pub(super) fn unopened_offsets(
         &self,
         kind: Checkpoint,
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<HashMap<TopicPartition, i64>> {
         if self.unopened.len() == 0 {
             return Some(HashMap::new());
         }
-        let state = self.unopened.state.try_lock_for(patience)?;
+        let state = self.unopened.state.try_lock_for(timeout)?;
         Some(
             state.logs.iter().filter_map(|(name, log)| Some((name.clone(), log.checkpoint(kind)?))).collect(),
         )

@@ -20,16 +20,16 @@ use tokio::sync::mpsc::UnboundedSender;
 
 use super::{Partition, PartitionState, ReplicaSet, Role};
 
-/// A log stays active for one more look for each so many bytes of its active segment. The next append reads the indexes
+/// A log stays active for one more check for each so many bytes of its active segment. The next append reads the indexes
 /// again, which is not worth it for a large segment that gets a record now and then.
-const BYTES_PER_LOOK: u64 = 32 << 20;
+const BYTES_PER_IDLE_CHECK: u64 = 32 << 20;
 
 /// Whether a replica is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
-    /// It was used since the last look.
+    /// It was used since the last check.
     Used,
-    /// It is still active, but this many looks have come since its last use.
+    /// It is still active, but this many checks have come since its last use.
     Unused(u8),
     Idle,
 }
@@ -72,15 +72,15 @@ impl Partition {
             .join();
     }
 
-    /// Takes one of the periodic looks at an active replica. Returns whether it may become idle.
+    /// Makes the periodic check of an active replica. Returns whether it may become idle.
     pub(crate) fn is_at_rest(&self, state: &mut PartitionState) -> bool {
-        let looks = match state.activity {
+        let checks = match state.activity {
             Activity::Used => 0,
-            Activity::Unused(looks) => looks,
+            Activity::Unused(checks) => checks,
             Activity::Idle => return false,
         };
-        state.activity = Activity::Unused(looks.saturating_add(1));
-        u64::from(looks) > state.log.active_segment_size() / BYTES_PER_LOOK && !self.has_work(state)
+        state.activity = Activity::Unused(checks.saturating_add(1));
+        u64::from(checks) > state.log.active_segment_size() / BYTES_PER_IDLE_CHECK && !self.has_work(state)
     }
 
     fn has_work(&self, state: &PartitionState) -> bool {

@@ -1,4 +1,4 @@
-//! Where a replica meets the faults that a test has given its node. Without steering, each question costs one load.
+//! The fault injection hooks of a replica. Without the control API, each costs one memory load.
 
 use std::io;
 

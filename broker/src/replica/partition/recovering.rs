@@ -2,7 +2,7 @@
 //!
 //! It serves no client until then. It begins to lead when the metadata shows that its
 //! recovery has ended. If another replica has more records, this replica first adds it to the
-//! in-sync set. Then it leaves the set itself: it reports its own log as lost for a moment. ZooKeeper mode has no such
+//! ISR. Then it leaves the set itself: it reports its own log as lost for a moment. ZooKeeper mode has no such
 //! report, so there the broker registers again, and the controller removes it from all ISRs.
 //!
 //! Invariant: if another replica has reported records that this replica lacks, this replica does not serve clients.
@@ -49,7 +49,7 @@ pub(crate) enum RecoveryStep<L = Log> {
 
 impl Recovery {
     /// Returns the state for a leader that must first learn the log ends of its followers. This is so if the
-    /// controller has marked it as recovering. It is also so if it is alone in the in-sync set and may lack records:
+    /// controller has marked it as recovering. It is also so if it is alone in the ISR and may lack records:
     /// without eligible leader replicas (KIP-966), the last member stays in the set, whatever happened to its log.
     ///
     /// `is_told`: in ZooKeeper mode, a new controller of Apache Kafka does not notice that this broker has restarted. Then the
@@ -69,7 +69,7 @@ impl Recovery {
         is_needed.then_some(recovery)
     }
 
-    /// Whether the recovery is still open, while this replica is alone in the in-sync set.
+    /// Whether the recovery is still open, while this replica is alone in the ISR.
     pub(super) fn goes_on(&self, registration: &PartitionRegistration) -> bool {
         !self.is_declared || registration.leader_recovery_state == LeaderRecoveryState::Recovering
     }
@@ -82,7 +82,7 @@ impl<L: ReplicaLog> PartitionState<L> {
         matches!(self.role, Role::Recovering(_)) || matches!(self.loss, Loss::From(_) | Loss::Outstanding)
     }
 
-    /// Whether this replica is a follower that joins the in-sync set with this registration. It has then caught up.
+    /// Whether this replica is a follower that joins the ISR with this registration. It has then caught up.
     ///
     /// This also holds if the leader epoch is new. A reassignment ends with the record that adds its last replica, and
     /// this record raises the epoch. The controller adds a follower only after a proposal of its leader. The only other
@@ -126,7 +126,7 @@ impl<L: ReplicaLog> Partition<L> {
         let (state, now_ms) = (&mut *state, self.home.clock.now_ms());
         let Role::Recovering(recovery) = &mut state.role else { return Ok(RecoveryStep::Over) };
         if state.isr.len() > 1 {
-            // The next leader is in the in-sync set now.
+            // The next leader is in the ISR now.
             if recovery.left_ms.is_some_and(|at| now_ms - at < PROPOSE_AGAIN_MS) {
                 return Ok(RecoveryStep::Wait);
             }

@@ -13,10 +13,10 @@ use crate::wire::PartitionKey;
 
 /// What the idle partitions of one session tell it.
 #[derive(Default)]
-pub(crate) struct IdlePartitions(Mutex<Told>);
+pub(crate) struct IdlePartitions(Mutex<Changes>);
 
 #[derive(Default)]
-struct Told {
+struct Changes {
     changed: Vec<PartitionKey>,
     /// The request that a change wakes.
     parked: Option<Arc<Wait>>,
@@ -39,7 +39,7 @@ pub(super) struct IdleIn {
 }
 
 /// A partition is idle in a session until it changes, or until this is dropped.
-pub(crate) struct IdlePlace {
+pub(crate) struct IdleRegistration {
     waiters: Arc<Waiters>,
     entry: Arc<IdleIn>,
 }
@@ -51,11 +51,11 @@ impl Waiters {
         session: &Arc<IdlePartitions>,
         key: PartitionKey,
         waits_for: WaitsFor,
-    ) -> IdlePlace {
+    ) -> IdleRegistration {
         let entry = Arc::new(IdleIn { session: session.clone(), key, waits_for });
         self.idle.lock().push(entry.clone());
         self.count.fetch_add(1, Ordering::SeqCst);
-        IdlePlace { waiters: self.clone(), entry }
+        IdleRegistration { waiters: self.clone(), entry }
     }
 
     /// Tells the sessions that wait for `event`, or all of them. `wake` gets their parked requests.
@@ -70,7 +70,7 @@ impl Waiters {
     }
 }
 
-impl Drop for IdlePlace {
+impl Drop for IdleRegistration {
     fn drop(&mut self) {
         let mut idle = self.waiters.idle.lock();
         if let Some(at) = idle.iter().position(|entry| Arc::ptr_eq(entry, &self.entry)) {

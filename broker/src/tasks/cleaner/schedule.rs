@@ -13,7 +13,7 @@ use uuid::Uuid;
 pub(super) type LogId = (Uuid, i32);
 
 /// The pause after a failure doubles up to this. A failed cleaning may have read the whole log, or filled the disk.
-const LONGEST_PAUSE: Duration = Duration::from_secs(300);
+const MAX_RETRY_BACKOFF: Duration = Duration::from_secs(300);
 
 /// The cleanings that have begun or ended.
 #[derive(Default)]
@@ -70,7 +70,7 @@ impl Turns {
     /// The cleaning of a log has failed. Returns its pause, which is `backoff` after the first failure.
     pub(super) fn failed(&mut self, id: LogId, backoff: Duration, now: Instant) -> Duration {
         let before = self.failing.get(&id).map_or(0, |failures| failures.count);
-        let pause = backoff.saturating_mul(2_u32.saturating_pow(before)).min(LONGEST_PAUSE);
+        let pause = backoff.saturating_mul(2_u32.saturating_pow(before)).min(MAX_RETRY_BACKOFF);
         self.failing.insert(id, Failures { count: before.saturating_add(1), retry_at: now + pause });
         pause
     }
@@ -121,10 +121,10 @@ mod tests {
         assert_eq!(next(&mut turns, 1, now), None);
         assert_eq!(next(&mut turns, 1, now + SECOND), Some(1));
         assert_eq!(turns.failed(id(1), SECOND, now), 2 * SECOND);
-        assert_eq!((0..40).map(|_| turns.failed(id(1), SECOND, now)).max(), Some(LONGEST_PAUSE));
+        assert_eq!((0..40).map(|_| turns.failed(id(1), SECOND, now)).max(), Some(MAX_RETRY_BACKOFF));
         turns.succeeded(id(1));
         assert_eq!(next(&mut turns, 1, now), Some(1));
         turns.give_up(id(1));
-        assert_eq!(next(&mut turns, 1, now + LONGEST_PAUSE), None);
+        assert_eq!(next(&mut turns, 1, now + MAX_RETRY_BACKOFF), None);
     }
 }

@@ -24,7 +24,7 @@ use crate::clock::millis;
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
 use crate::replica::partition::{Partition, Truncation};
-use crate::replica::waiters::{IdlePartitions, IdlePlace, WaitsFor};
+use crate::replica::waiters::{IdlePartitions, IdleRegistration, WaitsFor};
 use crate::wire::TopicKey;
 
 /// The first pause before a retry for a leader. It doubles up to `replica.fetch.backoff.ms`.
@@ -95,13 +95,13 @@ struct Followed<L> {
     backoff: Backoff,
     paused_until_ms: i64,
     /// Tells of a change that does not come from this fetcher, such as retention.
-    idle: Option<IdlePlace>,
+    idle: Option<IdleRegistration>,
     /// Set while the log needs a sync. Only one request waits for it, so a hung disk does not delay the other partitions.
     sync: Option<AckPlace>,
 }
 
 /// What the next request says about a partition.
-enum Look {
+enum NextFetch {
     /// This position, until the partition is due again.
     At(Position),
     /// This position. It may change without notice.
@@ -269,14 +269,14 @@ impl<L: ReplicaLog> Fetcher<L> {
                 .followed
                 .get_mut(key)
                 .map(|followed| followed.look(&self.idle, &mut syncs, now_ms, host));
-            let (position, stays_due) = match look.unwrap_or(Look::Gone) {
-                Look::At(position) => (Some(position), false),
-                Look::AtForNow(position) => (Some(position), true),
-                Look::Paused(until) => {
+            let (position, stays_due) = match look.unwrap_or(NextFetch::Gone) {
+                NextFetch::At(position) => (Some(position), false),
+                NextFetch::AtForNow(position) => (Some(position), true),
+                NextFetch::Paused(until) => {
                     self.resume_ms = sooner(self.resume_ms, until);
                     (None, true)
                 }
-                Look::Gone => {
+                NextFetch::Gone => {
                     self.followed.remove(key);
                     (None, false)
                 }
@@ -370,20 +370,24 @@ impl<L: ReplicaLog> Followed<L> {
         syncs: &mut Option<Arc<PendingAck>>,
         now_ms: i64,
         host: &impl Host<L>,
-    ) -> Look {
+    ) -> NextFetch {
         if self.paused_until_ms > now_ms {
-            return Look::Paused(self.paused_until_ms);
+            return NextFetch::Paused(self.paused_until_ms);
         }
         let partition = &self.partition;
         let Some(mut state) = partition.try_enter() else {
             // The directory does not respond, or has failed.
-            return if partition.is_offline() { Look::Gone } else { Look::Paused(now_ms + STALL_PAUSE_MS) };
+            return if partition.is_offline() {
+                NextFetch::Gone
+            } else {
+                NextFetch::Paused(now_ms + STALL_PAUSE_MS)
+            };
         };
         let (me, index) = (host.node_id(), partition.name.partition);
         let key = (TopicKey::Id(partition.topic_id), index);
         self.idle.get_or_insert_with(|| partition.waiters.add_idle(idle, key, WaitsFor::LogStarts));
         if !response::is_followed(&state, self.leader_epoch) || partition.is_offline() {
-            return Look::Gone;
+            return NextFetch::Gone;
         }
         if state.needs_sync() {
             // The leader would take the fetch offset as an acknowledgement of the records below it.
@@ -391,22 +395,22 @@ impl<L: ReplicaLog> Followed<L> {
             if self.sync.is_none() {
                 self.sync = partition.await_sync(&state, state.log.log_end_offset(), syncs);
             }
-            return Look::Paused(now_ms + STALL_PAUSE_MS);
+            return NextFetch::Paused(now_ms + STALL_PAUSE_MS);
         }
         self.sync = None;
         let is_throttled = state.settings.follower_throttled.has(index, me) && !state.isr.contains(&me);
         if state.is_replacement_complete() {
             response::finish_replacement(host, partition, state);
-            return Look::Paused(now_ms + STALL_PAUSE_MS);
+            return NextFetch::Paused(now_ms + STALL_PAUSE_MS);
         }
         if is_throttled && host.is_over_quota() {
-            return Look::Paused(now_ms + THROTTLE_PAUSE_MS);
+            return NextFetch::Paused(now_ms + THROTTLE_PAUSE_MS);
         }
         // The leader reports deleted records as deleted only if no crash can bring them back.
         let position = Position::of(&state, partition.log_start_on_disk(&state));
         match is_throttled || position.log_start < state.log.log_start_offset() {
-            true => Look::AtForNow(position),
-            false => Look::At(position),
+            true => NextFetch::AtForNow(position),
+            false => NextFetch::At(position),
         }
     }
 
