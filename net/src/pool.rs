@@ -4,7 +4,10 @@ use parking_lot::Mutex;
 
 /// Size of a pooled buffer. It holds the five requests of 16 KiB that a Java producer has in flight by default, so they
 /// share one read, one write, and one fetch of each follower. For a larger frame, the buffer grows.
-pub(crate) const BUFFER_BYTES: usize = 128 * 1024;
+///
+/// It stays below 128 KiB. From there on, `malloc` returns memory that starts 16 bytes into a page, and on some AMD processors
+/// the kernel's copy to such an address is several times slower.
+pub(crate) const BUFFER_BYTES: usize = 120 * 1024;
 /// A buffer larger than this is freed and does not return to the pool.
 const KEEP_BYTES: usize = 2 * 1024 * 1024;
 /// The pool holds at most this many bytes.

@@ -369,7 +369,7 @@ impl<'a> RecordCheck<'a> {
     }
 
     /// Checks the next record.
-    #[inline]
+    #[inline(always)]
     fn record(&mut self, timestamp_delta: i64, offset_delta: i32, has_key: bool) {
         // Neighbouring records usually have the same timestamp.
         if self.accepted != Some((timestamp_delta, has_key)) {
