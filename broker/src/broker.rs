@@ -38,9 +38,10 @@ use crate::blocking::disk_wait::DiskWait;
 use crate::cluster::auto_topics::AutoTopics;
 use crate::cluster::controller_channel::ControllerChannel;
 use crate::cluster::lifecycle::{Lifecycle, RegistrationError};
+use crate::cluster::peers::Peers;
 use crate::cluster::producer_ids::ProducerIds;
 use crate::config::{
-    Asker, BrokerConfig, BrokerSettings, ListenerConfig, SettingsSource, group_config, share_state_config,
+    BrokerConfig, BrokerSettings, ListenerConfig, SettingsSource, group_config, share_state_config,
     transaction_config,
 };
 use crate::context::Context;
@@ -499,22 +500,20 @@ fn context(
     let groups = GroupCoordinator::new(group_config, log, metadata.clone());
     groups.limit_settings_by(&config.properties);
     let (transactions, orders) = transaction_coordinator(transaction_config(&settings), &metadata, &replicas);
-    let (sessions, throttles) = (
-        FetchSessions::new(
-            usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0),
-            (config.memory.limit() / SESSION_PARTITION_SHARE).max(MIN_SESSION_PARTITIONS),
-        ),
-        Throttles::new(&settings),
+    let sessions = FetchSessions::new(
+        usize::try_from(settings.max_incremental_fetch_session_cache_slots).unwrap_or(0),
+        (config.memory.limit() / SESSION_PARTITION_SHARE).max(MIN_SESSION_PARTITIONS),
     );
+    let throttles = Throttles::new(&settings);
     let settings = Arc::new(ArcSwap::from_pointee(settings));
     let auto_topics = AutoTopics::new(&config, settings.clone(), controller.clone(), metadata.clone());
     let producer_ids =
         ProducerIds::new(config.node_id, lifecycle.clone(), controller.clone(), replicas.used_producer_ids());
-    let verifier =
-        TransactionVerifier::new(config.asker(), settings.clone(), metadata.clone(), transactions.clone());
+    let peers = Peers::new(&config, "transactions", settings.clone(), metadata.clone());
+    let verifier = TransactionVerifier::new(peers, settings.clone(), transactions.clone());
     let auto_topics = Arc::new(auto_topics);
     let (share_states, shares) =
-        shares(config.asker(), &settings_source, &settings, &metadata, &replicas, &auto_topics);
+        shares(&config, &settings_source, &settings, &metadata, &replicas, &auto_topics);
     let ctx = Context {
         verifier: Arc::new(verifier),
         sessions,
@@ -550,7 +549,7 @@ fn context(
 
 /// The share coordinator, and the share partitions that this broker leads.
 fn shares(
-    me: Asker,
+    config: &BrokerConfig,
     settings_source: &Arc<SettingsSource>,
     settings: &Arc<ArcSwap<BrokerSettings>>,
     metadata: &Arc<MetadataCache>,
@@ -560,21 +559,16 @@ fn shares(
     let log = Arc::new(InternalTopic::new(SHARE_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let now = settings.load();
     let states = ShareCoordinator::new(share_state_config(&now), log, metadata.clone());
+    let peers = || Peers::new(config, "share-states", settings.clone(), metadata.clone());
     let around = share::Surroundings {
         dead_letter_queues: share::DeadLetterQueues::new(
-            me.clone(),
+            peers(),
             (settings.clone(), settings_source.clone()),
             metadata.clone(),
             auto_topics.clone(),
             replicas.clone(),
         ),
-        persister: Persister::new(
-            me,
-            settings.clone(),
-            metadata.clone(),
-            auto_topics.clone(),
-            states.clone(),
-        ),
+        persister: Persister::new(peers(), metadata.clone(), auto_topics.clone(), states.clone()),
         replicas: replicas.clone(),
         metadata: metadata.clone(),
         settings: settings_source.clone(),

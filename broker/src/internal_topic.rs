@@ -6,15 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use coordinator::{Appended, Coordinator, Load, Shard, TopicLog};
+use coordinator::{Appended, TopicLog};
 use net::Leniency;
 use protocol::ErrorCode;
 use storage::{AppendOrigin, ProducerArgs};
 
 use crate::clock;
 use crate::replica::manager::ReplicaManager;
-
-use self::load::Replay;
 
 /// Appends to the partitions of an internal topic that this broker leads.
 pub(crate) struct InternalTopic {
@@ -90,29 +88,5 @@ impl TopicLog for InternalTopic {
 
     fn is_stalled(&self, partition: i32) -> bool {
         self.replicas.by_name(self.name, partition).is_ok_and(|partition| !partition.responds_soon())
-    }
-}
-
-/// Reads one partition of a coordinator into memory.
-pub(crate) struct ShardLoad<S: Shard> {
-    pub(crate) coordinator: Arc<Coordinator<S>>,
-    pub(crate) load: Load<S>,
-}
-
-impl<S: Shard> Replay for ShardLoad<S> {
-    fn is_wanted(&self) -> bool {
-        self.coordinator.is_wanted(&self.load)
-    }
-
-    fn batches(&mut self, bytes: &[u8]) -> Result<(), String> {
-        self.load.batches(bytes).map_err(|error| error.to_string())
-    }
-
-    fn finish(self, high_watermark: i64) {
-        self.coordinator.finish_load(self.load, high_watermark);
-    }
-
-    fn give_up(self) {
-        self.coordinator.give_up(&self.load);
     }
 }

@@ -29,7 +29,6 @@
 mod dead_letters;
 mod in_flight;
 mod partitions;
-mod peers;
 mod persister;
 mod sessions;
 

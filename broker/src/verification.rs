@@ -17,10 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use coordinator::Reply;
 use coordinator::transaction::state::{Partitions, Producer, TransactionVersion};
 use coordinator::transaction::{Adding, TransactionCoordinator};
-use coordinator::{Reply, partition_for};
-use net::client::{ClientError, ClientLimits, ClientSecurity, Connection};
+use net::client::ClientError;
 use parking_lot::Mutex;
 use protocol::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
@@ -33,8 +33,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use crate::clock::{self, millis};
-use crate::config::{Asker, BrokerSettings};
-use crate::metadata_cache::{MetadataCache, TRANSACTION_STATE_TOPIC};
+use crate::cluster::peers::Peers;
+use crate::config::BrokerSettings;
+use crate::metadata_cache::TRANSACTION_STATE_TOPIC;
 use crate::metrics::Verifications;
 use crate::replica::partition::Partition;
 
@@ -132,9 +133,8 @@ struct Sent {
 
 /// The connections to the coordinators of transactions.
 pub(crate) struct TransactionVerifier {
-    me: Asker,
+    peers: Arc<Peers>,
     settings: Arc<ArcSwap<BrokerSettings>>,
-    metadata: Arc<MetadataCache>,
     /// The coordinator in this broker.
     transactions: Arc<TransactionCoordinator>,
     /// The questions for each other broker.
@@ -144,13 +144,12 @@ pub(crate) struct TransactionVerifier {
 
 impl TransactionVerifier {
     pub(crate) fn new(
-        me: Asker,
+        peers: Peers,
         settings: Arc<ArcSwap<BrokerSettings>>,
-        metadata: Arc<MetadataCache>,
         transactions: Arc<TransactionCoordinator>,
     ) -> Self {
         let (queues, verifications) = (Mutex::default(), Arc::default());
-        Self { me, settings, metadata, transactions, queues, verifications }
+        Self { peers: Arc::new(peers), settings, transactions, queues, verifications }
     }
 
     /// Begins the check before a batch of a transaction is appended to a partition. The append needs the returned guard.
@@ -208,23 +207,17 @@ impl TransactionVerifier {
 
     fn send(&self, question: &Question) -> Reply<Vec<ErrorCode>> {
         let count = question.partitions.len();
-        let broker = match self.coordinator(&question.transaction.transactional_id) {
-            None => return Reply::ready(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; count]),
-            Some(broker) if broker == self.me.node_id => return self.ask_here(question),
-            Some(broker) => broker,
-        };
+        let broker =
+            match self.peers.coordinator(TRANSACTION_STATE_TOPIC, &question.transaction.transactional_id) {
+                None => return Reply::ready(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; count]),
+                Some(broker) if broker == self.peers.node_id => return self.ask_here(question),
+                Some(broker) => broker,
+            };
         let (reply, answer) = oneshot::channel();
         let mut queues = self.queues.lock();
         let queue = queues.entry(broker).or_insert_with(|| {
             let (queue, questions) = mpsc::unbounded_channel();
-            let peer = Peer {
-                broker,
-                client_id: format!("broker-{}-transactions", self.me.node_id),
-                security: self.me.security.clone(),
-                settings: self.settings.clone(),
-                metadata: self.metadata.clone(),
-                connection: None,
-            };
+            let peer = Peer { broker, peers: self.peers.clone() };
             tokio::spawn(peer.run(questions));
             queue
         });
@@ -256,15 +249,6 @@ impl TransactionVerifier {
             Err(error) => *error,
         };
         Reply::ready(partitions.iter().map(code).collect())
-    }
-
-    /// The broker that leads the partition of the transactional id.
-    fn coordinator(&self, transactional_id: &str) -> Option<i32> {
-        let image = self.metadata.image();
-        let topic = image.topics.by_name(TRANSACTION_STATE_TOPIC)?;
-        let partition = partition_for(transactional_id, i32::try_from(topic.partitions.len()).ok()?);
-        let leader = topic.partition(partition)?.leader;
-        MetadataCache::alive(&image).any(|broker| broker.id == leader).then_some(leader)
     }
 }
 
@@ -306,16 +290,12 @@ impl Question {
 /// Another broker that coordinates transactions.
 struct Peer {
     broker: i32,
-    client_id: String,
-    security: ClientSecurity,
-    settings: Arc<ArcSwap<BrokerSettings>>,
-    metadata: Arc<MetadataCache>,
-    connection: Option<Connection>,
+    peers: Arc<Peers>,
 }
 
 impl Peer {
     /// Sends questions until the queue is gone.
-    async fn run(mut self, mut questions: mpsc::UnboundedReceiver<Sent>) {
+    async fn run(self, mut questions: mpsc::UnboundedReceiver<Sent>) {
         while let Some(first) = questions.recv().await {
             let mut waiting = vec![first];
             while !waiting.is_empty() {
@@ -332,13 +312,17 @@ impl Peer {
         }
     }
 
-    async fn ask(&mut self, sent: Vec<Sent>) {
-        let (broker, metadata) = (self.broker, self.metadata.clone());
+    async fn ask(&self, sent: Vec<Sent>) {
+        let broker = self.broker;
         let questions = sent.iter().map(|sent| sent.question.for_broker()).collect();
-        let answered = tokio::select! {
-            answered = self.request(questions) => answered,
-            () = metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
+        let request = |_| AddPartitionsToTxnRequest::default().with_transactions(questions);
+        let exchange = async {
+            let peer = self.peers.reach(broker).await?;
+            let (_, response) = peer.connection.request(VERSIONS, request).await?;
+            peer.keep();
+            Ok(response)
         };
+        let answered = self.peers.while_alive(broker, exchange).await;
         if let Err(error) = &answered {
             tracing::warn!("cannot verify transactions with broker {broker}: {error}");
         }
@@ -368,34 +352,6 @@ impl Peer {
             // The client may have closed its connection.
             let _ = reply.send(codes);
         }
-    }
-
-    async fn request(
-        &mut self,
-        transactions: Vec<AddPartitionsToTxnTransaction>,
-    ) -> Result<protocol::messages::AddPartitionsToTxnResponse, ClientError> {
-        let connection = match self.connection.take().filter(Connection::is_open) {
-            Some(connection) => connection,
-            None => self.connect().await?,
-        };
-        let request = |_| AddPartitionsToTxnRequest::default().with_transactions(transactions);
-        let (_, response) = connection.request(VERSIONS, request).await?;
-        self.connection = Some(connection);
-        Ok(response)
-    }
-
-    async fn connect(&self) -> Result<Connection, ClientError> {
-        let endpoints = self.metadata.inter_broker_endpoints(&[self.broker]);
-        let endpoint = endpoints.first().ok_or(ClientError::Disconnected)?;
-        let limits = ClientLimits {
-            client_id: self.client_id.clone(),
-            security: self.security.clone(),
-            request_timeout: millis(self.settings.load().request_timeout_ms.into()),
-            ..ClientLimits::default()
-        };
-        let port = u16::try_from(endpoint.port).map_err(|_| ClientError::Disconnected)?;
-        Connection::open_to_peer(format!("Broker {}", self.broker), &endpoint.host, port, Arc::new(limits))
-            .await
     }
 }
 

@@ -52,9 +52,10 @@ use crate::runtime::Now;
 use crate::source_rules::{LogRules, SourceRules};
 use cluster_view::ClusterView;
 pub use consumer::Partitions;
-pub use consumer::{Assignor, Refused, Settings as ConsumerSettings};
+pub use consumer::{Assignor, Settings as ConsumerSettings};
 pub use coordinator::GroupCoordinator;
 use member_memory::MemberMemory;
+pub use modern::Refused;
 pub use observer::{ChangeCause, GroupChange, GroupObserver};
 pub use shard::{
     CommitRequest, DescribedGroup, DescribedMember, FetchedOffset, FetchedTopics, GroupCounts, ListedGroup,
@@ -63,7 +64,7 @@ pub use shard::{
 pub use share::Beat;
 pub use share::Settings as ShareSettings;
 pub use streams::Settings as StreamsSettings;
-pub use streams::{Beat as StreamsBeat, IfMissing, InternalTopic};
+pub use streams::{Beat as StreamsBeat, IfMissing};
 
 pub use protocol::internal_topics::offsets::OFFSETS_TOPIC;
 

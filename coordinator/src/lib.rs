@@ -23,7 +23,7 @@ pub mod share;
 mod source_rules;
 pub mod transaction;
 
-pub use pattern::Pattern;
+pub use pattern::{Pattern, PatternError};
 pub use runtime::marker::TransactionMarker;
 pub use runtime::partition::partition_for;
 pub use runtime::timers::Timers;

@@ -17,42 +17,44 @@ const MAX_COMPILED: usize = 1 << 20;
 /// The largest length of a pattern, in bytes. Apache Kafka cannot read a longer string.
 const MAX_LENGTH: usize = 32_767;
 
+/// Why a pattern is invalid, or too large.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct PatternError(String);
+
 /// A compiled pattern.
 pub struct Pattern<'a> {
     text: &'a str,
     ascii: Regex,
-    unicode: OnceCell<Result<Regex, String>>,
+    unicode: OnceCell<Result<Regex, PatternError>>,
 }
 
 impl<'a> Pattern<'a> {
-    /// Compiles a pattern. The error says why it is invalid, or too large.
-    pub fn compile(text: &'a str) -> Result<Self, String> {
+    /// Compiles a pattern.
+    pub fn compile(text: &'a str) -> Result<Self, PatternError> {
         if text.len() > MAX_LENGTH {
-            return Err("it is too long".to_owned());
+            return Err(PatternError("it is too long".to_owned()));
         }
         Ok(Self { text, ascii: build(text, Alphabet::Ascii)?, unicode: OnceCell::new() })
     }
 
     /// Whether the whole name matches. For a name that is not ASCII, the pattern may turn out to be too large.
-    pub fn matches(&self, name: &str) -> Result<bool, &str> {
-        let regex = match name.is_ascii() {
-            true => &self.ascii,
-            false => self
-                .unicode
-                .get_or_init(|| build(self.text, Alphabet::Unicode))
-                .as_ref()
-                .map_err(String::as_str)?,
+    pub fn matches(&self, name: &str) -> Result<bool, &PatternError> {
+        let regex = if name.is_ascii() {
+            &self.ascii
+        } else {
+            self.unicode.get_or_init(|| build(self.text, Alphabet::Unicode)).as_ref()?
         };
         Ok(regex.is_match(name.as_bytes()))
     }
 }
 
-fn build(text: &str, alphabet: Alphabet) -> Result<Regex, String> {
-    let translated = re2::translate(text, alphabet)?;
+fn build(text: &str, alphabet: Alphabet) -> Result<Regex, PatternError> {
+    let translated = re2::translate(text, alphabet).map_err(|reason| PatternError(reason.to_owned()))?;
     let mut builder = RegexBuilder::new(&format!("^(?:{translated})$"));
     let built = builder.unicode(alphabet == Alphabet::Unicode).size_limit(MAX_COMPILED).build();
     // The lines before the last one show the translation, which the client does not know.
-    built.map_err(|error| error.to_string().lines().last().unwrap_or_default().to_owned())
+    built.map_err(|error| PatternError(error.to_string().lines().last().unwrap_or_default().to_owned()))
 }
 
 #[cfg(test)]

@@ -36,7 +36,6 @@ use uuid::Uuid;
 use self::marker::TransactionMarker;
 
 pub use coordinator::Coordinator;
-pub(crate) use coordinator::{Called, receive};
 pub use replay::{Load, LoadError};
 pub use reply::Reply;
 

@@ -193,12 +193,9 @@ impl TransactionCoordinator {
 
     /// Returns the transaction to which a producer may write now.
     pub fn verify(&self, id: &str, producer: Producer) -> Result<Transaction, ErrorCode> {
-        let verified = self.with_id(id, |shard, _| {
-            let current =
-                shard.known(id).and_then(|current| current.verify(producer).map(|()| current.clone()));
-            (current, None)
-        });
-        verified?.0
+        self.with_id(id, |shard, _| {
+            shard.known(id).and_then(|current| current.verify(producer).map(|()| current.clone()))
+        })?
     }
 
     /// EndTxn.
@@ -208,8 +205,7 @@ impl TransactionCoordinator {
 
     /// The state of a transactional id. `None` if nobody has used it.
     pub fn describe(&self, id: &str) -> Result<Option<Transaction>, ErrorCode> {
-        let described = self.with_id(id, |shard, _| (shard.known(id).cloned(), None))?.0;
-        match described {
+        match self.with_id(id, |shard, _| shard.known(id).cloned())? {
             Err(ErrorCode::INVALID_PRODUCER_ID_MAPPING) => Ok(None),
             other => other.map(Some),
         }
@@ -218,22 +214,10 @@ impl TransactionCoordinator {
     /// The selected transactional ids of this broker, with their producer ids and states.
     pub fn list(&self, filter: &Filter) -> Result<Vec<(Arc<str>, i64, state::State)>, ErrorCode> {
         let advances = self.shared.ages.get().map(|ages| ages.advances()).unwrap_or_default();
-        let mut found = Vec::new();
-        for cell in self.cells() {
-            let listed = self.with(&cell, |shard, _| {
-                let all = shard.all().map(|all| {
-                    all.filter(|(_, transaction)| filter.has(transaction, &advances))
-                        .map(|(id, transaction)| (id.clone(), transaction.producer.id, transaction.state))
-                        .collect::<Vec<_>>()
-                });
-                (all, None)
-            });
-            match listed.and_then(|(all, _)| all) {
-                Ok(mut some) => found.append(&mut some),
-                Err(ErrorCode::NOT_COORDINATOR) => {}
-                Err(error) => return Err(error),
-            }
-        }
+        let mut found = self.list_all(|shard| {
+            let selected = shard.all()?.filter(|(_, transaction)| filter.has(transaction, &advances));
+            Ok(selected.map(|(id, known)| (id.clone(), known.producer.id, known.state)).collect())
+        })?;
         found.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         Ok(found)
     }
@@ -244,9 +228,8 @@ impl TransactionCoordinator {
     /// The order gets the current epoch. A shard stays when only the epoch changes, but another broker may have led in
     /// an epoch between. Partitions that have a marker of that broker refuse the old epoch for ever.
     pub fn renew(&self, order: &mut Order) -> bool {
-        let found = self.with_id(&order.id, |shard, cx| ((shard.is_wanted(order), cx.leader_epoch), None));
-        match found {
-            Ok(((is_wanted, leader_epoch), _)) => {
+        match self.with_id(&order.id, |shard, cx| (shard.is_wanted(order), cx.leader_epoch)) {
+            Ok((is_wanted, leader_epoch)) => {
                 order.coordinator_epoch = leader_epoch;
                 is_wanted
             }
@@ -257,8 +240,8 @@ impl TransactionCoordinator {
 
     /// All markers of an order are written. After an error, this must be repeated later.
     pub fn finish(&self, order: &Order) -> Result<(), ErrorCode> {
-        match self.with_id(&order.id, |shard, cx| (shard.finish(order, cx), None)) {
-            Ok((finished, _)) => finished,
+        match self.with_id(&order.id, |shard, cx| shard.finish(order, cx)) {
+            Ok(finished) => finished,
             Err(error) if has_moved(error) => Ok(()),
             Err(error) => Err(error),
         }

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use arc_swap::ArcSwap;
 use metadata::authorizer::Requester;
 use metadata::config::StaticConfig;
+use metadata::config::alter::validate_topic_name;
 use net::LogPause;
 use parking_lot::Mutex;
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -24,8 +25,6 @@ use crate::metadata_cache::{
 };
 
 const CREATE_TOPICS_VERSION: i16 = 7;
-/// The longest topic name. The name of a folder has the topic name, a dash and the partition number.
-const MAX_NAME: usize = 249;
 /// The largest number of topics that are being created at a time. For more topics, the client must ask again.
 const MAX_ON_THEIR_WAY: usize = 10_000;
 /// Each internal topic, the key of its replication factor, and what cannot work without it.
@@ -59,11 +58,7 @@ struct Creation {
 
 /// Kafka's rule for topic names (`Topic.validate`).
 pub(crate) fn is_valid_name(name: &str) -> bool {
-    !name.is_empty()
-        && name.len() <= MAX_NAME
-        && name != "."
-        && name != ".."
-        && name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))
+    validate_topic_name(name).is_ok()
 }
 
 impl AutoTopics {

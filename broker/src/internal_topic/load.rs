@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator::{Coordinator, Load, Shard};
 use net::tasks::Tasks;
 use parking_lot::Mutex;
 use storage::{ReadError, TopicPartition};
@@ -17,18 +18,6 @@ use crate::replica::partition::{Partition, ReadBound};
 
 /// The size of one read. During a load, each partition has one piece of this size in memory.
 const PIECE_BYTES: usize = 256 << 10;
-
-/// The receiver of a partition's records.
-pub(crate) trait Replay: Send + 'static {
-    /// Whether the load is still needed. This broker may have lost the leadership since the load began.
-    fn is_wanted(&self) -> bool;
-    /// Applies whole batches, in the order of the log.
-    fn batches(&mut self, bytes: &[u8]) -> Result<(), String>;
-    /// All records have been read. Records above the high watermark may not be committed.
-    fn finish(self, high_watermark: i64);
-    /// The log cannot be read.
-    fn give_up(self);
-}
 
 /// The loads of all coordinators.
 pub(crate) struct Loader {
@@ -45,16 +34,21 @@ impl Loader {
 
     /// Reads the log of a partition on another thread. An empty log
     /// finishes at once, so that a new topic is ready immediately.
-    pub(crate) fn load(&self, partition: &Arc<Partition>, replay: impl Replay) {
+    pub(crate) fn load<S: Shard>(
+        &self,
+        partition: &Arc<Partition>,
+        coordinator: Arc<Coordinator<S>>,
+        load: Load<S>,
+    ) {
         let offsets = partition.offsets(&partition.lock());
         if offsets.log_start == offsets.log_end {
-            return replay.finish(offsets.high_watermark);
+            return coordinator.finish_load(load, offsets.high_watermark);
         }
         self.running.send_modify(|running| *running += 1);
         let running = Running(self.running.clone());
         let (partition, turn, cancelled) = (partition.clone(), self.turn.clone(), self.tasks.cancelled());
         self.tasks.spawn_blocking(move || {
-            read(&partition, replay, &turn, &cancelled);
+            read(&partition, &coordinator, load, &turn, &cancelled);
             drop(running);
         });
     }
@@ -80,27 +74,30 @@ impl Drop for Running {
     }
 }
 
-fn read(
+fn read<S: Shard>(
     partition: &Arc<Partition>,
-    mut replay: impl Replay,
+    coordinator: &Coordinator<S>,
+    mut load: Load<S>,
     turn: &Mutex<()>,
     cancelled: &CancellationToken,
 ) {
     for piece in pieces(partition) {
-        if cancelled.is_cancelled() || !replay.is_wanted() {
+        if cancelled.is_cancelled() || !coordinator.is_wanted(&load) {
             return;
         }
         let _turn = turn.lock();
-        let taken = piece.map_err(|error| error.to_string()).and_then(|piece| replay.batches(&piece));
+        let taken = piece
+            .map_err(|error| error.to_string())
+            .and_then(|piece| load.batches(&piece).map_err(|error| error.to_string()));
         if let Err(error) = taken {
             // If this broker has lost the replica, the log may be deleted during the read. This is not an error.
-            if replay.is_wanted() {
+            if coordinator.is_wanted(&load) {
                 tracing::error!("{}: the log cannot be loaded: {error}", partition.name);
             }
-            return replay.give_up();
+            return coordinator.give_up(&load);
         }
     }
-    replay.finish(partition.high_watermark());
+    coordinator.finish_load(load, partition.high_watermark());
 }
 
 /// The records of a log from its start to its end, in pieces of whole batches.

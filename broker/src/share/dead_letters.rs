@@ -19,10 +19,10 @@ use storage::AppendOrigin;
 use storage::validate::validate;
 
 use super::in_flight::DeadLetters;
-use super::peers::Peers;
 use crate::clock;
 use crate::cluster::auto_topics::{AutoTopics, is_valid_name};
-use crate::config::{Asker, BrokerSettings, SettingsSource};
+use crate::cluster::peers::Peers;
+use crate::config::{BrokerSettings, SettingsSource};
 use crate::metadata_cache::MetadataCache;
 use crate::replica::manager::ReplicaManager;
 use crate::replica::own_append::append_for_all;
@@ -60,13 +60,12 @@ type Original = (i64, Option<Vec<u8>>, Option<Vec<u8>>);
 
 impl DeadLetterQueues {
     pub(crate) fn new(
-        me: Asker,
+        peers: Peers,
         (settings, source): (Arc<ArcSwap<BrokerSettings>>, Arc<SettingsSource>),
         metadata: Arc<MetadataCache>,
         auto_topics: Arc<AutoTopics>,
         replicas: Arc<ReplicaManager>,
     ) -> Self {
-        let peers = Peers::new(me, settings.clone(), metadata.clone());
         Self { settings, source, metadata, auto_topics, replicas, peers }
     }
 

@@ -7,19 +7,14 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arc_swap::ArcSwap;
-use coordinator::partition_for;
 use coordinator::share::{PartitionState, ShareCoordinator, ShareKey, StateRequest};
-use net::client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::TopicName;
 use tokio::time::Instant;
 
 use crate::cluster::auto_topics::AutoTopics;
-use crate::config::{Asker, BrokerSettings};
+use crate::cluster::peers::Peers;
 use crate::metadata_cache::{MetadataCache, SHARE_STATE_TOPIC};
-
-use super::peers::Peers;
 
 mod remote;
 
@@ -42,13 +37,11 @@ pub(crate) type Ends = HashMap<(TopicName, i32), i64>;
 
 impl Persister {
     pub(crate) fn new(
-        me: Asker,
-        settings: Arc<ArcSwap<BrokerSettings>>,
+        peers: Peers,
         metadata: Arc<MetadataCache>,
         auto_topics: Arc<AutoTopics>,
         coordinator: Arc<ShareCoordinator>,
     ) -> Self {
-        let peers = Peers::new(me, settings, metadata.clone());
         Self { metadata, auto_topics, coordinator, peers }
     }
 
@@ -78,7 +71,7 @@ impl Persister {
 
     async fn ask_once(&self, key: &ShareKey, request: &StateRequest) -> Result<PartitionState, ErrorCode> {
         match self.leader(key).await? {
-            broker if broker == self.peers.me.node_id => self.coordinator.ask(key, request).await,
+            broker if broker == self.peers.node_id => self.coordinator.ask(key, request).await,
             broker => {
                 let answer = async {
                     let peer = self.peers.reach(broker).await?;
@@ -86,7 +79,7 @@ impl Persister {
                     peer.keep();
                     Ok(answer)
                 };
-                self.while_alive(broker, answer).await.unwrap_or_else(|error| {
+                self.peers.while_alive(broker, answer).await.unwrap_or_else(|error| {
                     tracing::debug!("the share coordinator on broker {broker} is not responding: {error}");
                     Err(ErrorCode::NETWORK_EXCEPTION)
                 })
@@ -99,13 +92,9 @@ impl Persister {
         if self.metadata.image().topics.by_name(SHARE_STATE_TOPIC).is_none() {
             self.auto_topics.create(None, &[SHARE_STATE_TOPIC.to_owned()]).await;
         }
-        let image = self.metadata.image();
-        let missing = ErrorCode::COORDINATOR_NOT_AVAILABLE;
-        let topic = image.topics.by_name(SHARE_STATE_TOPIC).ok_or(missing)?;
-        let count = i32::try_from(topic.partitions.len()).map_err(|_| missing)?;
-        let leader = topic.partition(partition_for(&key.coordinator_key(), count)).ok_or(missing)?.leader;
-        let is_alive = MetadataCache::alive(&image).any(|broker| broker.id == leader);
-        is_alive.then_some(leader).ok_or(missing)
+        self.peers
+            .coordinator(SHARE_STATE_TOPIC, &key.coordinator_key())
+            .ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
     /// Asks a leader where its partitions end. Empty if it does not answer.
@@ -116,21 +105,9 @@ impl Persister {
             peer.keep();
             Ok(ends)
         };
-        self.while_alive(broker, answer).await.unwrap_or_else(|error| {
+        self.peers.while_alive(broker, answer).await.unwrap_or_else(|error| {
             tracing::debug!("cannot get end offsets from broker {broker}: {error}");
             Ends::new()
         })
-    }
-
-    /// Waits for the response of a broker as long as the broker lives.
-    async fn while_alive<T>(
-        &self,
-        broker: i32,
-        answer: impl Future<Output = Result<T, ClientError>>,
-    ) -> Result<T, ClientError> {
-        tokio::select! {
-            answer = answer => answer,
-            () = self.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
-        }
     }
 }

@@ -12,7 +12,6 @@ use protocol::features::TRANSACTION_VERSION;
 
 use crate::blocking::blocking;
 use crate::context::Context;
-use crate::internal_topic::ShardLoad;
 use crate::limits::connections;
 use crate::metadata_cache::{GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::replica::manager::LeadershipChange;
@@ -176,6 +175,6 @@ fn coordinate<S: Shard>(ctx: &Context, coordinator: &Arc<Coordinator<S>>, change
         }
     });
     if let Some(load) = coordinator.begin_load(index, epoch) {
-        ctx.loader.load(partition, ShardLoad { coordinator: coordinator.clone(), load });
+        ctx.loader.load(partition, coordinator.clone(), load);
     }
 }

@@ -35,14 +35,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
+use protocol::internal_topics::offsets::{GroupMember, GroupMetadataValue};
 
 pub use crate::runtime::Token;
 
-pub(in crate::group) use self::convert::Converted;
 pub use self::join::{JoinMember, JoinReply, JoinRequest};
 pub use self::session::{LeaveRequest, LeaveResult};
 pub use self::sync::{SyncReply, SyncRequest};
 
+use super::name_counts::NameCounts;
 use super::{Now, subscription};
 
 /// The protocol type of consumers. The assignments of other types, for example of Kafka Connect, are opaque.
@@ -58,9 +59,10 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: i64 = 5 * 60 * 1_000;
 const MIN_STATIC_WAIT_MS: i64 = 1_000;
 
 /// The states of a classic group. Clients also see "Dead", for a group that does not exist.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum State {
     /// The group has no members. It exists for its offsets, or for members that have an id but have not joined yet.
+    #[default]
     Empty,
     /// The group waits for its members to join.
     PreparingRebalance,
@@ -102,7 +104,7 @@ pub enum Effect {
     Sync(Token, SyncReply),
     /// Append the group's record, then call [`ClassicGroup::written`]. If the append fails, call
     /// it at once. Otherwise call it when the record is committed, or after the commit timeout.
-    Write(StoredGroup, AfterWrite),
+    Write(GroupMetadataValue, AfterWrite),
     /// Call [`ClassicGroup::expired`] at this tick, unless the timer is set again or cancelled before.
     SetTimer(Timer, i64),
     /// Cancel the timer.
@@ -129,7 +131,6 @@ pub enum AfterWrite {
 #[derive(Clone, Debug, PartialEq)]
 pub struct StaticReplacement {
     token: Token,
-    instance_id: Arc<str>,
     old_member_id: Arc<str>,
     new_member_id: Arc<str>,
     old_leader: Option<Arc<str>>,
@@ -142,44 +143,6 @@ pub struct StaticReplacement {
 /// The name of a protocol (assignor) that a member offers, with the member's metadata for it.
 pub type Protocol = (Arc<str>, Bytes);
 
-/// The content of a group's record.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct StoredGroup {
-    /// Empty if the group never had members.
-    pub protocol_type: Arc<str>,
-    /// The generation of the members' assignment.
-    pub generation: i32,
-    /// The selected protocol.
-    pub protocol: Option<Arc<str>>,
-    /// The member id of the leader. `None` with members: they have no assignment for all partitions yet.
-    pub leader: Option<Arc<str>>,
-    /// The time when the group entered its state, in milliseconds since 1970. -1 if unknown.
-    pub state_since_ms: i64,
-    /// The members. If there are none, the group is Empty.
-    pub members: Vec<StoredMember>,
-}
-
-/// A member in the group's record.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct StoredMember {
-    /// Member id.
-    pub member_id: Arc<str>,
-    /// `group.instance.id` of a static member.
-    pub instance_id: Option<Arc<str>>,
-    /// Client id.
-    pub client_id: Arc<str>,
-    /// The client's host, for example `/10.0.0.1`.
-    pub client_host: Arc<str>,
-    /// -1 in records older than version 1.
-    pub rebalance_timeout_ms: i32,
-    /// The session timeout.
-    pub session_timeout_ms: i32,
-    /// The member's metadata for the group's protocol.
-    pub subscription: Bytes,
-    /// The leader's assignment for this member.
-    pub assignment: Bytes,
-}
-
 /// The settings that affect a group's transitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
@@ -190,7 +153,7 @@ pub struct Settings {
 }
 
 /// A member of a classic group.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Member {
     pub(super) instance_id: Option<Arc<str>>,
     pub(super) client_id: Arc<str>,
@@ -199,10 +162,10 @@ pub(super) struct Member {
     pub(super) session_timeout_ms: i32,
     pub(super) protocols: Vec<Protocol>,
     pub(super) assignment: Bytes,
-    joining: Option<Token>,
-    syncing: Option<Token>,
+    pub(super) joining: Option<Token>,
+    pub(super) syncing: Option<Token>,
     /// The member has not been in a generation yet. It cannot send heartbeats, so it may expire while it waits to join.
-    is_new: bool,
+    pub(super) is_new: bool,
 }
 
 impl Member {
@@ -214,7 +177,7 @@ impl Member {
 }
 
 /// One classic group.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClassicGroup {
     pub(super) state: State,
     came_from_empty: bool,
@@ -232,7 +195,7 @@ pub struct ClassicGroup {
     /// The number of members that wait for the end of the join phase.
     joining: usize,
     /// The number of members that offer each protocol.
-    support: HashMap<Arc<str>, usize>,
+    support: NameCounts,
     /// The topics that the members subscribe to. `None` if they are unknown.
     subscribed: Option<BTreeSet<Arc<str>>>,
     /// The group was read from a record that has members but no assignment for all partitions.
@@ -245,83 +208,65 @@ pub struct ClassicGroup {
 impl ClassicGroup {
     /// Creates a group without members.
     pub fn new(now: Now) -> Self {
-        Self {
-            state: State::Empty,
-            came_from_empty: false,
-            state_since_ms: Some(now.wall_ms),
-            generation: 0,
-            protocol_type: None,
-            protocol: None,
-            leader: None,
-            members: BTreeMap::new(),
-            static_members: BTreeMap::new(),
-            pending_joins: BTreeSet::new(),
-            pending_syncs: BTreeSet::new(),
-            joining: 0,
-            support: HashMap::new(),
-            subscribed: None,
-            must_rebalance: false,
-            initial_delay: None,
-            new_member_added: false,
-        }
+        Self { state_since_ms: Some(now.wall_ms), ..Self::default() }
     }
 
     /// Creates the group that `stored` describes. Call [`ClassicGroup::loaded`] when the whole log has been read.
-    pub fn from_stored(stored: StoredGroup) -> Self {
-        let mut group = Self::new(Now::default());
+    pub fn from_stored(stored: GroupMetadataValue) -> Self {
+        let mut group = Self::default();
         group.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
-        group.state_since_ms = (stored.state_since_ms != -1).then_some(stored.state_since_ms);
+        group.state_since_ms =
+            (stored.current_state_timestamp != -1).then_some(stored.current_state_timestamp);
         group.generation = stored.generation;
-        group.protocol_type = Some(stored.protocol_type).filter(|name| !name.is_empty());
-        group.protocol = stored.protocol;
+        group.protocol_type = Some(stored.protocol_type).filter(|name| !name.is_empty()).map(Arc::from);
+        group.protocol = stored.protocol.map(Arc::from);
         group.must_rebalance = stored.leader.is_none() && !stored.members.is_empty();
-        group.leader = stored.leader;
+        group.leader = stored.leader.map(Arc::from);
         let offered = group.protocol.clone().unwrap_or_default();
         for member in stored.members {
-            let rebalance_timeout_ms = match member.rebalance_timeout_ms {
-                -1 => member.session_timeout_ms,
+            let rebalance_timeout_ms = match member.rebalance_timeout {
+                // Records of version 0 have no rebalance timeout.
+                -1 => member.session_timeout,
                 timeout => timeout,
             };
             let loaded = Member {
-                instance_id: member.instance_id,
-                client_id: member.client_id,
-                client_host: member.client_host,
+                instance_id: member.group_instance_id.map(Arc::from),
+                client_id: member.client_id.into(),
+                client_host: member.client_host.into(),
                 rebalance_timeout_ms,
-                session_timeout_ms: member.session_timeout_ms,
+                session_timeout_ms: member.session_timeout,
                 protocols: vec![(offered.clone(), member.subscription)],
                 assignment: member.assignment,
-                joining: None,
-                syncing: None,
-                is_new: false,
+                ..Member::default()
             };
-            group.add(member.member_id, loaded);
+            group.add(member.member_id.into(), loaded);
         }
         group.subscribed = group.subscribed_topics();
         group
     }
 
     /// The record for the current state of the group.
-    pub fn stored(&self) -> StoredGroup {
+    pub fn stored(&self) -> GroupMetadataValue {
         self.stored_with(|_, member| member.assignment.clone())
     }
 
-    fn stored_with(&self, assignment: impl Fn(&Arc<str>, &Member) -> Bytes) -> StoredGroup {
-        let members = self.members.iter().map(|(id, member)| StoredMember {
-            member_id: id.clone(),
-            instance_id: member.instance_id.clone(),
-            client_id: member.client_id.clone(),
-            client_host: member.client_host.clone(),
-            rebalance_timeout_ms: member.rebalance_timeout_ms,
-            session_timeout_ms: member.session_timeout_ms,
+    fn stored_with(&self, assignment: impl Fn(&Arc<str>, &Member) -> Bytes) -> GroupMetadataValue {
+        let members = self.members.iter().map(|(id, member)| GroupMember {
+            member_id: id.to_string(),
+            group_instance_id: member.instance_id.as_deref().map(str::to_owned),
+            client_id: member.client_id.to_string(),
+            client_host: member.client_host.to_string(),
+            rebalance_timeout: member.rebalance_timeout_ms,
+            session_timeout: member.session_timeout_ms,
             subscription: member.metadata(self.protocol.as_ref()),
             assignment: assignment(id, member),
         });
-        StoredGroup {
-            protocol_type: self.protocol_type.clone().unwrap_or_default(),
+        GroupMetadataValue {
+            protocol_type: self.protocol_type.as_deref().unwrap_or_default().to_owned(),
             generation: self.generation,
-            protocol: self.protocol.clone(),
-            leader: self.leader.clone(),
-            state_since_ms: self.state_since_ms.unwrap_or(-1),
+            protocol: self.protocol.as_deref().map(str::to_owned),
+            leader: self.leader.as_deref().map(str::to_owned),
+            current_state_timestamp: self.state_since_ms.unwrap_or(-1),
             members: members.collect(),
         }
     }
@@ -332,7 +277,7 @@ impl ClassicGroup {
     }
 
     /// Whether there are ids that were handed out but have not joined yet.
-    pub fn has_pending_members(&self) -> bool {
+    pub(super) fn has_pending_members(&self) -> bool {
         !self.pending_joins.is_empty()
     }
 
@@ -350,7 +295,7 @@ impl ClassicGroup {
 
     /// Whether members use the offsets of `topic`. If the subscriptions
     /// of a consumer group are unreadable, it uses all topics.
-    pub fn is_subscribed_to(&self, topic: &str) -> bool {
+    pub(super) fn is_subscribed_to(&self, topic: &str) -> bool {
         match &self.subscribed {
             Some(topics) => topics.contains(topic),
             None => self.is_consumer_type(),
@@ -358,7 +303,7 @@ impl ClassicGroup {
     }
 
     /// Whether the members use the consumer protocol.
-    pub fn is_consumer_type(&self) -> bool {
+    pub(super) fn is_consumer_type(&self) -> bool {
         self.protocol_type.as_deref() == Some(CONSUMER_PROTOCOL_TYPE)
     }
 
@@ -381,9 +326,7 @@ impl ClassicGroup {
         if let Some(instance) = &member.instance_id {
             self.static_members.insert(instance.clone(), id.clone());
         }
-        for (name, _) in &member.protocols {
-            *self.support.entry(name.clone()).or_insert(0) += 1;
-        }
+        self.support.add(member.protocols.iter().map(|(name, _)| name));
         self.joining += usize::from(member.joining.is_some());
         if self.leader.is_none() {
             self.leader = Some(id.clone());
@@ -397,7 +340,7 @@ impl ClassicGroup {
         self.pending_joins.remove(id);
         self.pending_syncs.remove(id);
         let Some((key, mut member)) = self.members.remove_entry(id) else { return };
-        self.forget_support(&member.protocols);
+        self.support.remove(member.protocols.iter().map(|(name, _)| name));
         if let Some(token) = member.joining.take() {
             self.joining -= 1;
             out.push(Effect::Join(token, JoinReply::error("".into(), ErrorCode::UNKNOWN_MEMBER_ID)));
@@ -410,17 +353,6 @@ impl ClassicGroup {
         }
         if self.is_leader(&key) {
             self.leader = self.members.keys().next().cloned();
-        }
-    }
-
-    fn forget_support(&mut self, protocols: &[Protocol]) {
-        for (name, _) in protocols {
-            if let Some(count) = self.support.get_mut(name) {
-                *count -= 1;
-                if *count == 0 {
-                    self.support.remove(name);
-                }
-            }
         }
     }
 
@@ -448,7 +380,7 @@ impl ClassicGroup {
     /// Whether a member with these protocols can join the group.
     fn supports(&self, protocol_type: &str, protocols: &[Protocol]) -> bool {
         if self.state == State::Empty {
-            return !protocol_type.is_empty() && !protocols.is_empty();
+            return Self::accepts_first(protocol_type, protocols);
         }
         self.protocol_type.as_deref() == Some(protocol_type)
             && protocols

@@ -37,12 +37,11 @@ mod view;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use protocol::ErrorCode;
 use protocol::internal_topics::offsets::OffsetsRecord;
 use uuid::Uuid;
 
 use super::classic::ClassicGroup;
-use super::modern::{Applied, ModernGroup};
+use super::modern::{Alarm, Applied, ModernGroup, STATIC_LEAVE_EPOCH};
 use super::name_counts::NameCounts;
 
 pub use self::assignor::Assignor;
@@ -54,7 +53,7 @@ use self::subscriptions::Subscriptions;
 pub(crate) use self::subscriptions::hash_of_topics;
 
 /// A consumer group.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ConsumerGroup {
     id: Arc<str>,
     epoch: i32,
@@ -127,45 +126,6 @@ pub(crate) struct Change<T> {
     pub(crate) answer: T,
 }
 
-/// Sets or stops a timer of a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Alarm {
-    pub(crate) member: Arc<str>,
-    pub(crate) timer: MemberTimer,
-    pub(crate) when: When,
-}
-
-/// When a timer fires, in ms from now.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum When {
-    In(i32),
-    /// If the timer is running, it goes on.
-    InUnlessSet(i32),
-    Never,
-}
-
-/// A timer of one member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum MemberTimer {
-    /// The member has been silent for too long.
-    Session,
-    /// The member has not given up its partitions in time.
-    Rebalance,
-    /// A classic member has not joined again in time.
-    Join,
-    /// A classic member has not fetched its assignment in time.
-    Sync,
-}
-
-/// Why a request is refused.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Refused {
-    /// The error code.
-    pub error: ErrorCode,
-    /// The reason. Empty if the code says everything.
-    pub message: String,
-}
-
 impl<T> Change<T> {
     /// Replaces the response.
     pub(crate) fn map<U>(self, answer: impl FnOnce(T) -> U) -> Change<U> {
@@ -174,37 +134,11 @@ impl<T> Change<T> {
     }
 }
 
-impl From<ErrorCode> for Refused {
-    fn from(error: ErrorCode) -> Self {
-        Self { error, message: String::new() }
-    }
-}
-
-impl Refused {
-    pub(crate) fn new(error: ErrorCode, message: impl Into<String>) -> Self {
-        Self { error, message: message.into() }
-    }
-}
-
 impl ModernGroup for ConsumerGroup {
     type Noted = Noted;
 
     fn new(id: Arc<str>) -> Self {
-        Self {
-            id,
-            epoch: 0,
-            metadata_hash: 0,
-            assignment_epoch: 0,
-            members: BTreeMap::new(),
-            static_members: HashMap::new(),
-            targets: HashMap::new(),
-            holders: HashMap::new(),
-            topics: NameCounts::default(),
-            patterns: NameCounts::default(),
-            matches: BTreeMap::new(),
-            has_old_metadata: false,
-            noted: Noted::default(),
-        }
+        Self { id, ..Self::default() }
     }
 
     fn id_in(record: &OffsetsRecord) -> Option<&str> {
@@ -221,7 +155,7 @@ impl ModernGroup for ConsumerGroup {
     }
 
     fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
-        let present = self.members.iter().filter(|(_, member)| member.current.epoch != member::AWAY);
+        let present = self.members.iter().filter(|(_, member)| member.current.epoch != STATIC_LEAVE_EPOCH);
         present.map(|(id, member)| (id.clone(), member.metadata.client_id.clone()))
     }
 

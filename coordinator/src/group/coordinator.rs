@@ -2,7 +2,6 @@
 //! [`shard`](super::shard), and the runtime is that of all coordinators ([`crate::runtime`]).
 
 mod shares;
-mod streams;
 #[cfg(test)]
 mod tests;
 mod topics;
@@ -16,21 +15,25 @@ use net::tasks::blocking;
 use protocol::ErrorCode;
 use protocol::acl::Operation;
 use protocol::messages::consumer_group_describe_response::DescribedGroup as DescribedConsumerGroup;
-use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use protocol::messages::streams_group_describe_v1::DescribedGroup as DescribedStreamsGroup;
+use protocol::messages::{
+    ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, StreamsGroupHeartbeatRequest,
+};
 
 use crate::runtime::marker::TransactionMarker;
-use crate::runtime::{Called, Coordinator, Reply, Token, TopicLog, receive, write_error};
+use crate::runtime::{Coordinator, Reply, Token, TopicLog, write_error};
 
 use super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest};
 use super::cluster_view::ClusterView;
-use super::consumer::{Refused, look_up};
+use super::consumer::look_up;
 use super::member_memory::MemberMemory;
+use super::modern::Refused;
 use super::observer::ChangeCause;
 use super::shard::{
     CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, GroupCounts,
-    ListedGroup, Shard, ShardResponse, Wait,
+    ListedGroup, STREAMS, Shard, ShardResponse, Wait,
 };
-use super::{ClientContext, GroupConfig, Groups, TopicLookup};
+use super::{ClientContext, GroupConfig, Groups, IfMissing, StreamsBeat, TopicLookup};
 
 /// The pause before a shard whose lock was not free is asked again.
 const BUSY_PAUSE: Duration = Duration::from_millis(500);
@@ -101,13 +104,11 @@ impl GroupCoordinator {
         instance_id: Option<&str>,
         generation: i32,
     ) -> ErrorCode {
-        let beat = self.with_id(group_id, |shard, cx| {
-            (shard.heartbeat(group_id, member_id, instance_id, generation, cx), None)
-        });
-        match beat {
-            Ok((error, _)) => error,
+        match self
+            .with_id(group_id, |shard, cx| shard.heartbeat(group_id, member_id, instance_id, generation, cx))
+        {
             Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS) => ErrorCode::NONE,
-            Err(error) => error,
+            Ok(error) | Err(error) => error,
         }
     }
 
@@ -118,32 +119,25 @@ impl GroupCoordinator {
         members: Vec<LeaveRequest>,
         reason: Option<&str>,
     ) -> Result<Vec<LeaveResult>, ErrorCode> {
-        let cause = ChangeCause::Leave(reason);
-        let left = self.with_id(group_id, |shard, cx| {
-            (shard.observed(group_id, cause, |shard| shard.leave(group_id, members, cx)), None)
-        });
-        Ok(left?.0)
+        self.with_id(group_id, |shard, cx| {
+            shard.observed(group_id, ChangeCause::Leave(reason), |shard| shard.leave(group_id, members, cx))
+        })
     }
 
     /// Ends the sessions of members. The response comes when the log has committed that.
     pub fn end_sessions(&self, group_id: &str, member_ids: &[String]) -> Reply<Result<(), ErrorCode>> {
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            let wait = shard.observed(group_id, ChangeCause::ControlApi, |shard| {
-                shard.end_sessions(group_id, member_ids, token, cx)
-            });
-            parks(Ok(((), wait)), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            let end = |shard: &mut Shard| shard.end_sessions(group_id, member_ids, token, cx);
+            Ok(((), shard.observed(group_id, ChangeCause::ControlApi, end)))
+        })
     }
 
     /// Starts a rebalance for the control API.
     pub fn rebalance(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            let started = shard
-                .observed(group_id, ChangeCause::ControlApi, |shard| shard.rebalance(group_id, token, cx));
-            parks(started.map(|wait| ((), wait)), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            let start = |shard: &mut Shard| shard.rebalance(group_id, token, cx);
+            Ok(((), shard.observed(group_id, ChangeCause::ControlApi, start)?))
+        })
     }
 
     /// ConsumerGroupHeartbeat. The caller has checked the form of the request. A pattern matches only topics that the client
@@ -163,6 +157,18 @@ impl GroupCoordinator {
         })
     }
 
+    /// StreamsGroupHeartbeat. The caller has checked the form of the request. If it waits, the response names missing topics.
+    pub fn streams_heartbeat(
+        &self,
+        client: ClientContext<'_>,
+        request: &StreamsGroupHeartbeatRequest,
+        if_missing: IfMissing,
+    ) -> Reply<Result<StreamsBeat, Refused>> {
+        self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
+            shard.streams_heartbeat((request, client), if_missing, token, cx)
+        })
+    }
+
     /// Looks up the topics for the patterns of a group. With many topics this takes time, so nobody waits for it.
     fn look_up(self: &Arc<Self>, group_id: &str, patterns: BTreeSet<Arc<str>>, access: Access) {
         let (this, id) = (self.clone(), group_id.to_owned());
@@ -176,7 +182,6 @@ impl GroupCoordinator {
                 shard.observed(&id, ChangeCause::Subscription, |shard| {
                     shard.looked_up(&id, found.clone(), cx)
                 });
-                ((), None)
             };
             while this.with_id(&id, tell).err() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
                 tokio::time::sleep(BUSY_PAUSE).await;
@@ -186,25 +191,20 @@ impl GroupCoordinator {
 
     /// Whether this sender may read the offsets of a group. Only members of KIP-848 send their ids.
     pub fn check_fetch(&self, group_id: &str, member_id: &str, epoch: i32) -> Result<(), ErrorCode> {
-        self.with_id(group_id, |shard, _| (shard.check_fetch(group_id, Some(member_id), epoch), None))?.0
+        self.with_id(group_id, |shard, _| shard.check_fetch(group_id, Some(member_id), epoch))?
     }
 
     /// OffsetCommit, all partitions or none. The response comes when the log has committed the offsets.
     pub fn commit(&self, group_id: &str, request: CommitRequest<'_>) -> Reply<Result<(), ErrorCode>> {
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            parks(shard.commit(group_id, request, token, cx).map(|wait| ((), wait)), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            Ok(((), shard.commit(group_id, request, token, cx)?))
+        })
     }
 
     /// Ends a transaction in a partition of `__consumer_offsets`. The response comes when the log has committed the marker.
     /// The offsets of a committed transaction are visible then.
     pub fn end_transaction(&self, partition: i32, marker: TransactionMarker) -> Reply<Result<(), ErrorCode>> {
-        let Some(cell) = self.cell(partition) else { return Reply::ready(Err(ErrorCode::NOT_COORDINATOR)) };
-        let token = self.token();
-        self.written(self.with(&cell, |shard, cx| {
-            parks(shard.end_transaction(marker, token, cx).map(|wait| ((), wait)), token)
-        }))
+        self.written(partition, |shard, token, cx| Ok(((), shard.end_transaction(marker, token, cx)?)))
     }
 
     /// OffsetFetch of one group. With `topics` `None`, it returns all committed offsets of the group.
@@ -218,17 +218,17 @@ impl GroupCoordinator {
         require_stable: bool,
     ) -> Reply<Result<FetchedTopics, ErrorCode>> {
         let token = self.token();
-        let called = self.with_id(group_id, |shard, cx| {
+        let called = self.with_parking(self.partition_for(group_id), |shard, cx| {
             let asked = FetchRequest { group_id, topics, is_stable: require_stable };
             let (fetched, wait) = shard.fetch(asked, token, cx.now);
             (fetched, (wait == Wait::Yes).then_some(token))
         });
-        let (fetched, receiver) = match called {
+        let (fetched, parked) = match called {
             Err(error) => return Reply::ready(Err(error)),
             Ok((fetched, None)) => return Reply::ready(Ok(fetched.in_time)),
-            Ok((fetched, receiver)) => (fetched, receiver),
+            Ok((fetched, Some(parked))) => (fetched, parked),
         };
-        receive(receiver).map(move |answer| match answer {
+        parked.map(move |answer| match answer {
             ShardResponse::Done(Ok(())) => Ok(fetched.in_time),
             ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)) => {
                 fetched.late.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
@@ -243,18 +243,16 @@ impl GroupCoordinator {
         group_id: &str,
         partitions: &[(&str, i32)],
     ) -> Reply<Result<Vec<ErrorCode>, ErrorCode>> {
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            parks(shard.delete_offsets(group_id, partitions, token, cx), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            shard.delete_offsets(group_id, partitions, token, cx)
+        })
     }
 
     /// DeleteGroups, for one group.
     pub fn delete_group(&self, group_id: &str) -> Reply<Result<(), ErrorCode>> {
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            parks(shard.delete_group(group_id, token, cx).map(|wait| ((), wait)), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            Ok(((), shard.delete_group(group_id, token, cx)?))
+        })
     }
 
     /// DescribeGroups, for one group. If no classic group has this
@@ -272,26 +270,28 @@ impl GroupCoordinator {
         self.describe_kind(group_id, CONSUMER, |shard| shard.describe_consumer(group_id))
     }
 
+    /// StreamsGroupDescribe, for one group. If no streams group has
+    /// this id, it returns GROUP_ID_NOT_FOUND with Kafka's message.
+    pub fn describe_streams(
+        &self,
+        group_id: &str,
+    ) -> Result<DescribedStreamsGroup, (ErrorCode, Option<String>)> {
+        self.describe_kind(group_id, STREAMS, |shard| shard.describe_streams(group_id))
+    }
+
     /// The number of groups in the shards that are loaded, for the metrics.
     pub fn counts(&self) -> GroupCounts {
         let mut counts = GroupCounts::new();
-        for cell in self.cells() {
+        for partition in self.known_partitions() {
             // A shard that is not available adds nothing.
-            let _ = self.with(&cell, |shard, _| (shard.count(&mut counts), None));
+            let _ = self.with(partition, |shard, _| shard.count(&mut counts));
         }
         counts
     }
 
     /// All groups of this broker. Returns COORDINATOR_LOAD_IN_PROGRESS while a partition is being loaded.
     pub fn list(&self) -> Result<Vec<ListedGroup>, ErrorCode> {
-        let mut groups = Vec::new();
-        for cell in self.cells() {
-            match self.with(&cell, |shard, _| (shard.list(), None)) {
-                Ok((mut listed, _)) => groups.append(&mut listed),
-                Err(ErrorCode::NOT_COORDINATOR) => {}
-                Err(error) => return Err(error),
-            }
-        }
+        let mut groups = self.list_all(|shard| Ok(shard.list()))?;
         groups.sort_unstable_by(|a, b| a.group_id.cmp(&b.group_id));
         Ok(groups)
     }
@@ -305,23 +305,10 @@ impl GroupCoordinator {
         member_epoch: i32,
         beat: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), Refused>,
     ) -> Reply<Result<T, Refused>> {
-        let token = self.token();
         let cause = ChangeCause::of_heartbeat(member_epoch);
-        let called = self.with_id(group_id, |shard, cx| {
-            match shard.observed(group_id, cause, |shard| beat(shard, token, cx)) {
-                Ok((answer, wait)) => (Ok(answer), (wait == Wait::Yes).then_some(token)),
-                Err(refused) => (Err(refused), None),
-            }
-        });
-        match called {
-            Err(error) => Reply::ready(Err(error.into())),
-            Ok((Err(refused), _)) => Reply::ready(Err(refused)),
-            Ok((Ok(answer), None)) => Reply::ready(Ok(answer)),
-            Ok((Ok(answer), receiver)) => receive(receiver).map(move |done| match done {
-                ShardResponse::Done(Ok(())) => Ok(answer),
-                other => Err(write_error(other.error()).into()),
-            }),
-        }
+        self.after_commit(self.partition_for(group_id), |shard, token, cx| {
+            shard.observed(group_id, cause, |shard| beat(shard, token, cx))
+        })
     }
 
     /// Describes a group of this kind. If there is none, it returns GROUP_ID_NOT_FOUND with Kafka's message.
@@ -331,27 +318,37 @@ impl GroupCoordinator {
         kind: &str,
         describe: impl FnOnce(&Shard) -> Option<T>,
     ) -> Result<T, (ErrorCode, Option<String>)> {
-        let described = self.with_id(group_id, |shard, _| {
-            (describe(shard).ok_or_else(|| shard.why_missing(group_id, kind)), None)
-        });
-        match described {
-            Ok((group, _)) => group.map_err(|message| (ErrorCode::GROUP_ID_NOT_FOUND, Some(message))),
-            Err(error) => Err((error, None)),
-        }
+        self.with_id(group_id, |shard, _| describe(shard).ok_or_else(|| shard.why_missing(group_id, kind)))
+            .map_err(|error| (error, None))?
+            .map_err(|message| (ErrorCode::GROUP_ID_NOT_FOUND, Some(message)))
     }
 
-    /// The result of a call that may have to wait for the high watermark.
+    /// Like [`Self::after_commit`], for a call that returns the errors of the log unmapped.
     fn written<T: Send + 'static>(
         &self,
-        called: Result<Called<Shard, Result<T, ErrorCode>>, ErrorCode>,
+        partition: i32,
+        call: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), ErrorCode>,
     ) -> Reply<Result<T, ErrorCode>> {
+        self.after_commit(partition, |shard, token, cx| call(shard, token, cx).map_err(write_error))
+    }
+
+    /// Runs `call` on a shard. If the call says so, its result waits for the high watermark.
+    fn after_commit<T: Send + 'static, E: From<ErrorCode> + Send + 'static>(
+        &self,
+        partition: i32,
+        call: impl FnOnce(&mut Shard, Token, &mut Cx<'_>) -> Result<(T, Wait), E>,
+    ) -> Reply<Result<T, E>> {
+        let token = self.token();
+        let called = self.with_parking(partition, |shard, cx| match call(shard, token, cx) {
+            Ok((value, wait)) => (Ok(value), (wait == Wait::Yes).then_some(token)),
+            Err(error) => (Err(error), None),
+        });
         match called {
-            Err(error) => Reply::ready(Err(error)),
-            Ok((Err(error), _)) => Reply::ready(Err(write_error(error))),
-            Ok((Ok(value), None)) => Reply::ready(Ok(value)),
-            Ok((Ok(value), receiver)) => receive(receiver).map(move |answer| match answer {
-                ShardResponse::Done(Ok(())) => Ok(value),
-                other => Err(write_error(other.error())),
+            Err(error) => Reply::ready(Err(error.into())),
+            Ok((result, None)) => Reply::ready(result),
+            Ok((result, Some(parked))) => parked.map(move |answer| match answer {
+                ShardResponse::Done(Ok(())) => result,
+                other => Err(write_error(other.error()).into()),
             }),
         }
     }
@@ -366,13 +363,5 @@ impl ShardResponse {
                 ErrorCode::UNKNOWN_SERVER_ERROR
             }
         }
-    }
-}
-
-/// Splits a shard's result into the value and the token of the parked request.
-fn parks<T>(result: Result<(T, Wait), ErrorCode>, token: Token) -> (Result<T, ErrorCode>, Option<Token>) {
-    match result {
-        Ok((value, wait)) => (Ok(value), (wait == Wait::Yes).then_some(token)),
-        Err(error) => (Err(error), None),
     }
 }

@@ -6,9 +6,15 @@
 use std::sync::Arc;
 
 use metadata::image::MetadataImage;
+use protocol::ErrorCode;
 use protocol::internal_topics::offsets::OffsetsRecord;
 
 use super::Now;
+
+/// The member epoch of a member that leaves.
+pub(super) const LEAVE_EPOCH: i32 = -1;
+/// The member epoch of a static member that leaves temporarily.
+pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// A group whose members get their assignment from the coordinator.
 pub(in crate::group) trait ModernGroup {
@@ -70,5 +76,109 @@ impl<Settings> View<'_, Settings> {
     /// Whether a group may assign now, if it has last done so at `assigned_ms`. Until then, its members keep their targets.
     pub(super) fn may_assign(&self, assigned_ms: Option<i64>, interval_ms: i32) -> bool {
         assigned_ms.is_none_or(|at| self.now.ticks_ms - at >= i64::from(interval_ms))
+    }
+}
+
+/// The result of an event in a share group or streams group. The shard writes the records first, and then does the rest.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Change<T, Noted> {
+    pub(crate) records: Vec<OffsetsRecord>,
+    pub(crate) alarms: Vec<Alarm>,
+    pub(crate) noted: Noted,
+    pub(crate) answer: T,
+}
+
+/// The state of a member on the way to its target assignment, of partitions or of tasks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Reconciliation {
+    /// The member has the whole assignment of its epoch.
+    #[default]
+    Stable,
+    /// The member must revoke something before it can go on to the next epoch.
+    Unrevoked,
+    /// The member waits for other members to revoke something.
+    Unreleased,
+    /// A newer broker wrote a state that this one does not know.
+    Unknown,
+}
+
+impl Reconciliation {
+    /// The number in a record. The states are numbered from `first`: 0 in consumer groups, and 1 in streams groups.
+    pub(super) fn code(self, first: i8) -> i8 {
+        if self == Self::Unknown { i8::MAX } else { first + self as i8 }
+    }
+
+    pub(super) fn from_code(code: i8, first: i8) -> Self {
+        let known = [Self::Stable, Self::Unrevoked, Self::Unreleased];
+        known.into_iter().find(|state| state.code(first) == code).unwrap_or(Self::Unknown)
+    }
+}
+
+/// Sets or stops a timer of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Alarm {
+    pub(crate) member: Arc<str>,
+    pub(crate) timer: MemberTimer,
+    pub(crate) when: When,
+}
+
+/// When a timer fires, in ms from now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum When {
+    In(i32),
+    /// If the timer is running, it goes on.
+    InUnlessSet(i32),
+    Never,
+}
+
+/// A timer of one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum MemberTimer {
+    /// The member has been silent for too long.
+    Session,
+    /// The member has not given up its partitions in time.
+    Rebalance,
+    /// A classic member has not joined again in time.
+    Join,
+    /// A classic member has not fetched its assignment in time.
+    Sync,
+}
+
+/// Why a request is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refused {
+    /// The error code.
+    pub error: ErrorCode,
+    /// The reason. Empty if the code says everything.
+    pub message: String,
+}
+
+impl From<ErrorCode> for Refused {
+    fn from(error: ErrorCode) -> Self {
+        Self { error, message: String::new() }
+    }
+}
+
+impl Refused {
+    pub(crate) fn new(error: ErrorCode, message: impl Into<String>) -> Self {
+        Self { error, message: message.into() }
+    }
+
+    pub(super) fn unknown_member(member_id: &str, group_id: &str) -> Self {
+        let message = format!("Member {member_id} is not a member of group {group_id}.");
+        Self::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
+    }
+
+    pub(super) fn unreleased_instance(member_id: &str, instance_id: Option<&str>) -> Self {
+        let message =
+            format!("Member {member_id} still has the instance id {}.", instance_id.unwrap_or_default());
+        Self::new(ErrorCode::UNRELEASED_INSTANCE_ID, message)
+    }
+
+    pub(super) fn fenced_epoch(sent: i32, current: i32) -> Self {
+        let message = format!(
+            "The member sent the epoch {sent}, but it has the epoch {current}. It must give up its partitions and join again."
+        );
+        Self::new(ErrorCode::FENCED_MEMBER_EPOCH, message)
     }
 }

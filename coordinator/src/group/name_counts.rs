@@ -1,4 +1,4 @@
-//! How many members of a group name each topic, or each pattern. The numbers change as members come and go.
+//! How many members of a group name each topic, pattern or protocol. The numbers change as members come and go.
 //!
 //! Invariant: no number is 0.
 

@@ -1,16 +1,13 @@
 //! Converts between the state of the coordinator and the records in `__consumer_offsets`.
 
-use std::sync::Arc;
-
 use bytes::BytesMut;
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{
-    GroupMember, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue, OffsetsRecord,
+    GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue, OffsetsRecord,
 };
 
 use crate::runtime::Entry;
 
-use super::classic::{StoredGroup, StoredMember};
 use super::offsets::CommittedOffset;
 
 /// The oldest version of an offset's value that has the id of its topic.
@@ -50,25 +47,7 @@ pub(super) fn offset_tombstone(group: &str, topic: &str, partition: i32) -> Resu
 }
 
 /// The record of a group with its members and their assignments.
-pub(super) fn group(group: &str, stored: StoredGroup) -> Result<Entry, ErrorCode> {
-    let member = |member: StoredMember| GroupMember {
-        member_id: member.member_id.to_string(),
-        group_instance_id: member.instance_id.map(|id| id.to_string()),
-        client_id: member.client_id.to_string(),
-        client_host: member.client_host.to_string(),
-        rebalance_timeout: member.rebalance_timeout_ms,
-        session_timeout: member.session_timeout_ms,
-        subscription: member.subscription,
-        assignment: member.assignment,
-    };
-    let value = GroupMetadataValue {
-        protocol_type: stored.protocol_type.to_string(),
-        generation: stored.generation,
-        protocol: stored.protocol.map(|name| name.to_string()),
-        leader: stored.leader.map(|id| id.to_string()),
-        current_state_timestamp: stored.state_since_ms,
-        members: stored.members.into_iter().map(member).collect(),
-    };
+pub(super) fn group(group: &str, value: GroupMetadataValue) -> Result<Entry, ErrorCode> {
     entry(&OffsetsRecord::Group(GroupMetadataKey { group: group.to_owned() }, Some(value)))
 }
 
@@ -97,28 +76,6 @@ pub(super) fn read_offset(
         expire_ms: (value.expire_timestamp != -1).then_some(value.expire_timestamp),
         record_offset,
         topic_id: first.map_or(value.topic_id, |first| first.topic_id),
-    }
-}
-
-/// Reads the group from its record.
-pub(super) fn read_group(value: GroupMetadataValue) -> StoredGroup {
-    let member = |member: GroupMember| StoredMember {
-        member_id: member.member_id.into(),
-        instance_id: member.group_instance_id.map(Arc::from),
-        client_id: member.client_id.into(),
-        client_host: member.client_host.into(),
-        rebalance_timeout_ms: member.rebalance_timeout,
-        session_timeout_ms: member.session_timeout,
-        subscription: member.subscription,
-        assignment: member.assignment,
-    };
-    StoredGroup {
-        protocol_type: value.protocol_type.into(),
-        generation: value.generation,
-        protocol: value.protocol.map(Arc::from),
-        leader: value.leader.map(Arc::from),
-        state_since_ms: value.current_state_timestamp,
-        members: value.members.into_iter().map(member).collect(),
     }
 }
 

@@ -50,9 +50,9 @@ use crate::runtime::{
 
 use super::classic::{AfterWrite, ClassicGroup, Effect, JoinReply, Settings, SyncReply, Timer};
 use super::cluster_view::ClusterView;
-use super::consumer::{ConsumerGroup, MemberTimer};
+use super::consumer::ConsumerGroup;
 use super::member_memory::MemberMemory;
-use super::modern::ModernGroup;
+use super::modern::{MemberTimer, ModernGroup};
 use super::observer::ChangeCause;
 use super::offsets::Offsets;
 use super::share::ShareGroup;
@@ -179,9 +179,7 @@ impl runtime::Shard for Shard {
         for id in ids {
             self.with_group(&id, cx, |group, now, settings, out| group.loaded(now, settings, out));
         }
-        self.consumers_loaded(cx.now);
-        self.shares_loaded(cx.now);
-        self.streams_loaded(cx.now);
+        self.start_sessions(cx.now);
         self.assignments_loaded();
         self.expire_aged_soon(cx);
         self.arm_retention(cx.now);
@@ -293,7 +291,7 @@ impl Shard {
     fn apply(&mut self, record: OffsetsRecord) {
         match record {
             OffsetsRecord::Group(key, Some(value)) => {
-                let group = ClassicGroup::from_stored(records::read_group(value));
+                let group = ClassicGroup::from_stored(value);
                 self.groups.insert(key.group.into(), group);
             }
             OffsetsRecord::Group(key, None) => drop(self.groups.remove(key.group.as_str())),
@@ -369,10 +367,11 @@ impl Shard {
     /// Passes an event to a group and runs its effects. The group may no longer exist.
     fn with_group<R>(
         &mut self,
-        id: &Arc<str>,
+        id: &str,
         cx: &mut Cx<'_>,
         event: impl FnOnce(&mut ClassicGroup, Now, &Settings, &mut Vec<Effect>) -> R,
     ) -> Option<R> {
+        let id = &self.groups.get_key_value(id)?.0.clone();
         let settings = self.settings();
         let mut effects = Vec::new();
         let (before, result) =
@@ -464,12 +463,7 @@ impl Shard {
 
     /// Sends [`ShardResponse::Done`] to `token` when the last write is committed. `Wait::No` if it is committed already.
     fn wait_committed(&mut self, token: Token, cx: &Cx<'_>) -> Wait {
-        if self.end_offset <= self.high_watermark {
-            return Wait::No;
-        }
-        let written = self.written(cx.now);
-        self.defer(Deferred::Answer(token), written);
-        Wait::Yes
+        self.wait_for_write(None, token, cx.now)
     }
 
     fn settings(&self) -> Settings {

@@ -32,7 +32,7 @@ pub use self::heartbeat::Beat;
 pub(crate) use self::states::StatePartitions;
 
 /// A share group.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ShareGroup {
     id: Arc<str>,
     epoch: i32,
@@ -71,7 +71,7 @@ pub(super) struct Member {
 }
 
 /// What a member told of itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct MemberMetadata {
     rack_id: Option<Arc<str>>,
     client_id: Arc<str>,
@@ -80,13 +80,8 @@ pub(super) struct MemberMetadata {
     topics: BTreeSet<Arc<str>>,
 }
 
-impl Default for MemberMetadata {
-    fn default() -> Self {
-        Self { rack_id: None, client_id: "".into(), client_host: "".into(), topics: BTreeSet::new() }
-    }
-}
-
 pub(crate) type View<'a> = super::modern::View<'a, Settings>;
+pub(crate) type Change<T> = super::modern::Change<T, Noted>;
 
 /// The settings of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,30 +96,12 @@ pub struct Settings {
     pub heartbeat_interval_ms: i32,
 }
 
-/// What must follow from an event: write the records, apply them, and then do the rest.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Change<T> {
-    pub(crate) records: Vec<OffsetsRecord>,
-    pub(crate) noted: Noted,
-    pub(crate) answer: T,
-}
-
 impl ModernGroup for ShareGroup {
     type Noted = Noted;
 
     fn new(id: Arc<str>) -> Self {
-        Self {
-            id,
-            // As in Apache Kafka, the first member gets epoch 2.
-            epoch: 1,
-            metadata_hash: 0,
-            assignment_epoch: 0,
-            members: BTreeMap::new(),
-            targets: HashMap::new(),
-            topics: NameCounts::default(),
-            states: StatePartitions::default(),
-            noted: Noted::default(),
-        }
+        // As in Apache Kafka, the first member gets epoch 2.
+        Self { id, epoch: 1, ..Self::default() }
     }
 
     fn id_in(record: &OffsetsRecord) -> Option<&str> {
@@ -208,13 +185,7 @@ impl ModernGroup for ShareGroup {
 }
 
 impl ShareGroup {
-    /// The change that only answers.
-    fn unchanged<T>(&self, answer: T) -> Change<T> {
-        Change { records: Vec::new(), noted: self.noted, answer }
-    }
-
     fn member_mut(&mut self, id: &str) -> &mut Member {
-        let id = self.members.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
-        self.members.entry(id).or_default()
+        self.members.entry(id.into()).or_default()
     }
 }

@@ -32,17 +32,14 @@ use std::sync::Arc;
 
 use protocol::internal_topics::offsets::{OffsetsRecord, StreamsGroupTopologyValue};
 
-use super::consumer::Alarm;
-use super::modern::{Applied, ModernGroup};
-
 pub(crate) use self::commit::Committer;
 pub use self::heartbeat::Beat;
 use self::member::{Current, Member};
 use self::task_offsets::TaskOffsets;
 use self::tasks::{Role, TaskId, Tasks};
 use self::topology::Configured;
-pub use self::topology::InternalTopic;
 
+use super::modern::{Applied, ModernGroup, STATIC_LEAVE_EPOCH};
 /// The name of the setting that is stored with an assignment.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
 
@@ -104,6 +101,7 @@ impl Default for Noted {
 }
 
 pub(crate) type View<'a> = super::modern::View<'a, Settings>;
+pub(crate) type Change<T> = super::modern::Change<T, Noted>;
 
 /// The settings of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -124,15 +122,6 @@ pub struct Settings {
     pub task_offset_interval_ms: i32,
 }
 
-/// What must follow from an event: write the records, apply them, and then do the rest.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Change<T> {
-    pub(crate) records: Vec<OffsetsRecord>,
-    pub(crate) alarms: Vec<Alarm>,
-    pub(crate) noted: Noted,
-    pub(crate) answer: T,
-}
-
 /// What a heartbeat does if topics of the application are missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IfMissing {
@@ -144,8 +133,7 @@ pub enum IfMissing {
 
 impl StreamsGroup {
     fn member_mut(&mut self, id: &str) -> &mut Member {
-        let id = self.members.get_key_value(id).map_or_else(|| id.into(), |(id, _)| id.clone());
-        self.members.entry(id).or_default()
+        self.members.entry(id.into()).or_default()
     }
 }
 
@@ -178,7 +166,7 @@ impl ModernGroup for StreamsGroup {
     }
 
     fn clients(&self) -> impl Iterator<Item = (Arc<str>, Arc<str>)> {
-        let present = self.members.iter().filter(|(_, member)| member.current.epoch != leave::AWAY);
+        let present = self.members.iter().filter(|(_, member)| member.current.epoch != STATIC_LEAVE_EPOCH);
         present.map(|(id, member)| (id.clone(), member.metadata.client_id.as_str().into()))
     }
 

@@ -35,10 +35,8 @@ use super::{
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// When the lock of a shard is not free, its timers fire after this delay. So does a failed removal of deleted topics.
 const STUCK_MS: i64 = 1_000;
-/// How often [`Coordinator::in_each_shard`] checks whether the work is done.
-const DONE_POLL_INTERVAL: Duration = Duration::from_millis(1);
-/// How long it waits before it tries again to begin the work.
-const BEGIN_RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// The longest time between two checks of [`Coordinator::in_each_shard`].
+const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The coordinator of everything whose partition of an internal topic this broker leads.
 pub struct Coordinator<S: Shard> {
@@ -247,8 +245,9 @@ impl<S: Shard> Coordinator<S> {
         self.shards.get(&partition).map(|cell| cell.value().clone())
     }
 
-    pub(crate) fn cells(&self) -> Vec<Arc<Cell<S>>> {
-        self.shards.iter().map(|cell| cell.value().clone()).collect()
+    /// The partitions that this broker leads or has led.
+    pub(crate) fn known_partitions(&self) -> Vec<i32> {
+        self.shards.iter().map(|cell| *cell.key()).collect()
     }
 
     pub(crate) fn token(&self) -> Token {
@@ -364,7 +363,7 @@ impl<S: Shard> Coordinator<S> {
     /// Like [`Coordinator::topics_deleted`], without a change of the metadata.
     pub(crate) fn drop_topics(&self, topics: DeletedTopics) {
         let topics = Arc::new(topics);
-        for cell in self.cells() {
+        for cell in self.known_partitions().into_iter().filter_map(|partition| self.cell(partition)) {
             cell.deleted_topics.lock().push(topics.clone());
             cell.has_deleted_topics.store(true, Ordering::SeqCst);
             self.catch_up(&cell);
@@ -372,27 +371,51 @@ impl<S: Shard> Coordinator<S> {
     }
 }
 
-/// The result of a call to a shard. If the request is parked, the receiver gets its response.
-pub(crate) type Called<S, T> = (T, Option<oneshot::Receiver<<S as Shard>::Response>>);
+/// The result of a call to a shard, and the later response if the request is parked.
+type MaybeParked<T, R> = (T, Option<Reply<R>>);
 
 /// The use of the shards.
 impl<S: Shard> Coordinator<S> {
-    /// Runs `call` on the shard that has `id`. If `call` parks the request, it returns the token.
+    /// Runs `call` on the shard that has `id`.
     pub(crate) fn with_id<T>(
         &self,
         id: &str,
-        call: impl FnOnce(&mut S, &mut Cx<'_, S::Response>) -> (T, Option<Token>),
-    ) -> Result<Called<S, T>, ErrorCode> {
-        let cell = self.cell(self.partition_for(id)).ok_or(ErrorCode::NOT_COORDINATOR)?;
-        self.with(&cell, call)
+        call: impl FnOnce(&mut S, &mut Cx<'_, S::Response>) -> T,
+    ) -> Result<T, ErrorCode> {
+        self.with(self.partition_for(id), call)
     }
 
-    /// Runs `call` on a shard. If `call` parks the request, it returns the token.
+    /// Runs `call` on a shard.
     pub(crate) fn with<T>(
         &self,
-        cell: &Cell<S>,
+        partition: i32,
+        call: impl FnOnce(&mut S, &mut Cx<'_, S::Response>) -> T,
+    ) -> Result<T, ErrorCode> {
+        Ok(self.with_parking(partition, |shard, cx| (call(shard, cx), None))?.0)
+    }
+
+    /// Concatenates what `list` finds in each shard. Fails while a shard is loading or busy.
+    pub(crate) fn list_all<T>(
+        &self,
+        list: impl Fn(&S) -> Result<Vec<T>, ErrorCode>,
+    ) -> Result<Vec<T>, ErrorCode> {
+        let mut all = Vec::new();
+        for partition in self.known_partitions() {
+            match self.with(partition, |shard, _| list(shard)).flatten() {
+                Err(ErrorCode::NOT_COORDINATOR) => {}
+                listed => all.extend(listed?),
+            }
+        }
+        Ok(all)
+    }
+
+    /// Runs `call` on a shard. If `call` parks the request, it returns the token, and this method the later response.
+    pub(crate) fn with_parking<T>(
+        &self,
+        partition: i32,
         call: impl FnOnce(&mut S, &mut Cx<'_, S::Response>) -> (T, Option<Token>),
-    ) -> Result<Called<S, T>, ErrorCode> {
+    ) -> Result<MaybeParked<T, S::Response>, ErrorCode> {
+        let cell = &*self.cell(partition).ok_or(ErrorCode::NOT_COORDINATOR)?;
         let mut inner = cell.lock(&*self.log)?;
         let (leader_epoch, shard) = match &mut inner.state {
             CellState::Active { epoch, shard } => (*epoch, shard),
@@ -411,7 +434,7 @@ impl<S: Shard> Coordinator<S> {
         });
         answers.append(&mut self.settle(cell, &mut inner));
         self.release(cell, inner, answers);
-        Ok((result, receiver))
+        Ok((result, receiver.map(receive)))
     }
 
     /// Runs `call` on the shard that has `id`. The response to the token comes through the context, now or later.
@@ -421,10 +444,9 @@ impl<S: Shard> Coordinator<S> {
         call: impl FnOnce(&mut S, Token, &mut Cx<'_, S::Response>),
     ) -> Reply<S::Response> {
         let token = self.token();
-        match self.with_id(id, |shard, cx| (call(shard, token, cx), Some(token))) {
-            Ok(((), receiver)) => receive(receiver),
-            Err(error) => Reply::ready(error.into()),
-        }
+        self.with_parking(self.partition_for(id), |shard, cx| (call(shard, token, cx), Some(token)))
+            .and_then(|((), reply)| reply.ok_or(ErrorCode::NOT_COORDINATOR))
+            .unwrap_or_else(|error| Reply::ready(error.into()))
     }
 
     /// Begins work in each shard as soon as it can, and waits until all of it `is_done`. If a shard moves, the next coordinator
@@ -434,30 +456,37 @@ impl<S: Shard> Coordinator<S> {
         begin: impl Fn(&mut S, &mut Cx<'_, S::Response>) -> Option<T>,
         is_done: impl Fn(&S, &T) -> bool,
     ) -> Vec<T> {
-        let (mut left, mut done): (Vec<_>, _) =
-            (self.cells().into_iter().map(|cell| (cell, None)).collect(), Vec::new());
+        let mut left: Vec<_> =
+            self.known_partitions().into_iter().map(|partition| (partition, None)).collect();
+        let mut done = Vec::new();
+        let changes = changes::News::subscribe();
         loop {
-            left.retain_mut(|(cell, begun)| {
-                let looked = self.with(cell, |shard, cx| {
+            let changed = changes.coming();
+            left.retain_mut(|(partition, begun)| {
+                let looked = self.with(*partition, |shard, cx| {
                     *begun = begun.take().or_else(|| begin(shard, cx));
-                    (begun.as_ref().is_some_and(|begun| is_done(shard, begun)), None)
+                    begun.as_ref().is_some_and(|begun| is_done(shard, begun))
                 });
-                let is_over = matches!(looked, Ok((true, _)) | Err(ErrorCode::NOT_COORDINATOR));
+                let is_over = matches!(looked, Ok(true) | Err(ErrorCode::NOT_COORDINATOR));
                 done.extend(begun.take_if(|_| is_over));
                 !is_over
             });
             if left.is_empty() {
                 return done;
             }
-            // Work that could not begin may have failed with a warning.
-            let has_begun = left.iter().all(|(_, begun)| begun.is_some());
-            tokio::time::sleep(if has_begun { DONE_POLL_INTERVAL } else { BEGIN_RETRY_BACKOFF }).await;
+            if left.iter().all(|(_, begun)| begun.is_some()) {
+                // Commits are announced, but a loss of the leadership is not.
+                let _ = tokio::time::timeout(RECHECK_INTERVAL, changed).await;
+            } else {
+                // Work that could not begin may have failed with a warning.
+                tokio::time::sleep(RECHECK_INTERVAL).await;
+            }
         }
     }
 
     /// Whether this broker leads a partition and has loaded it.
     pub fn is_loaded(&self, partition: i32) -> bool {
-        self.cell(partition).is_some_and(|cell| self.with(&cell, |_, _| ((), None)).is_ok())
+        self.with(partition, |_, _| ()).is_ok()
     }
 
     /// Applies the news, fires due timers, and sets the next alarm.
@@ -588,12 +617,9 @@ fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, answers: Vec<(Token, S
 }
 
 /// Returns the response, which may already be there.
-pub(crate) fn receive<R: From<ErrorCode> + Send + 'static>(
-    receiver: Option<oneshot::Receiver<R>>,
-) -> Reply<R> {
+fn receive<R: From<ErrorCode> + Send + 'static>(mut receiver: oneshot::Receiver<R>) -> Reply<R> {
     // A sender is dropped without a response only together with the coordinator.
     let gone = || ErrorCode::NOT_COORDINATOR.into();
-    let Some(mut receiver) = receiver else { return Reply::ready(gone()) };
     match receiver.try_recv() {
         Ok(answer) => Reply::ready(answer),
         Err(oneshot::error::TryRecvError::Closed) => Reply::ready(gone()),

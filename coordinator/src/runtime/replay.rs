@@ -41,23 +41,9 @@ pub struct Load<S> {
     scratch: Vec<u8>,
 }
 
-impl<S> std::fmt::Debug for Load<S> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Load")
-            .field("partition", &self.partition)
-            .field("end_offset", &self.end_offset)
-            .finish()
-    }
-}
-
 impl<S: Shard> Load<S> {
     pub(super) fn new(number: u64, partition: i32, shard: S) -> Self {
         Self { number, partition, shard, end_offset: 0, records: 0, unreadable: 0, scratch: Vec::new() }
-    }
-
-    /// The partition that is being read.
-    pub fn partition(&self) -> i32 {
-        self.partition
     }
 
     /// The number of records read so far.

@@ -11,7 +11,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use coordinator::group::{IfMissing, InternalTopic, Refused, StreamsBeat, wire_text};
+use coordinator::group::{IfMissing, Refused, StreamsBeat, wire_text};
 use metadata::authorizer::{Access, Resource};
 use metadata::config::{Value, group_key};
 use metadata::image::{ConfigResource, resource_type};
@@ -19,6 +19,7 @@ use protocol::ErrorCode;
 use protocol::acl::Operation;
 use protocol::features::STREAMS_VERSION;
 use protocol::internal_topics::offsets::KeyValue;
+use protocol::internal_topics::offsets::StreamsTopicInfo;
 use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use protocol::messages::create_topics_response::CreatableTopicResult;
 use protocol::messages::streams_group_heartbeat::{Status, Topology};
@@ -117,7 +118,7 @@ fn refusal(refused: Refused) -> StreamsGroupHeartbeatResponse {
 }
 
 /// Returns the names of the topics that the client may not create.
-fn may_create(access: &Access, missing: &[InternalTopic]) -> Result<(), Vec<String>> {
+fn may_create(access: &Access, missing: &[StreamsTopicInfo]) -> Result<(), Vec<String>> {
     if access.may_also(Operation::Create, Resource::CLUSTER) {
         return Ok(());
     }
@@ -143,8 +144,8 @@ fn tell_refusal(response: &mut StreamsGroupHeartbeatResponse, why: &str) {
     }
 }
 
-fn creatable(topic: InternalTopic) -> CreatableTopic {
-    let configs = topic.configs.into_iter().map(|config| {
+fn creatable(topic: StreamsTopicInfo) -> CreatableTopic {
+    let configs = topic.topic_configs.into_iter().map(|config| {
         CreatableTopicConfig::default().with_name(config.key.into()).with_value(Some(config.value.into()))
     });
     CreatableTopic::default()

@@ -87,7 +87,7 @@ impl JoinReply {
 
 impl ClassicGroup {
     /// Whether a new group would accept a join with these protocols.
-    pub fn accepts_first(protocol_type: &str, protocols: &[Protocol]) -> bool {
+    pub(crate) fn accepts_first(protocol_type: &str, protocols: &[Protocol]) -> bool {
         !protocol_type.is_empty() && !protocols.is_empty()
     }
 
@@ -260,14 +260,12 @@ impl ClassicGroup {
     }
 
     fn set_offer(&mut self, id: &str, protocols: Vec<Protocol>, rebalance_ms: i32, session_ms: i32) {
-        for (name, _) in &protocols {
-            *self.support.entry(name.clone()).or_insert(0) += 1;
-        }
+        self.support.add(protocols.iter().map(|(name, _)| name));
         let Some(member) = self.members.get_mut(id) else { return };
         member.rebalance_timeout_ms = rebalance_ms;
         member.session_timeout_ms = session_ms;
         let before = std::mem::replace(&mut member.protocols, protocols);
-        self.forget_support(&before);
+        self.support.remove(before.iter().map(|(name, _)| name));
     }
 
     fn replace_static(
@@ -281,7 +279,6 @@ impl ClassicGroup {
     ) {
         let old_leader = self.leader.clone();
         let new_id = request.new_member_id.clone();
-        let instance_id = request.instance_id.clone().unwrap_or_default();
         let can_skip_assignment = request.can_skip_assignment;
         let Some(member) = self.rename(&old_id, &new_id, out) else { return };
         let old_protocols = member.protocols.clone();
@@ -295,7 +292,6 @@ impl ClassicGroup {
             State::Stable if self.protocol == self.select_protocol() => {
                 let undo = StaticReplacement {
                     token,
-                    instance_id,
                     old_member_id: old_id,
                     new_member_id: new_id,
                     old_leader,

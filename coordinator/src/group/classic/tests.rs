@@ -89,7 +89,7 @@ fn sync_gives_each_its_part_and_nothing_to_the_forgotten() {
     let again = sim.send_sync("a", 1, &[]);
     assert_eq!(sim.synced(again).assignment, "all");
     let record = sim.written.last().unwrap();
-    assert_eq!((record.generation, record.members.len(), record.state_since_ms), (1, 2, 1_006_000));
+    assert_eq!((record.generation, record.members.len(), record.current_state_timestamp), (1, 2, 1_006_000));
     assert_eq!(record.members[0].assignment, "all");
 }
 
@@ -412,10 +412,13 @@ fn a_stored_group_comes_back_as_it_was() {
     let loaded = ClassicGroup::from_stored(sim.group.stored());
     loaded.check();
     assert_eq!(loaded.state(), State::Stable);
-    assert_eq!(loaded.stored(), StoredGroup { state_since_ms: 1_006_000, ..sim.group.stored() });
+    assert_eq!(
+        loaded.stored(),
+        GroupMetadataValue { current_state_timestamp: 1_006_000, ..sim.group.stored() }
+    );
     assert!(loaded.is_subscribed_to("t") && !loaded.is_subscribed_to("u"));
     let mut old = sim.group.stored();
-    old.members[0].rebalance_timeout_ms = -1;
+    old.members[0].rebalance_timeout = -1;
     assert_eq!(ClassicGroup::from_stored(old).members["a1"].rebalance_timeout_ms, 10_000);
 }
 

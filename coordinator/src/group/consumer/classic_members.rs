@@ -15,12 +15,13 @@ use protocol::messages::consumer_protocol_assignment::TopicPartition;
 use protocol::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicName};
 use protocol::{Encodable, ErrorCode};
 
-use super::member::{AWAY, Member, MemberMetadata, Reconciliation};
-use super::{Alarm, Change, ConsumerGroup, MemberTimer, Partitions, Refused, View, When};
+use super::member::{Member, MemberMetadata};
+use super::{Change, ConsumerGroup, Partitions, View};
 use crate::group::classic::{
     CONSUMER_PROTOCOL_TYPE, JoinReply, JoinRequest, LeaveRequest, LeaveResult, Protocol, SyncReply,
     SyncRequest,
 };
+use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, STATIC_LEAVE_EPOCH, When};
 
 /// The newest version of a consumer's assignment.
 const ASSIGNMENT_VERSION: i16 = 3;
@@ -144,7 +145,8 @@ impl ConsumerGroup {
     /// Whether a classic member must rejoin to get a newer assignment. While that assignment is still to be computed, rejoining
     /// only interrupts the member, unless no member of the consumer protocol is there to trigger the computation.
     fn is_behind(&self, member: &Member) -> bool {
-        let triggers = |other: &Member| other.metadata.classic.is_none() && other.current.epoch != AWAY;
+        let triggers =
+            |other: &Member| other.metadata.classic.is_none() && other.current.epoch != STATIC_LEAVE_EPOCH;
         member.current.epoch < self.assignment_epoch
             || member.current.epoch < self.epoch && !self.members.values().any(triggers)
     }

@@ -30,11 +30,11 @@ use uuid::Uuid;
 
 use super::classic_members::{assignment, classic_metadata, owned, subscription, version_of};
 use super::leave::stop_timers;
-use super::member::{Current, MemberMetadata, Reconciliation};
+use super::member::{Current, MemberMetadata};
 use super::view::State as GroupState;
-use super::{Alarm, Change, ConsumerGroup, MemberTimer, Partitions, Refused, Subscriptions, View, When};
-use crate::group::classic::{ClassicGroup, Converted, JoinRequest, Protocol, State};
-use crate::group::modern::ModernGroup;
+use super::{Change, ConsumerGroup, Partitions, Subscriptions, View};
+use crate::group::classic::{ClassicGroup, JoinRequest, Member, Protocol, State};
+use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
 
 /// A consumer group that is new, or was a classic group before.
 pub(crate) struct Upgrade {
@@ -157,21 +157,22 @@ impl ConsumerGroup {
         view: &View<'_>,
     ) -> Option<Change<()>> {
         let rest = self.members.iter().filter(|(id, _)| !gone.contains(id));
-        let members: Option<Vec<Converted>> = rest
+        let members: Option<Vec<_>> = rest
             .map(|(id, member)| {
                 let classic = member.metadata.classic.as_ref()?;
                 let protocols = classic.supported_protocols.iter();
                 let protocols =
                     protocols.map(|own| Protocol::from((own.name.as_str().into(), own.metadata.clone())));
-                Some(Converted {
-                    member_id: id.clone(),
+                let converted = Member {
                     instance_id: member.metadata.instance_id.clone(),
                     client_id: member.metadata.client_id.clone(),
                     client_host: member.metadata.client_host.clone(),
                     rebalance_timeout_ms: member.metadata.rebalance_timeout_ms,
                     session_timeout_ms: classic.session_timeout_ms,
                     protocols: protocols.collect(),
-                })
+                    ..Member::default()
+                };
+                Some((id.clone(), converted))
             })
             .collect();
         let settings = view.settings;

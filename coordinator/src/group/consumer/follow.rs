@@ -10,12 +10,11 @@ use protocol::ErrorCode;
 use protocol::internal_topics::offsets::OffsetsRecord;
 
 use super::leave::stop_timers;
-use super::member::{Current, Member, MemberMetadata, Reconciliation};
+use super::member::{Current, Member, MemberMetadata};
 use super::reconcile::{self, Target};
 use super::target::Joined;
-use super::{
-    Alarm, Change, ConsumerGroup, Matches, MemberTimer, Partitions, Refused, Subscriptions, View, When,
-};
+use super::{Change, ConsumerGroup, Matches, Partitions, Subscriptions, View};
+use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, When};
 use crate::pattern::Pattern;
 
 /// The shortest time between two look-ups of the topics for the patterns.

@@ -12,9 +12,10 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 use protocol::{ErrorCode, StrBytes};
 
 use super::follow::Sender;
-use super::member::{AWAY, Current, Member, MemberMetadata};
-use super::{Change, ConsumerGroup, Partitions, Refused, View};
+use super::member::{Current, Member, MemberMetadata};
+use super::{Change, ConsumerGroup, Partitions, View};
 use crate::group::ClientContext;
+use crate::group::modern::{Refused, STATIC_LEAVE_EPOCH};
 
 impl ConsumerGroup {
     /// A heartbeat. The request has the form that its epoch asks for. If the group
@@ -87,13 +88,11 @@ impl ConsumerGroup {
         let Some((old_id, old)) = old_id.and_then(|id| self.members.get_key_value(id)) else {
             return Ok((self.new_or_known(member_id), Vec::new()));
         };
-        if old.metadata.classic.is_none() && old.current.epoch != AWAY {
+        if old.metadata.classic.is_none() && old.current.epoch != STATIC_LEAVE_EPOCH {
             if **old_id == *member_id {
                 return Ok((self.new_or_known(member_id), Vec::new()));
             }
-            let message =
-                format!("Member {old_id} still has the instance id {}.", instance_id.unwrap_or_default());
-            return Err(Refused::new(ErrorCode::UNRELEASED_INSTANCE_ID, message));
+            return Err(Refused::unreleased_instance(old_id, instance_id));
         }
         Ok(self.replace(old_id, old, member_id))
     }
@@ -142,11 +141,7 @@ impl Sender<'_> {
         if epoch == 0 || epoch == current.epoch || has_missed_one {
             return Ok(());
         }
-        let message = format!(
-            "The member sent the epoch {epoch}, but it has the epoch {}. It must give up its partitions and join again.",
-            current.epoch
-        );
-        Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+        Err(Refused::fenced_epoch(epoch, current.epoch))
     }
 }
 

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
-use super::member::{AWAY, Current, Member, Reconciliation};
-use super::{
-    Alarm, Change, ConsumerGroup, MemberTimer, Partitions, Refused, Settings, Subscriptions, View, When,
-};
+use super::member::{Current, Member};
+use super::{Change, ConsumerGroup, Partitions, Settings, Subscriptions, View};
+use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, STATIC_LEAVE_EPOCH, When};
 
 impl ConsumerGroup {
     /// A heartbeat with the epoch -1 (the member leaves) or -2 (the static member will come back).
@@ -21,11 +20,12 @@ impl ConsumerGroup {
         let answer = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(request.member_epoch);
-        if request.member_epoch != AWAY || request.instance_id.is_none() {
+        if request.member_epoch != STATIC_LEAVE_EPOCH || request.instance_id.is_none() {
             return Ok(self.without(&[id], view, answer));
         }
         // The member keeps its partitions for the time of its session.
-        let away = Current { epoch: AWAY, revoking: Partitions::default(), ..member.current.clone() };
+        let away =
+            Current { epoch: STATIC_LEAVE_EPOCH, revoking: Partitions::default(), ..member.current.clone() };
         // It comes back with the epoch 0.
         let away = away.dated(&Current::default(), 0);
         Ok(Change { records: vec![self.current_record(id, Some(&away))], ..self.unchanged(answer) })
@@ -37,10 +37,7 @@ impl ConsumerGroup {
         member_id: &str,
         instance_id: Option<&str>,
     ) -> Result<(&Arc<str>, &Member), Refused> {
-        let unknown = || {
-            let message = format!("Member {member_id} is not a member of group {}.", self.id);
-            Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
-        };
+        let unknown = || Refused::unknown_member(member_id, &self.id);
         if let Some(instance) = instance_id {
             let id = self.static_members.get(instance).ok_or_else(unknown)?;
             if **id != *member_id {
@@ -103,7 +100,8 @@ impl ConsumerGroup {
         let must_go = match timer {
             MemberTimer::Session | MemberTimer::Join | MemberTimer::Sync => true,
             MemberTimer::Rebalance => {
-                member.current.state == Reconciliation::Unrevoked && member.current.epoch != AWAY
+                member.current.state == Reconciliation::Unrevoked
+                    && member.current.epoch != STATIC_LEAVE_EPOCH
             }
         };
         must_go.then(|| self.without(&[id], view, ()))

@@ -13,11 +13,7 @@ use uuid::Uuid;
 
 use super::Settings;
 use super::partitions::Partitions;
-
-/// The member has left the group.
-pub(super) const LEFT: i32 = -1;
-/// The static member has left, and will come back.
-pub(crate) const AWAY: i32 = -2;
+use crate::group::modern::{LEAVE_EPOCH, Reconciliation};
 
 /// A member of a consumer group.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,39 +55,6 @@ pub(crate) struct Current {
     pub(super) revoking: Partitions,
     /// For each partition of both sets: the epoch with which the member got it.
     pub(super) since: BTreeMap<(Uuid, i32), i32>,
-}
-
-/// The state of a member between two assignments.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reconciliation {
-    /// The member has all partitions of its epoch.
-    Stable,
-    /// The member must give up partitions before it can go on to the next epoch.
-    Unrevoked,
-    /// The member waits for partitions that other members still have.
-    Unreleased,
-    /// A newer broker wrote a state that this one does not know.
-    Unknown,
-}
-
-impl Reconciliation {
-    fn code(self) -> i8 {
-        match self {
-            Self::Stable => 0,
-            Self::Unrevoked => 1,
-            Self::Unreleased => 2,
-            Self::Unknown => 127,
-        }
-    }
-
-    fn from_code(code: i8) -> Self {
-        match code {
-            0 => Self::Stable,
-            1 => Self::Unrevoked,
-            2 => Self::Unreleased,
-            _ => Self::Unknown,
-        }
-    }
 }
 
 impl Default for MemberMetadata {
@@ -166,7 +129,7 @@ impl Default for Current {
 impl Current {
     /// A member that has left. It has no partitions.
     pub(super) fn left() -> Self {
-        Self { epoch: LEFT, previous_epoch: LEFT, ..Self::default() }
+        Self { epoch: LEAVE_EPOCH, previous_epoch: LEAVE_EPOCH, ..Self::default() }
     }
 
     /// The partitions that nobody else may have.
@@ -201,7 +164,7 @@ impl Current {
             since: since.collect(),
             epoch: value.member_epoch,
             previous_epoch: value.previous_member_epoch,
-            state: Reconciliation::from_code(value.state),
+            state: Reconciliation::from_code(value.state, 0),
             assigned: Partitions::from_record(&value.assigned_partitions),
             revoking: Partitions::from_record(&value.partitions_pending_revocation),
         }
@@ -219,7 +182,7 @@ impl Current {
         ConsumerGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,
-            state: self.state.code(),
+            state: self.state.code(0),
             assigned_partitions: with_epochs(&self.assigned),
             partitions_pending_revocation: with_epochs(&self.revoking),
         }

@@ -20,8 +20,9 @@ use std::collections::HashSet;
 use planted::Bug;
 use uuid::Uuid;
 
-use super::member::{Current, Reconciliation};
+use super::member::Current;
 use super::partitions::Partitions;
+use crate::group::modern::Reconciliation;
 
 /// The partitions that a member should have.
 #[derive(Clone, Copy, Debug)]

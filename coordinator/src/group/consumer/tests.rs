@@ -3,6 +3,7 @@
 mod simulation;
 mod world;
 
+use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{
     ConsumerGroupCurrentMemberAssignmentValue, TopicPartitions as StoredPartitions,
 };

@@ -1,19 +1,16 @@
 //! What others ask a consumer group: how it is, who may commit, and which topics it needs.
 
-use std::sync::Arc;
-
 use metadata::image::TopicsImage;
 use protocol::ErrorCode;
-use protocol::StrBytes;
 use protocol::messages::TopicName;
 use protocol::messages::consumer_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
 use uuid::Uuid;
 
-use super::member::Current;
-use super::member::Member;
+use super::member::{Current, Member};
 use super::{Assignor, ConsumerGroup, Partitions};
+use crate::group::wire_text;
 
 /// The state of a consumer group, as clients see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,17 +115,18 @@ impl Member {
     }
 
     fn describe(&self, id: &str, target: Option<&Partitions>, topics: &TopicsImage) -> DescribedMember {
-        let text = |text: &Arc<str>| StrBytes::from_string(text.to_string());
         let metadata = &self.metadata;
         DescribedMember::default()
-            .with_member_id(StrBytes::from_string(id.to_owned()))
-            .with_instance_id(metadata.instance_id.as_ref().map(text))
-            .with_rack_id(metadata.rack_id.as_ref().map(text))
+            .with_member_id(wire_text(id))
+            .with_instance_id(metadata.instance_id.as_deref().map(wire_text))
+            .with_rack_id(metadata.rack_id.as_deref().map(wire_text))
             .with_member_epoch(self.current.epoch)
-            .with_client_id(text(&metadata.client_id))
-            .with_client_host(text(&metadata.client_host))
-            .with_subscribed_topic_names(metadata.topics.iter().map(|name| TopicName(text(name))).collect())
-            .with_subscribed_topic_regex(Some(text(&metadata.pattern)))
+            .with_client_id(wire_text(&metadata.client_id))
+            .with_client_host(wire_text(&metadata.client_host))
+            .with_subscribed_topic_names(
+                metadata.topics.iter().map(|name| TopicName(wire_text(name))).collect(),
+            )
+            .with_subscribed_topic_regex(Some(wire_text(&metadata.pattern)))
             .with_assignment(assignment(&self.current.held().collect(), topics))
             .with_target_assignment(target.map(|target| assignment(target, topics)).unwrap_or_default())
             .with_member_type(i8::from(metadata.classic.is_none()))

@@ -9,11 +9,11 @@ use uuid::Uuid;
 
 use crate::runtime::Reply;
 
-use super::super::consumer::Refused;
 use super::super::shard::SHARE;
 use super::super::share::{Beat, Change, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
-use super::{GroupCoordinator, parks};
+use super::GroupCoordinator;
+use crate::group::modern::Refused;
 
 impl GroupCoordinator {
     /// ShareGroupHeartbeat. The caller has checked the form of the request.
@@ -46,14 +46,12 @@ impl GroupCoordinator {
     ) -> Reply<Result<i32, ErrorCode>> {
         let alter = |group: &ShareGroup, view: &View<'_>| {
             check_empty(group)?;
-            let Change { records, noted, answer: () } = group.alter_offsets(partitions, view);
-            Ok(Change { records, noted, answer: group.epoch() })
+            Ok(group.alter_offsets(partitions, view))
         };
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            let created = shard.create_share_group(group_id, cx);
-            parks(created.and_then(|()| shard.change_share_group(group_id, alter, token, cx)), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            shard.create_share_group(group_id, cx)?;
+            shard.change_share_group(group_id, alter, token, cx)
+        })
     }
 
     /// The states of an empty group will be deleted, for some topics or for all. Returns the partitions that have one.
@@ -82,10 +80,9 @@ impl GroupCoordinator {
         group_id: &str,
         change: impl FnOnce(&ShareGroup, &View<'_>) -> Result<Change<T>, ErrorCode>,
     ) -> Reply<Result<T, ErrorCode>> {
-        let token = self.token();
-        self.written(self.with_id(group_id, |shard, cx| {
-            parks(shard.change_share_group(group_id, change, token, cx), token)
-        }))
+        self.written(self.partition_for(group_id), |shard, token, cx| {
+            shard.change_share_group(group_id, change, token, cx)
+        })
     }
 
     /// ShareGroupDescribe, for one group. If no share group has
@@ -96,12 +93,12 @@ impl GroupCoordinator {
 
     /// Whether a share group has this id.
     pub fn is_share_group(&self, group_id: &str) -> bool {
-        self.with_id(group_id, |shard, _| (shard.is_share_group(group_id), None)).is_ok_and(|(is, _)| is)
+        self.with_id(group_id, |shard, _| shard.kind_of(group_id)) == Ok(Some(SHARE))
     }
 
     /// The partitions that a share group reads. None if no share group has this id.
     pub fn share_partitions(&self, group_id: &str) -> Result<Partitions, ErrorCode> {
-        Ok(self.with_id(group_id, |shard, _| (shard.share_partitions(group_id), None))?.0)
+        self.with_id(group_id, |shard, _| shard.share_partitions(group_id))
     }
 }
 

@@ -201,7 +201,7 @@ async fn a_busy_shard_drops_deleted_topics_when_it_is_free() {
     let (coordinator, log) = coordinator();
     coordinator.commit("g", commit(5)).await.unwrap();
     delete_all_topics(&coordinator);
-    coordinator.with_id("g", |_, _| (coordinator.drop_topics(deleted()), None)).unwrap();
+    coordinator.with_id("g", |_, _| coordinator.drop_topics(deleted())).unwrap();
     assert_eq!(log.end.lock()[&coordinator.partition_for("g")], 2, "the offset and its tombstone");
 }
 

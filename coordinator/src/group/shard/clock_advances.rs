@@ -11,10 +11,10 @@ use storage::Advances;
 
 use super::super::classic::Timer;
 use super::super::cluster_view::ClusterView;
-use super::super::consumer::MemberTimer;
 use super::{Cx, Shard, ShardTimer};
 use crate::dev::DevClock;
 use crate::dev::connections::Connected;
+use crate::group::modern::MemberTimer;
 use crate::runtime::Coordinator;
 
 /// The shortest time between two looks at a member that is late, while sessions are held.
@@ -42,8 +42,7 @@ impl Coordinator<Shard> {
     pub fn note_connection(&self, group_id: &str, member_id: &str, peer: Option<SocketAddr>) {
         if self.shared.cluster.ages.get().is_some() {
             // Without a loaded shard, the member's next heartbeat does this.
-            let _ =
-                self.with_id(group_id, |shard, _| (shard.note_connection(group_id, member_id, peer), None));
+            let _ = self.with_id(group_id, |shard, _| shard.note_connection(group_id, member_id, peer));
         }
     }
 

@@ -202,12 +202,11 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Result<(), ErrorCode> {
         let is_transactional = request.transaction.is_some();
-        if let Some((id, group)) = self.groups.get_key_value(group_id) {
+        if let Some(group) = self.groups.get(group_id) {
             let (member, instance) = (request.member_id, request.instance_id);
             group.check_commit(member, instance, request.generation, is_transactional)?;
             if !is_transactional {
-                let id = id.clone();
-                self.with_group(&id, cx, |group, now, _, out| group.committed(member, now, out));
+                self.with_group(group_id, cx, |group, now, _, out| group.committed(member, now, out));
             }
         } else if let Some(served) = self.consumers.get(group_id) {
             // A transactional producer need not name a member.

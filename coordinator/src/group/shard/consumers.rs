@@ -15,11 +15,12 @@ use crate::runtime::{Now, Token, write_error};
 
 use super::super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
 use super::super::cluster_view::Surroundings;
-use super::super::consumer::{Change, ConsumerGroup, Matches, MemberTimer, Refused, Settings, Upgrade, View};
+use super::super::consumer::{Change, ConsumerGroup, Matches, Settings, Upgrade, View};
 use super::super::{ClientContext, classic, records};
 use super::memory::RecordSizes;
 use super::modern::CONSUMER;
 use super::{Cx, Deferred, Shard, ShardResponse, ShardTimer, Wait};
+use crate::group::modern::Refused;
 
 /// The response to a heartbeat, and the patterns whose topics must be looked up.
 pub(in crate::group) struct Beat {
@@ -38,7 +39,7 @@ impl Shard {
     ) -> Result<(Beat, Wait), Refused> {
         let around = self.surroundings(&request.group_id, cx.now);
         let view = around.view();
-        let (id, first, change) = match self.consumers.get_key_value(request.group_id.as_str()) {
+        let (id, first, mut change) = match self.consumers.get_key_value(request.group_id.as_str()) {
             Some((id, served)) => (id.clone(), Vec::new(), served.group.heartbeat(request, client, &view)?),
             None => {
                 let id: Arc<str> = request.group_id.as_str().into();
@@ -50,7 +51,8 @@ impl Shard {
         };
         let look_up = change.look_up.clone();
         let (sender, told) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
-        let response = self.charged(sender, told, cx.now, |shard| shard.carry_out(&id, first, change, cx))?;
+        change.records.splice(0..0, first);
+        let response = self.charged(sender, told, cx.now, |shard| shard.carry_out(&id, change, cx))?;
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
         Ok((Beat { response, look_up }, wait))
     }
@@ -83,7 +85,7 @@ impl Shard {
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
         let (id, change) = (id.clone(), served.group.looked_up(found, &around.view()));
         let noted = change.noted;
-        if let Err(error) = self.carry_out(&id, Vec::new(), change, cx) {
+        if let Err(error) = self.carry_out(&id, change, cx) {
             tracing::warn!(
                 target: "minikafka_broker::group::shard::consumers",
                 group = group_id,
@@ -95,45 +97,24 @@ impl Shard {
         }
     }
 
-    /// Removes a member that was late. Returns whether it was still there.
-    pub(super) fn remove_consumer(
-        &mut self,
-        id: &Arc<str>,
-        member_id: &Arc<str>,
-        timer: MemberTimer,
-        cx: &mut Cx<'_>,
-    ) -> Result<bool, ErrorCode> {
-        let around = self.surroundings(id, cx.now);
-        let group = self.consumers.get(id).map(|served| &served.group);
-        let Some(change) = group.and_then(|group| group.expired(member_id, timer, &around.view())) else {
-            return Ok(false);
-        };
-        self.carry_out(id, Vec::new(), change, cx).map(|()| true)
-    }
-
     /// Writes the records of a change, applies them, and does what else follows. If the write fails, nothing changes.
-    fn carry_out<T>(
+    pub(super) fn carry_out<T>(
         &mut self,
         id: &Arc<str>,
-        mut first: Vec<OffsetsRecord>,
         change: Change<T>,
         cx: &mut Cx<'_>,
     ) -> Result<T, ErrorCode> {
-        let Change { mut records, alarms, noted, look_up: _, classic, answer } = change;
-        first.append(&mut records);
-        let has_written = !first.is_empty();
-        if has_written {
-            let entries: Result<Vec<_>, _> = first.iter().map(records::entry).collect();
+        let Change { records, alarms, noted, look_up: _, classic, answer } = change;
+        if !records.is_empty() {
+            let entries: Result<Vec<_>, _> = records.iter().map(records::entry).collect();
             let mut entries = entries?;
             if let Some(classic) = &classic {
                 entries.push(records::group(id, classic.stored_converted())?);
             }
             self.append(&entries, cx).map_err(write_error)?;
             self.end_classic(id, cx);
-            first.into_iter().for_each(|record| self.apply(record));
+            records.into_iter().for_each(|record| self.apply(record));
             self.arm_retention(cx.now);
-        }
-        if has_written {
             self.consumers.written(id, self.end_offset);
         }
         self.consumers.note(id, noted);
@@ -158,17 +139,7 @@ impl Shard {
         }
     }
 
-    /// The log has been read. Each member has the time of one session to send a heartbeat.
-    pub(super) fn consumers_loaded(&mut self, now: Now) {
-        let ids: Vec<Arc<str>> = self.consumers.keys().cloned().collect();
-        for id in ids {
-            let settings = self.surroundings(&id, now).settings;
-            let alarms = self.consumers.get(&id).map(|served| served.group.loaded(&settings));
-            self.set_alarms(&id, alarms.unwrap_or_default(), now);
-        }
-    }
-
-    fn surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+    pub(super) fn surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
         let seen = self.consumers.look(group_id, &self.cluster);
         Surroundings { settings: seen.settings(group_id, self.config.consumer), seen, now }
     }
@@ -236,10 +207,10 @@ impl Shard {
             JoinRequest { new_member_id: format!("{}-0", request.new_member_id).into(), ..request.clone() };
         let Some(served) = self.consumers.get(id) else { return Ok(()) };
         let joined = served.group.classic_join(&passing, view).map_err(|refused| refused.error)?;
-        self.carry_out(id, Vec::new(), joined, cx)?;
+        self.carry_out(id, joined, cx)?;
         let change =
             self.consumers.get(id).and_then(|served| served.group.led_by(&passing.new_member_id, view));
-        change.map_or(Ok(()), |change| self.carry_out(id, Vec::new(), change, cx))
+        change.map_or(Ok(()), |change| self.carry_out(id, change, cx))
     }
 
     /// SyncGroup.
@@ -264,9 +235,7 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let done = change
-            .map_err(|refused| refused.error)
-            .and_then(|change| self.carry_out(id, Vec::new(), change, cx));
+        let done = change.map_err(|refused| refused.error).and_then(|change| self.carry_out(id, change, cx));
         let end_offset = self.consumers.end_offset(id).unwrap_or(0);
         match done {
             Ok(answer) if end_offset > self.high_watermark => {
@@ -292,7 +261,7 @@ impl Shard {
         };
         let (id, beat) = (id.clone(), served.group.classic_heartbeat(member_id, instance_id, generation));
         let beat = beat.map_err(|refused| refused.error);
-        beat.and_then(|change| self.carry_out(&id, Vec::new(), change, cx)).unwrap_or_else(|error| error)
+        beat.and_then(|change| self.carry_out(&id, change, cx)).unwrap_or_else(|error| error)
     }
 
     /// LeaveGroup, with one result for each member.
@@ -306,7 +275,7 @@ impl Shard {
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return Vec::new() };
         let (id, change) = (id.clone(), served.group.classic_leave(requests, &around.view()));
         let results = change.answer.clone();
-        self.carry_out(&id, Vec::new(), change, cx).unwrap_or_else(|error| {
+        self.carry_out(&id, change, cx).unwrap_or_else(|error| {
             results.into_iter().map(|result| LeaveResult { error, ..result }).collect()
         })
     }

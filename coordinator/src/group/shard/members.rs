@@ -10,9 +10,9 @@ use crate::runtime::write_error;
 use super::super::classic::{
     ClassicGroup, JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncReply, SyncRequest, Token,
 };
-use super::super::consumer::MemberTimer;
 use super::super::records;
 use super::{Cx, Shard, ShardResponse, Wait};
+use crate::group::modern::MemberTimer;
 
 impl Shard {
     /// JoinGroup. The response to `token` comes through `cx`, now or later.
@@ -26,27 +26,19 @@ impl Shard {
         if self.is_consumer_group(group_id) {
             return self.join_consumers(group_id, request, token, cx);
         }
-        let id = match self.groups.get_key_value(group_id) {
-            Some((id, _)) => id.clone(),
-            None => match self.create(group_id, &request, cx) {
-                Ok(id) => id,
-                Err(error) => {
-                    cx.answers.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
-                    return;
-                }
-            },
-        };
-        self.with_group(&id, cx, |group, now, settings, out| group.join(request, token, now, settings, out));
+        if !self.groups.contains_key(group_id)
+            && let Err(error) = self.create(group_id, &request, cx)
+        {
+            return cx.answers.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
+        }
+        self.with_group(group_id, cx, |group, now, settings, out| {
+            group.join(request, token, now, settings, out)
+        });
     }
 
     /// Writes and creates an empty group. After a fail-over, the new coordinator
     /// then knows the group of the member id that this join hands out.
-    fn create(
-        &mut self,
-        group_id: &str,
-        request: &JoinRequest,
-        cx: &mut Cx<'_>,
-    ) -> Result<Arc<str>, ErrorCode> {
+    fn create(&mut self, group_id: &str, request: &JoinRequest, cx: &mut Cx<'_>) -> Result<(), ErrorCode> {
         let is_running = self.streams.get(group_id).is_some_and(|served| !served.group.is_empty());
         if is_running || self.shares.contains_key(group_id) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
@@ -63,12 +55,11 @@ impl Shard {
         entries.append(&mut self.streams.tombstones(group_id)?);
         entries.push(records::group(group_id, group.stored())?);
         self.append(&entries, cx).map_err(write_error)?;
-        let id: Arc<str> = group_id.into();
         self.consumers.remove(group_id);
         self.streams.remove(group_id);
-        self.groups.insert(id.clone(), group);
+        self.groups.insert(group_id.into(), group);
         self.arm_retention(cx.now);
-        Ok(id)
+        Ok(())
     }
 
     /// SyncGroup. The response to `token` comes through `cx`, now or later.
@@ -82,15 +73,9 @@ impl Shard {
         if self.is_consumer_group(group_id) {
             return self.sync_consumers(group_id, &request, token, cx);
         }
-        match self.groups.get_key_value(group_id) {
-            Some((id, _)) => {
-                let id = id.clone();
-                self.with_group(&id, cx, |group, now, _, out| group.sync(request, token, now, out));
-            }
-            None => {
-                let reply = SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID);
-                cx.answers.push((token, ShardResponse::Sync(reply)));
-            }
+        if self.with_group(group_id, cx, |group, now, _, out| group.sync(request, token, now, out)).is_none()
+        {
+            cx.answers.push((token, ShardResponse::Sync(SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID))));
         }
     }
 
@@ -106,9 +91,7 @@ impl Shard {
         if self.is_consumer_group(group_id) {
             return self.beat_consumers(group_id, member_id, instance_id, generation, cx);
         }
-        let Some((id, _)) = self.groups.get_key_value(group_id) else { return ErrorCode::UNKNOWN_MEMBER_ID };
-        let id = id.clone();
-        let error = self.with_group(&id, cx, |group, now, _, out| {
+        let error = self.with_group(group_id, cx, |group, now, _, out| {
             group.heartbeat(member_id, instance_id, generation, now, out)
         });
         error.unwrap_or(ErrorCode::UNKNOWN_MEMBER_ID)
@@ -144,22 +127,13 @@ impl Shard {
         if self.is_consumer_group(group_id) {
             return self.leave_consumers(group_id, requests, cx);
         }
-        match self.groups.get_key_value(group_id) {
-            Some((id, _)) => {
-                let id = id.clone();
-                let leave = |group: &mut ClassicGroup, now, settings: &_, out: &mut _| {
-                    group.leave(requests, now, settings, out)
-                };
-                self.with_group(&id, cx, leave).unwrap_or_default()
-            }
-            None => {
-                let unknown = |LeaveRequest { member_id, instance_id }| LeaveResult {
-                    member_id,
-                    instance_id,
-                    error: ErrorCode::UNKNOWN_MEMBER_ID,
-                };
-                requests.into_iter().map(unknown).collect()
-            }
+        if !self.groups.contains_key(group_id) {
+            let error = ErrorCode::UNKNOWN_MEMBER_ID;
+            let unknown =
+                |LeaveRequest { member_id, instance_id }| LeaveResult { member_id, instance_id, error };
+            return requests.into_iter().map(unknown).collect();
         }
+        self.with_group(group_id, cx, |group, now, settings, out| group.leave(requests, now, settings, out))
+            .unwrap_or_default()
     }
 }

@@ -10,11 +10,10 @@ use protocol::internal_topics::offsets::OffsetsRecord;
 use crate::runtime::{Entry, Now, Token, shrink, write_error};
 
 use super::super::cluster_view::{ClusterView, Seen};
-use super::super::consumer::{Alarm, MemberTimer, Refused, When};
 use super::super::records;
 use super::super::topic_changes::Followed;
 use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
-use crate::group::modern::{Applied, ModernGroup};
+use crate::group::modern::{Alarm, Applied, Change, MemberTimer, ModernGroup, Refused, When};
 
 /// The kinds of groups, as ListGroups names them.
 pub(in crate::group) const CLASSIC: &str = "classic";
@@ -167,6 +166,40 @@ impl Shard {
         Ok(Some(self.end_offset))
     }
 
+    /// Writes and applies a change of one of these `groups`, and sets the timers. If the write fails, nothing changes.
+    pub(super) fn write_change<G: ModernGroup, T>(
+        &mut self,
+        groups: fn(&mut Self) -> &mut ModernGroups<G>,
+        id: &Arc<str>,
+        change: Change<T, G::Noted>,
+        cx: &mut Cx<'_>,
+    ) -> Result<T, ErrorCode> {
+        if let Some(end_offset) = self.write(change.records, cx)? {
+            groups(self).written(id, end_offset);
+        }
+        groups(self).note(id, change.noted);
+        self.set_alarms(id, change.alarms, cx.now);
+        Ok(change.answer)
+    }
+
+    /// The log has been read. Each member has one session timeout to send a heartbeat.
+    pub(super) fn start_sessions(&mut self, now: Now) {
+        let seen = self.cluster.look();
+        let mut all = Vec::new();
+        for (id, Served { group, .. }) in self.consumers.iter() {
+            all.push((id.clone(), group.loaded(&seen.settings(id, self.config.consumer))));
+        }
+        for (id, Served { group, .. }) in self.shares.iter() {
+            all.push((id.clone(), group.loaded(&seen.share_settings(id, self.config.share))));
+        }
+        for (id, Served { group, .. }) in self.streams.iter() {
+            all.push((id.clone(), group.loaded(&seen.streams_settings(id, self.config.streams))));
+        }
+        for (id, alarms) in all {
+            self.set_alarms(&id, alarms, now);
+        }
+    }
+
     /// Parks a request until its group's writes up to `end_offset` are committed.
     pub(super) fn wait_for_write(&mut self, end_offset: Option<i64>, token: Token, now: Now) -> Wait {
         let end_offset = end_offset.unwrap_or(self.end_offset);
@@ -202,16 +235,23 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) {
         let removed = if self.shares.contains_key(id) {
-            self.remove_sharer(id, member_id, cx)
-        } else if self.streams.contains_key(id) {
-            self.remove_streams_member(id, member_id, cx)
+            let around = self.share_surroundings(id, cx.now);
+            let change =
+                self.shares.get(id).and_then(|served| served.group.expired(member_id, &around.view()));
+            change.map(|change| self.write_change(|shard| &mut shard.shares, id, change, cx))
+        } else if let Some(served) = self.streams.get(id) {
+            let change = served.group.expired(member_id);
+            change.map(|change| self.write_change(|shard| &mut shard.streams, id, change, cx))
         } else {
-            self.remove_consumer(id, member_id, timer, cx)
+            let around = self.surroundings(id, cx.now);
+            let served = self.consumers.get(id);
+            let change = served.and_then(|served| served.group.expired(member_id, timer, &around.view()));
+            change.map(|change| self.carry_out(id, change, cx))
         };
         self.release(id, member_id);
         match removed {
-            Ok(false) => {}
-            Ok(true) => {
+            None => {}
+            Some(Ok(())) => {
                 tracing::info!(
                     target: "minikafka_broker::group::shard::modern",
                     group = &**id,
@@ -220,7 +260,7 @@ impl Shard {
                     "removing a member because it was late: its session or rebalance timeout expired"
                 );
             }
-            Err(error) => {
+            Some(Err(error)) => {
                 tracing::warn!(target: "minikafka_broker::group::shard::modern", group = &**id, error = error.name(), "cannot remove a member yet");
                 let timer = ShardTimer::Member(id.clone(), member_id.clone(), timer);
                 self.timers.set(timer, cx.now.ticks_ms + RETRY_MS);

@@ -62,19 +62,19 @@ impl Coordinator<Shard> {
 
     /// The ids of the groups in the shards that are loaded.
     pub fn loaded_group_ids(&self) -> Vec<String> {
-        let cells = self.cells();
-        let listed = cells.iter().filter_map(|cell| self.with(cell, |shard, _| (shard.list(), None)).ok());
-        listed.flat_map(|(listed, _)| listed).map(|group| group.group_id.to_string()).collect()
+        let partitions = self.known_partitions().into_iter();
+        let listed = partitions.filter_map(|partition| self.with(partition, |shard, _| shard.list()).ok());
+        listed.flatten().map(|group| group.group_id.to_string()).collect()
     }
 
     /// The type of a group, if it exists, and the topics that its consumers subscribe to.
     pub fn kind_and_topics(&self, id: &str) -> Result<(Option<&'static str>, Vec<String>), ErrorCode> {
-        Ok(self.with_id(id, |shard, _| ((shard.kind_of(id), shard.subscribed_topics(id)), None))?.0)
+        self.with_id(id, |shard, _| (shard.kind_of(id), shard.subscribed_topics(id)))
     }
 
     /// The sequence number of the first request that arrived after the last change of a group.
     pub fn assigned_at(&self, id: &str) -> Result<u64, ErrorCode> {
-        Ok(self.with_id(id, |shard, _| (shard.assigned_at(id), None))?.0)
+        self.with_id(id, |shard, _| *shard.assigned_at.groups.get(id).unwrap_or(&shard.assigned_at.loaded))
     }
 }
 
@@ -121,11 +121,6 @@ impl Shard {
         self.assigned_at.loaded = self.cluster.observer.get().map_or(0, |observer| observer.next_request());
     }
 
-    /// The sequence number of the first request that arrived after the last change of a group.
-    pub(crate) fn assigned_at(&self, id: &str) -> u64 {
-        self.assigned_at.groups.get(id).copied().unwrap_or(self.assigned_at.loaded)
-    }
-
     /// Makes the members of a classic group rejoin, or bumps the epoch of any other group.
     pub(in crate::group) fn rebalance(
         &mut self,
@@ -133,7 +128,7 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<Wait, ErrorCode> {
-        self.with_group(&id.into(), cx, |group, now, settings, out| {
+        self.with_group(id, cx, |group, now, settings, out| {
             if matches!(group.state(), State::Stable | State::CompletingRebalance) {
                 group.prepare_rebalance(now, settings, out);
             }

@@ -9,13 +9,12 @@ use protocol::messages::share_group_describe_response::DescribedGroup;
 use crate::runtime::{Now, Token};
 
 use super::super::cluster_view::Surroundings;
-use super::super::consumer::{Alarm, MemberTimer, Refused, When};
 use super::super::share::{Beat, Change, Settings, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
 use super::memory::RecordSizes;
 use super::modern::SHARE;
 use super::{Cx, Shard, Wait};
-use crate::group::modern::ModernGroup;
+use crate::group::modern::{ModernGroup, Refused};
 
 impl Shard {
     /// ShareGroupHeartbeat.
@@ -39,14 +38,9 @@ impl Shard {
             }
         };
         let (member, told) = (request.member_id.as_str(), RecordSizes::of(&change.records));
-        let beat = self
-            .charged((&id, member, client), told, cx.now, |shard| shard.carry_out_share(&id, change, cx))?;
-        let when = match beat.response.member_epoch {
-            0.. => When::In(around.settings.session_timeout_ms),
-            _ => When::Never,
-        };
-        let session = Alarm { member: member.into(), timer: MemberTimer::Session, when };
-        self.set_alarms(&id, vec![session], cx.now);
+        let beat = self.charged((&id, member, client), told, cx.now, |shard| {
+            shard.write_change(|shard| &mut shard.shares, &id, change, cx)
+        })?;
         Ok((beat, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 
@@ -75,51 +69,11 @@ impl Shard {
         let around = self.share_surroundings(group_id, cx.now);
         let served = self.shares.get_key_value(group_id).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
         let (id, change) = (served.0.clone(), change(&served.1.group, &around.view())?);
-        let answer = self.carry_out_share(&id, change, cx)?;
+        let answer = self.write_change(|shard| &mut shard.shares, &id, change, cx)?;
         Ok((answer, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 
-    /// Removes a member that has been silent for too long. Returns whether it was still there.
-    pub(super) fn remove_sharer(
-        &mut self,
-        id: &Arc<str>,
-        member_id: &str,
-        cx: &mut Cx<'_>,
-    ) -> Result<bool, ErrorCode> {
-        let around = self.share_surroundings(id, cx.now);
-        let group = self.shares.get(id).map(|served| &served.group);
-        let Some(change) = group.and_then(|group| group.expired(member_id, &around.view())) else {
-            return Ok(false);
-        };
-        self.carry_out_share(id, change, cx).map(|()| true)
-    }
-
-    /// Writes the records of a change, and applies them. If the write fails, nothing changes.
-    fn carry_out_share<T>(
-        &mut self,
-        id: &Arc<str>,
-        change: Change<T>,
-        cx: &mut Cx<'_>,
-    ) -> Result<T, ErrorCode> {
-        let Change { records, noted, answer } = change;
-        if let Some(end_offset) = self.write(records, cx)? {
-            self.shares.written(id, end_offset);
-        }
-        self.shares.note(id, noted);
-        Ok(answer)
-    }
-
-    /// The log has been read. Each member has the time of one session to send a heartbeat.
-    pub(super) fn shares_loaded(&mut self, now: Now) {
-        let ids: Vec<Arc<str>> = self.shares.keys().cloned().collect();
-        for id in ids {
-            let settings = self.share_surroundings(&id, now).settings;
-            let alarms = self.shares.get(&id).map(|served| served.group.loaded(&settings));
-            self.set_alarms(&id, alarms.unwrap_or_default(), now);
-        }
-    }
-
-    fn share_surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+    pub(super) fn share_surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
         let seen = self.shares.look(group_id, &self.cluster);
         Surroundings { settings: seen.share_settings(group_id, self.config.share), seen, now }
     }
@@ -136,10 +90,5 @@ impl Shard {
     pub(in crate::group) fn share_partitions(&self, group_id: &str) -> Partitions {
         let group = self.shares.get(group_id).map(|served| &served.group);
         group.map(|group| group.states().initialized().clone()).unwrap_or_default()
-    }
-
-    /// Whether a share group has this id.
-    pub(in crate::group) fn is_share_group(&self, group_id: &str) -> bool {
-        self.shares.contains_key(group_id)
     }
 }

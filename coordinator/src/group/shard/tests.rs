@@ -500,7 +500,7 @@ fn compare(replayed: &Shard, shard: &Shard) {
     assert_eq!(ids(replayed), ids(shard));
     for (id, group) in shard.groups.iter() {
         let (mut is, mut was) = (group.stored(), replayed.groups[id].stored());
-        (is.state_since_ms, was.state_since_ms) = (0, 0);
+        (is.current_state_timestamp, was.current_state_timestamp) = (0, 0);
         match group.state() {
             State::Stable | State::Empty => assert_eq!(is, was),
             State::PreparingRebalance | State::CompletingRebalance => {}

@@ -14,10 +14,9 @@ use protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 use super::assignor::{self, Candidate};
 use super::{Change, Member, MemberMetadata, Noted, Partitions, ShareGroup, View};
 use crate::group::ClientContext;
-use crate::group::consumer::{Refused, hash_of_topics};
+use crate::group::consumer::hash_of_topics;
+use crate::group::modern::{Alarm, LEAVE_EPOCH, MemberTimer, Refused, When};
 
-/// The epoch of a member that leaves.
-const LEAVES: i32 = -1;
 /// If the share coordinator has not answered in this time, it is asked again.
 const ASK_AGAIN_MS: i64 = 10_000;
 
@@ -55,9 +54,9 @@ impl ShareGroup {
     ) -> Result<Change<Beat>, Refused> {
         let id: &str = &request.member_id;
         let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
-        if request.member_epoch == LEAVES {
+        if request.member_epoch == LEAVE_EPOCH {
             let member = self.known(id)?;
-            let response = response.with_member_epoch(LEAVES);
+            let response = response.with_member_epoch(LEAVE_EPOCH);
             let (initialize, added) = Default::default();
             let beat = Beat { response, initialize, added, epoch: self.epoch };
             return Ok(self.without((id, member), view, beat));
@@ -100,7 +99,9 @@ impl ShareGroup {
             .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
             .with_assignment(is_told.then(|| assignment(assigned)));
         let added = self.states.added(&missing);
-        Ok(Change { records, noted, answer: Beat { response, initialize: missing, added, epoch } })
+        let when = When::In(view.settings.session_timeout_ms);
+        let alarms = vec![Alarm { member: id.into(), timer: MemberTimer::Session, when }];
+        Ok(Change { records, alarms, noted, answer: Beat { response, initialize: missing, added, epoch } })
     }
 
     /// Looks at the topics, if there may be news. The epoch rises when members subscribe to other topics, when the
@@ -192,10 +193,7 @@ impl ShareGroup {
     }
 
     fn known(&self, member_id: &str) -> Result<&Member, Refused> {
-        self.members.get(member_id).ok_or_else(|| {
-            let message = format!("Member {member_id} is not a member of group {}.", self.id);
-            Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
-        })
+        self.members.get(member_id).ok_or_else(|| Refused::unknown_member(member_id, &self.id))
     }
 
     /// The group without a member. The others get its partitions with their next heartbeats.
@@ -214,7 +212,8 @@ impl ShareGroup {
             records.push(self.assignment_record(self.epoch + 1));
             noted.assigned_ms = None;
         }
-        Change { records, noted, answer }
+        let alarms = vec![Alarm { member: member_id.into(), timer: MemberTimer::Session, when: When::Never }];
+        Change { records, alarms, noted, answer }
     }
 
     /// A member has been silent for too long. `None` if it has gone already.
@@ -238,11 +237,7 @@ impl Member {
         if epoch == self.epoch || epoch == self.previous_epoch {
             return Ok(());
         }
-        let message = format!(
-            "The member sent the epoch {epoch}, but it has the epoch {}. It must give up its partitions and join again.",
-            self.epoch
-        );
-        Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message))
+        Err(Refused::fenced_epoch(epoch, self.epoch))
     }
 }
 

@@ -10,7 +10,7 @@ use protocol::internal_topics::offsets::{
 };
 use uuid::Uuid;
 
-use super::{Change, Partitions, ShareGroup, View};
+use super::{Change, Noted, Partitions, ShareGroup, View};
 
 /// The partitions of a group, by the condition of their state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -116,9 +116,9 @@ impl ShareGroup {
         self.with_states(&next, view, ())
     }
 
-    /// The start offsets of partitions will change. The group must have no members.
-    pub(crate) fn alter_offsets(&self, partitions: &Partitions, view: &View<'_>) -> Change<()> {
-        self.with_states(&self.states.begin(partitions, view), view, ())
+    /// The start offsets of partitions will change. The group must have no members. Returns the group epoch.
+    pub(crate) fn alter_offsets(&self, partitions: &Partitions, view: &View<'_>) -> Change<i32> {
+        self.with_states(&self.states.begin(partitions, view), view, self.epoch)
     }
 
     /// The states of these topics, or of all topics, will be deleted. Returns the partitions that have one.
@@ -151,11 +151,8 @@ impl ShareGroup {
     }
 
     fn with_states<T>(&self, next: &StatePartitions, view: &View<'_>, answer: T) -> Change<T> {
-        let mut change = self.unchanged(answer);
-        (change.noted.checked_at, change.noted.asked_ms) = (None, None);
-        if *next != self.states {
-            change.records.push(self.states_record(next, view));
-        }
-        change
+        let records = Vec::from_iter((*next != self.states).then(|| self.states_record(next, view)));
+        let noted = Noted { checked_at: None, asked_ms: None, ..self.noted };
+        Change { records, alarms: Vec::new(), noted, answer }
     }
 }

@@ -8,7 +8,7 @@ use protocol::records::{PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
-use crate::group::consumer::Refused;
+use crate::group::modern::Refused;
 use crate::group::{ClientContext, Now};
 
 mod histories;
@@ -57,7 +57,7 @@ impl World {
         let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
         let view =
             View { now, metadata: &self.image, topics_changed: 0, topics_created: 0, settings: &SETTINGS };
-        let Change { records, noted, answer } = event(&self.group, &view)?;
+        let Change { records, noted, answer, .. } = event(&self.group, &view)?;
         let kinds = records.iter().map(OffsetsRecord::kind).collect();
         for record in records {
             self.log.push(record.clone());

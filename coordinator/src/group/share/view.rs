@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use metadata::image::TopicsImage;
-use protocol::StrBytes;
 use protocol::messages::TopicName;
 use protocol::messages::share_group_describe_response::{
     Assignment, DescribedGroup, Member as DescribedMember, TopicPartitions,
 };
 
-use crate::group::consumer::{Alarm, MemberTimer, When};
-
 use super::{Member, Partitions, Settings, ShareGroup, StatePartitions};
+use crate::group::modern::{Alarm, MemberTimer, When};
+use crate::group::wire_text;
 
 /// The name of the only assignor.
 const ASSIGNOR: &str = "simple";
@@ -24,11 +23,6 @@ impl ShareGroup {
     /// The name of the state.
     pub(crate) fn state(&self) -> &'static str {
         if self.is_empty() { "Empty" } else { "Stable" }
-    }
-
-    /// The epoch of the group.
-    pub(crate) fn epoch(&self) -> i32 {
-        self.epoch
     }
 
     /// The partitions for which the share coordinator keeps a state.
@@ -57,15 +51,16 @@ impl ShareGroup {
 
 impl Member {
     fn describe(&self, id: &str, topics: &TopicsImage) -> DescribedMember {
-        let text = |text: &Arc<str>| StrBytes::from_string(text.to_string());
         let metadata = &self.metadata;
         DescribedMember::default()
-            .with_member_id(StrBytes::from_string(id.to_owned()))
-            .with_rack_id(metadata.rack_id.as_ref().map(text))
+            .with_member_id(wire_text(id))
+            .with_rack_id(metadata.rack_id.as_deref().map(wire_text))
             .with_member_epoch(self.epoch)
-            .with_client_id(text(&metadata.client_id))
-            .with_client_host(text(&metadata.client_host))
-            .with_subscribed_topic_names(metadata.topics.iter().map(|name| TopicName(text(name))).collect())
+            .with_client_id(wire_text(&metadata.client_id))
+            .with_client_host(wire_text(&metadata.client_host))
+            .with_subscribed_topic_names(
+                metadata.topics.iter().map(|name| TopicName(wire_text(name))).collect(),
+            )
             .with_assignment(assignment(&self.assigned, topics))
     }
 }

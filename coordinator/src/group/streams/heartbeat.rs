@@ -7,19 +7,18 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{
-    OffsetsRecord, StreamsGroupMemberMetadataValue, StreamsGroupTopologyValue,
+    OffsetsRecord, StreamsGroupMemberMetadataValue, StreamsGroupTopologyValue, StreamsTopicInfo,
 };
 use protocol::messages::streams_group_heartbeat::Status;
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::assignor::{self, Candidate, Work};
-use super::member::Progress;
 use super::reconcile::Target;
-use super::topology::{Configured, InternalTopic, configure, required_topics, sorted};
+use super::topology::{Configured, configure, required_topics, sorted};
 use super::{Basis, Change, Current, Member, Noted, Role, StreamsGroup, Tasks, View};
 use crate::group::ClientContext;
-use crate::group::consumer::{Alarm, MemberTimer, Refused, When, hash_of_topics};
-use crate::group::modern::ModernGroup;
+use crate::group::consumer::hash_of_topics;
+use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
 
 /// As in Apache Kafka, which needs epoch 1 for members that wait for the first assignment.
 const FIRST_EPOCH: i32 = 2;
@@ -34,7 +33,7 @@ pub struct Beat {
     /// The response.
     pub response: StreamsGroupHeartbeatResponse,
     /// The internal topics that must be created.
-    pub missing: Vec<InternalTopic>,
+    pub missing: Vec<StreamsTopicInfo>,
     /// What the group knows of the sender. `None` if it has left.
     pub member: Option<Arc<StreamsGroupMemberMetadataValue>>,
 }
@@ -285,7 +284,7 @@ impl Member {
     fn alarms(&self, id: &str, before: &Current, view: &View<'_>) -> Vec<Alarm> {
         let session = alarm(id, MemberTimer::Session, When::In(view.settings.session_timeout_ms));
         let limit = match self.current.progress {
-            Progress::GivesUp => When::In(self.metadata.rebalance_timeout_ms),
+            Reconciliation::Unrevoked => When::In(self.metadata.rebalance_timeout_ms),
             _ => When::Never,
         };
         let rebalance = (self.current != *before).then(|| alarm(id, MemberTimer::Rebalance, limit));

@@ -10,10 +10,7 @@ use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResp
 
 use super::heartbeat::{Beat, alarm};
 use super::{Change, Current, Member, StreamsGroup, Tasks};
-use crate::group::consumer::{MemberTimer, Refused, When};
-
-/// The epoch of a static member that will come back.
-pub(super) const AWAY: i32 = -2;
+use crate::group::modern::{MemberTimer, Refused, STATIC_LEAVE_EPOCH, When};
 
 impl StreamsGroup {
     pub(super) fn leave(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Change<Beat>, Refused> {
@@ -26,10 +23,11 @@ impl StreamsGroup {
         };
         let answer = Beat { response, missing: Vec::new(), member: None };
         let mut change = match request.member_epoch {
-            AWAY => {
+            STATIC_LEAVE_EPOCH => {
                 let since = member.current.since.keys().map(|task| (task.clone(), 0)).collect();
                 let given_up = Tasks::default();
-                let current = Current { epoch: AWAY, given_up, since, ..member.current.clone() };
+                let current =
+                    Current { epoch: STATIC_LEAVE_EPOCH, given_up, since, ..member.current.clone() };
                 let records = vec![self.current_record(id, Some(&current))];
                 let alarms = vec![alarm(id, MemberTimer::Rebalance, When::Never)];
                 Change { records, alarms, noted: self.noted.clone(), answer }
@@ -64,10 +62,7 @@ impl StreamsGroup {
     pub(super) fn known(&self, member_id: &str, instance_id: Option<&str>) -> Result<&Member, Refused> {
         let member = self.members.get(member_id);
         let Some(instance_id) = instance_id else {
-            return member.ok_or_else(|| {
-                let message = format!("Member {member_id} is not a member of group {}.", self.id);
-                Refused::new(ErrorCode::UNKNOWN_MEMBER_ID, message)
-            });
+            return member.ok_or_else(|| Refused::unknown_member(member_id, &self.id));
         };
         if let Some(member) =
             member.filter(|member| member.metadata.instance_id.as_deref() == Some(instance_id))
@@ -98,14 +93,10 @@ impl StreamsGroup {
         let Some((old_id, old)) = joins.and_then(|instance| self.static_member(instance)) else {
             return Ok(None);
         };
-        if old.current.epoch == AWAY || **old_id == *request.member_id {
-            return Ok(Some(old_id).filter(|_| old.current.epoch == AWAY));
+        if old.current.epoch == STATIC_LEAVE_EPOCH || **old_id == *request.member_id {
+            return Ok(Some(old_id).filter(|_| old.current.epoch == STATIC_LEAVE_EPOCH));
         }
-        let message = format!(
-            "Member {old_id} still has the instance id {}.",
-            request.instance_id.as_deref().unwrap_or_default()
-        );
-        Err(Refused::new(ErrorCode::UNRELEASED_INSTANCE_ID, message))
+        Err(Refused::unreleased_instance(old_id, joins))
     }
 
     /// The records that give the place of a static member to its new self.

@@ -11,6 +11,7 @@ use protocol::messages::StreamsGroupHeartbeatRequest;
 use super::tasks::by_subtopology;
 use super::{Role, TaskId, TaskOffsets, Tasks};
 use crate::group::ClientContext;
+use crate::group::modern::Reconciliation;
 
 /// A member of a streams group.
 #[derive(Clone, Debug, PartialEq)]
@@ -21,24 +22,10 @@ pub(super) struct Member {
     pub(super) offsets: TaskOffsets,
 }
 
-/// How far a member is on its way to the tasks that it should have.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Progress {
-    /// It has all tasks of its epoch.
-    #[default]
-    Stable,
-    /// It must give up tasks first.
-    GivesUp,
-    /// It waits for tasks that others still have.
-    Waits,
-    /// A newer broker has written another state. The member must join again.
-    Unknown,
-}
-
 /// The tasks that a member has.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Current {
-    pub(super) progress: Progress,
+    pub(super) progress: Reconciliation,
     /// The epoch of the group that the member has reached.
     pub(super) epoch: i32,
     /// The epoch before. A member that did not get the last response still sends it.
@@ -54,20 +41,6 @@ impl Default for Member {
     fn default() -> Self {
         let metadata = StreamsGroupMemberMetadataValue { topology_epoch: -1, ..Default::default() };
         Self { metadata: Arc::new(metadata), current: Current::default(), offsets: TaskOffsets::default() }
-    }
-}
-
-impl Progress {
-    const NUMBERS: [(Self, i8); 3] = [(Self::Stable, 1), (Self::GivesUp, 2), (Self::Waits, 3)];
-
-    fn from_number(number: i8) -> Self {
-        let known = Self::NUMBERS.into_iter().find(|(_, known)| *known == number);
-        known.map_or(Self::Unknown, |(progress, _)| progress)
-    }
-
-    fn number(self) -> i8 {
-        let known = Self::NUMBERS.into_iter().find(|(progress, _)| *progress == self);
-        known.map_or(i8::MAX, |(_, number)| number)
     }
 }
 
@@ -136,7 +109,7 @@ impl Current {
 
     pub(super) fn from_record(value: &StreamsGroupCurrentMemberAssignmentValue) -> Self {
         let mut current = Self {
-            progress: Progress::from_number(value.state),
+            progress: Reconciliation::from_code(value.state, 1),
             epoch: value.member_epoch,
             previous_epoch: value.previous_member_epoch,
             ..Self::default()
@@ -171,7 +144,7 @@ impl Current {
         StreamsGroupCurrentMemberAssignmentValue {
             member_epoch: self.epoch,
             previous_member_epoch: self.previous_epoch,
-            state: self.progress.number(),
+            state: self.progress.code(1),
             active_tasks: self.active_ids(self.assigned.of(Role::Active)),
             standby_tasks: plain_ids(self.assigned.of(Role::Standby)),
             warmup_tasks: plain_ids(self.assigned.of(Role::Warmup)),

@@ -8,9 +8,8 @@
 
 use protocol::ErrorCode;
 
-use super::member::Progress;
 use super::{Current, Role, StreamsGroup, TaskId, Tasks};
-use crate::group::consumer::Refused;
+use crate::group::modern::{Reconciliation, Refused};
 
 /// The tasks that a member should have, and their epoch.
 pub(super) struct Target<'a> {
@@ -28,14 +27,14 @@ impl StreamsGroup {
         owned: Option<&Tasks>,
     ) -> Result<Current, Refused> {
         let epoch = match current.progress {
-            Progress::Stable if current.epoch == target.epoch => return Ok(current.clone()),
-            Progress::Stable | Progress::Waits => current.epoch,
-            Progress::GivesUp if owned.is_none_or(|owned| owned.meets(&current.given_up)) => {
+            Reconciliation::Stable if current.epoch == target.epoch => return Ok(current.clone()),
+            Reconciliation::Stable | Reconciliation::Unreleased => current.epoch,
+            Reconciliation::Unrevoked if owned.is_none_or(|owned| owned.meets(&current.given_up)) => {
                 return Ok(current.clone());
             }
-            Progress::GivesUp => current.epoch + 1,
-            Progress::Unknown if owned.is_some_and(Tasks::is_empty) => target.epoch,
-            Progress::Unknown => {
+            Reconciliation::Unrevoked => current.epoch + 1,
+            Reconciliation::Unknown if owned.is_some_and(Tasks::is_empty) => target.epoch,
+            Reconciliation::Unknown => {
                 let message = "The state of the member is unknown. It must give up its tasks and join again.";
                 return Err(Refused::new(ErrorCode::FENCED_MEMBER_EPOCH, message));
             }
@@ -72,13 +71,13 @@ impl StreamsGroup {
         }
         let must_give_up = !given_up.is_empty() && owned.is_none_or(|owned| owned.meets(&given_up));
         let mut next = if must_give_up {
-            Current { progress: Progress::GivesUp, assigned: kept, given_up, ..from.clone() }
+            Current { progress: Reconciliation::Unrevoked, assigned: kept, given_up, ..from.clone() }
         } else {
             for role in Role::ALL {
                 kept.of_mut(role).retain(|task| !new.of(Role::Active).contains(task));
                 kept.of_mut(role).extend(new.of(role).iter().cloned());
             }
-            let progress = if waits { Progress::Waits } else { Progress::Stable };
+            let progress = if waits { Reconciliation::Unreleased } else { Reconciliation::Stable };
             Current {
                 progress,
                 epoch: target.epoch,

@@ -10,7 +10,7 @@ use protocol::messages::StreamsGroupHeartbeatRequest;
 use protocol::messages::streams_group_heartbeat::TaskOffset;
 
 use super::TaskId;
-use crate::group::consumer::Refused;
+use crate::group::modern::Refused;
 
 /// For each task, the sum of the offsets in its changelogs.
 pub(super) type OffsetSums = BTreeMap<TaskId, i64>;

@@ -10,7 +10,7 @@ use protocol::records::{PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
-use crate::group::consumer::Refused;
+use crate::group::modern::Refused;
 use crate::group::{ClientContext, Now};
 
 mod histories;

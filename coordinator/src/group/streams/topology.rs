@@ -9,11 +9,9 @@ use std::sync::Arc;
 
 use metadata::image::TopicsImage;
 use protocol::ErrorCode;
-use protocol::internal_topics::offsets::{
-    KeyValue, StreamsGroupTopologyValue, StreamsTopicInfo, Subtopology,
-};
+use protocol::internal_topics::offsets::{StreamsGroupTopologyValue, StreamsTopicInfo, Subtopology};
 
-use crate::group::consumer::Refused;
+use crate::group::modern::Refused;
 
 /// A topology whose topics were looked at.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +21,7 @@ pub(super) struct Configured {
     /// Why the application cannot run. `None` if it can.
     pub(super) problem: Option<Problem>,
     /// The internal topics that do not exist yet.
-    pub(super) missing: Vec<InternalTopic>,
+    pub(super) missing: Vec<StreamsTopicInfo>,
 }
 
 /// A part of the topology, with its number of tasks.
@@ -31,21 +29,8 @@ pub(super) struct Configured {
 pub(super) struct ConfiguredSubtopology {
     /// One for each partition of the topic with most partitions.
     pub(super) tasks: i32,
-    pub(super) repartition_sources: Vec<InternalTopic>,
-    pub(super) changelogs: Vec<InternalTopic>,
-}
-
-/// A topic that belongs to the application.
-#[derive(Clone, Debug, PartialEq)]
-pub struct InternalTopic {
-    /// The name.
-    pub name: String,
-    /// The number of partitions.
-    pub partitions: i32,
-    /// 0 for the default of the broker.
-    pub replication_factor: i16,
-    /// The topic configuration.
-    pub configs: Vec<KeyValue>,
+    pub(super) repartition_sources: Vec<StreamsTopicInfo>,
+    pub(super) changelogs: Vec<StreamsTopicInfo>,
 }
 
 /// What is wrong with the topics. The numbers are those of the status in StreamsGroupHeartbeat.
@@ -292,12 +277,8 @@ impl<'a> Planner<'a> {
                 topic.name, topic.partitions
             )));
         }
-        let internal = |topic: &StreamsTopicInfo, partitions: i32| InternalTopic {
-            name: topic.name.clone(),
-            partitions,
-            replication_factor: topic.replication_factor,
-            configs: topic.topic_configs.clone(),
-        };
+        let internal =
+            |topic: &StreamsTopicInfo, partitions| StreamsTopicInfo { partitions, ..topic.clone() };
         let repartition_sources = part.repartition_source_topics.iter().map(|topic| {
             internal(topic, self.decided.get(topic.name.as_str()).copied().unwrap_or(topic.partitions))
         });
@@ -312,10 +293,10 @@ impl<'a> Planner<'a> {
     fn missing(
         &self,
         subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
-    ) -> Result<Vec<InternalTopic>, Flaw> {
+    ) -> Result<Vec<StreamsTopicInfo>, Flaw> {
         let internal =
             subtopologies.values().flat_map(|part| part.repartition_sources.iter().chain(&part.changelogs));
-        let internal: BTreeMap<&str, &InternalTopic> =
+        let internal: BTreeMap<&str, &StreamsTopicInfo> =
             internal.map(|topic| (topic.name.as_str(), topic)).collect();
         let mut missing = Vec::new();
         for (name, topic) in internal {

@@ -8,12 +8,11 @@ use protocol::messages::streams_group_describe::{
 use protocol::messages::streams_group_describe_v1::DescribedGroup;
 use protocol::messages::streams_group_heartbeat::{EndpointToPartitions, NamedPartitions};
 
-use super::member::Progress;
 use super::task_offsets::to_list;
 use super::tasks::by_subtopology;
-use super::topology::{Configured, ConfiguredSubtopology, InternalTopic, sources};
+use super::topology::{Configured, ConfiguredSubtopology, sources};
 use super::{Member, Role, Settings, StreamsGroup, Tasks, View};
-use crate::group::consumer::{Alarm, MemberTimer, Refused, When};
+use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, When};
 
 impl StreamsGroup {
     pub(crate) fn is_empty(&self) -> bool {
@@ -34,7 +33,7 @@ impl StreamsGroup {
     pub(crate) fn state(&self) -> &'static str {
         let is_ready = self.is_ready();
         let is_done = |member: &Member| {
-            member.current.progress == Progress::Stable && member.current.epoch == self.assignment_epoch
+            member.current.progress == Reconciliation::Stable && member.current.epoch == self.assignment_epoch
         };
         if self.is_empty() {
             "Empty"
@@ -54,7 +53,7 @@ impl StreamsGroup {
         let alarms = self.members.iter().flat_map(|(id, member)| {
             let session = (MemberTimer::Session, settings.session_timeout_ms);
             let rebalance = (MemberTimer::Rebalance, member.metadata.rebalance_timeout_ms);
-            let rebalance = (member.current.progress == Progress::GivesUp).then_some(rebalance);
+            let rebalance = (member.current.progress == Reconciliation::Unrevoked).then_some(rebalance);
             let timers = [Some(session), rebalance].into_iter().flatten();
             timers.map(|(timer, ms)| Alarm { member: id.clone(), timer, when: When::In(ms) })
         });
@@ -184,14 +183,7 @@ fn assignment(tasks: &Tasks) -> Assignment {
 
 /// A subtopology, with the partitions that its topics have if all is well.
 fn describe_part(part: &Subtopology, configured: Option<&ConfiguredSubtopology>) -> DescribedSubtopology {
-    let info = |topic: &InternalTopic| StreamsTopicInfo {
-        name: topic.name.clone(),
-        partitions: topic.partitions,
-        replication_factor: topic.replication_factor,
-        topic_configs: topic.configs.clone(),
-    };
-    let topics =
-        |topics: &[InternalTopic]| sorted(topics.iter().map(info).collect(), |topic| topic.name.clone());
+    let topics = |topics: &[StreamsTopicInfo]| sorted(topics.to_vec(), |topic| topic.name.clone());
     let (changelogs, repartition_sources) = match configured {
         Some(configured) => (topics(&configured.changelogs), topics(&configured.repartition_sources)),
         None => (part.state_changelog_topics.clone(), part.repartition_source_topics.clone()),

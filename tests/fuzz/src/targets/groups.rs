@@ -178,7 +178,7 @@ impl Bench {
                 Effect::Write(stored, after) => {
                     let again = ClassicGroup::from_stored(stored.clone()).stored();
                     // Records of old versions have a timeout of -1.
-                    if stored.members.iter().all(|member| member.rebalance_timeout_ms != -1) {
+                    if stored.members.iter().all(|member| member.rebalance_timeout != -1) {
                         assert_eq!(again, stored);
                     }
                     assert!(stored.generation >= self.generation, "the generation falls");

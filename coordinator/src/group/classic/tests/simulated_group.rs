@@ -22,7 +22,7 @@ pub(super) struct Sim {
     pub(super) settings: Settings,
     pub(super) timers: Timers<Timer>,
     pub(super) answers: BTreeMap<Token, SimResponse>,
-    pub(super) written: Vec<StoredGroup>,
+    pub(super) written: Vec<GroupMetadataValue>,
     pub(super) held: Vec<AfterWrite>,
     pub(super) hold: bool,
     pub(super) next: u64,
@@ -231,7 +231,7 @@ impl ClassicGroup {
         for (name, _) in self.members.values().flat_map(|member| &member.protocols) {
             *support.entry(name.clone()).or_default() += 1;
         }
-        assert_eq!(self.support, support);
+        assert_eq!(*self.support, BTreeMap::from_iter(support));
         let common = support.values().any(|count| *count == self.members.len());
         assert!(self.members.is_empty() || common, "no common protocol");
         let statics: BTreeMap<Arc<str>, Arc<str>> = self

@@ -6,6 +6,7 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 use protocol::records::{PartitionRecord, Record, TopicRecord};
 
 use super::super::*;
+use crate::group::modern::{Alarm, MemberTimer, Refused, When};
 use crate::group::{ClientContext, Now};
 use crate::runtime::timers::Timers;
 

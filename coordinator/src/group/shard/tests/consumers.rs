@@ -8,9 +8,10 @@ use protocol::records::{ConfigRecord, PartitionRecord, Record, TopicRecord};
 use uuid::Uuid;
 
 use super::*;
+use crate::group::ClientContext;
 use crate::group::classic::{JoinReply, SyncReply};
 use crate::group::consumer::look_up;
-use crate::group::{ClientContext, Refused};
+use crate::group::modern::Refused;
 
 /// The id of the topic `t`.
 pub(super) const TOPIC: Uuid = Uuid::from_u128(7);

@@ -5,7 +5,8 @@ use protocol::messages::streams_group_heartbeat::Topology;
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
 use super::*;
-use crate::group::{ClientContext, IfMissing, Refused};
+use crate::group::modern::Refused;
+use crate::group::{ClientContext, IfMissing};
 
 fn heartbeat(member_id: &str, member_epoch: i32) -> StreamsGroupHeartbeatRequest {
     let part = Subtopology { source_topics: vec!["t".into()], ..Default::default() };

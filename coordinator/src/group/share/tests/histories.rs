@@ -8,6 +8,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 
 use super::*;
+use crate::group::modern::Refused;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 

@@ -1,23 +1,26 @@
-//! The connections to the other brokers.
+//! A pool of connections to the other brokers. Transaction verification, share state and dead-letter queues each have their own.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use net::client::{ClientError, ClientLimits, Connection};
+use coordinator::partition_for;
+use net::client::{ClientError, ClientLimits, ClientSecurity, Connection};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::clock::millis;
-use crate::config::{Asker, BrokerSettings};
+use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::MetadataCache;
 
 /// The largest number of requests in progress for each broker.
 const MOST: usize = 8;
 
-/// The way to all other brokers.
-pub(super) struct Peers {
-    pub(super) me: Asker,
+/// A connection pool.
+pub(crate) struct Peers {
+    pub(crate) node_id: i32,
+    client_id: String,
+    security: ClientSecurity,
     settings: Arc<ArcSwap<BrokerSettings>>,
     metadata: Arc<MetadataCache>,
     lanes: Mutex<HashMap<i32, Arc<Lane>>>,
@@ -30,30 +33,34 @@ struct Lane {
 }
 
 /// A connection for one request.
-pub(super) struct Peer {
-    pub(super) connection: Connection,
+pub(crate) struct Peer {
+    pub(crate) connection: Connection,
     lane: Arc<Lane>,
     _place: OwnedSemaphorePermit,
 }
 
 impl Peer {
     /// The request has its response, so the connection can take another one.
-    pub(super) fn keep(self) {
+    pub(crate) fn keep(self) {
         self.lane.idle.lock().push(self.connection);
     }
 }
 
 impl Peers {
-    pub(super) fn new(
-        me: Asker,
+    /// `purpose` is the end of the client id.
+    pub(crate) fn new(
+        config: &BrokerConfig,
+        purpose: &str,
         settings: Arc<ArcSwap<BrokerSettings>>,
         metadata: Arc<MetadataCache>,
     ) -> Self {
-        Self { me, settings, metadata, lanes: Mutex::default() }
+        let client_id = format!("broker-{}-{purpose}", config.node_id);
+        let security = config.to_brokers.clone();
+        Self { node_id: config.node_id, client_id, security, settings, metadata, lanes: Mutex::default() }
     }
 
     /// Connects to a broker, or takes a connection that is idle. Waits while too many requests are in progress.
-    pub(super) async fn reach(&self, broker: i32) -> Result<Peer, ClientError> {
+    pub(crate) async fn reach(&self, broker: i32) -> Result<Peer, ClientError> {
         let new = || Arc::new(Lane { places: Arc::new(Semaphore::new(MOST)), idle: Mutex::default() });
         let lane = self.lanes.lock().entry(broker).or_insert_with(new).clone();
         let place = lane.places.clone().acquire_owned().await.map_err(|_| ClientError::Disconnected)?;
@@ -65,13 +72,34 @@ impl Peers {
         Ok(Peer { connection, lane, _place: place })
     }
 
+    /// Waits for the response of a broker as long as the broker lives.
+    pub(crate) async fn while_alive<T>(
+        &self,
+        broker: i32,
+        response: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        tokio::select! {
+            response = response => response,
+            () = self.metadata.broker_is_gone(broker) => Err(ClientError::Disconnected),
+        }
+    }
+
+    /// The live broker that leads the partition of `key` in a coordinator's topic.
+    pub(crate) fn coordinator(&self, topic: &str, key: &str) -> Option<i32> {
+        let image = self.metadata.image();
+        let topic = image.topics.by_name(topic)?;
+        let partition = partition_for(key, i32::try_from(topic.partitions.len()).ok()?);
+        let leader = topic.partition(partition)?.leader;
+        MetadataCache::alive(&image).any(|broker| broker.id == leader).then_some(leader)
+    }
+
     async fn connect(&self, broker: i32) -> Result<Connection, ClientError> {
         let endpoints = self.metadata.inter_broker_endpoints(&[broker]);
         let endpoint = endpoints.first().ok_or(ClientError::Disconnected)?;
         let limits = ClientLimits {
-            client_id: format!("broker-{}-share-states", self.me.node_id),
+            client_id: self.client_id.clone(),
             request_timeout: millis(self.settings.load().request_timeout_ms.into()),
-            security: self.me.security.clone(),
+            security: self.security.clone(),
             ..ClientLimits::default()
         };
         let port = u16::try_from(endpoint.port).map_err(|_| ClientError::Disconnected)?;
