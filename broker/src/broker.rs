@@ -74,7 +74,7 @@ const STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// How long a starting broker waits until its groups are loaded. Most groups are ready by then,
 /// and their members see no error. But other clients must not wait for a long log of offsets.
-const GROUPS_TIMEOUT: Duration = Duration::from_millis(200);
+const GROUP_LOAD_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long a broker with many logs waits for more metadata, to learn which of them it must open before it registers.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
@@ -88,7 +88,7 @@ const MIN_SESSION_PARTITIONS: usize = 100_000;
 
 /// When the broker stops, it syncs up to this many logs one by one.
 /// A sync of the whole file system also writes other programs' data.
-const CLOSE_ONE_BY_ONE: usize = 16;
+const MAX_SINGLE_LOG_SYNCS: usize = 16;
 
 /// Why a broker did not start.
 #[derive(Debug, thiserror::Error)]
@@ -194,7 +194,7 @@ pub struct Surroundings {
 }
 
 /// The opened logs of a broker that is not registered yet.
-struct Opened {
+struct OpenedLogs {
     settings_source: Arc<SettingsSource>,
     metadata: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
@@ -229,7 +229,7 @@ impl Backlog {
 
 /// The parts of a start that must end if the start fails.
 #[derive(Default)]
-struct Begun {
+struct StartedTasks {
     lifecycle: OnceLock<Arc<Lifecycle>>,
     background: Tasks,
     watching: Tasks,
@@ -256,7 +256,7 @@ impl Broker {
             opened.replicas.stall_detector().faults.get_or_init(|| faults);
         }
         let (metadata, replicas) = (opened.metadata.clone(), opened.replicas.clone());
-        let (begun, cancel) = (Begun::default(), node.cancel.clone());
+        let (begun, cancel) = (StartedTasks::default(), node.cancel.clone());
         let started = tokio::select! {
             started = Box::pin(Self::begin(config, bound, opened, node, &begun)) => started,
             () = cancel.cancelled() => Err(StartError::Cancelled),
@@ -278,11 +278,12 @@ impl Broker {
     async fn begin(
         config: BrokerConfig,
         bound: BoundListeners,
-        opened: Opened,
+        opened: OpenedLogs,
         mut node: Surroundings,
-        begun: &Begun,
+        begun: &StartedTasks,
     ) -> Result<Self, StartError> {
-        let Opened { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } = opened;
+        let OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } =
+            opened;
         let previous_epoch = if replicas.is_metadata_restored { -1 } else { previous_epoch };
         let probe = node.probe.clone();
         let watching = begun.watching.clone();
@@ -324,7 +325,7 @@ impl Broker {
         let skip = ctx.producer_ids.clone().skip_used(ctx.metadata.image().next_producer_id);
         let cancelled = background.cancelled();
         background.spawn(async move { cancelled.run_until_cancelled(skip).await.unwrap_or(()) });
-        ctx.loader.idle(GROUPS_TIMEOUT).await;
+        ctx.loader.idle(GROUP_LOAD_TIMEOUT).await;
         ctx.gate.open();
         serve(&ctx, listeners, &serving);
         background.spawn(maintenance::open_logs(ctx.replicas.clone(), background.cancelled()));
@@ -407,11 +408,11 @@ async fn look_ahead(loaded: &Loaded, source: &mut dyn MetadataSource) -> Backlog
     let mut backlog = Backlog::default();
     // The metadata of a busy cluster never pauses. Its old changes come at once, and so do not count.
     let logs = u32::try_from(loaded.unopened.len()).unwrap_or(u32::MAX);
-    let mut patience = METADATA_TIMEOUT + TIMEOUT_PER_LOG * logs;
+    let mut remaining = METADATA_TIMEOUT + TIMEOUT_PER_LOG * logs;
     while !backlog.image().is_some_and(|image| loaded.is_known_to(image)) {
         let began = Instant::now();
-        let Ok(Some(delta)) = tokio::time::timeout(patience, source.next()).await else { break };
-        patience = patience.saturating_sub(began.elapsed());
+        let Ok(Some(delta)) = tokio::time::timeout(remaining, source.next()).await else { break };
+        remaining = remaining.saturating_sub(began.elapsed());
         backlog.push(delta);
     }
     backlog
@@ -423,13 +424,13 @@ async fn open(
     dirs: Vec<LockedDir>,
     leniency: net::Leniency,
     node: &mut Surroundings,
-) -> Result<Opened, StartError> {
-    let told = node.zk_metadata.as_ref();
+) -> Result<OpenedLogs, StartError> {
+    let zk_metadata = node.zk_metadata.as_ref();
     let dirs: Vec<_> =
         tokio::task::block_in_place(|| dirs.into_iter().map(|d| DirState::new(d.dir, d.id)).collect());
     let settings_source = Arc::new(SettingsSource::new(config));
     let log_config = settings_source.default_topic().log;
-    let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, told.is_none()));
+    let mut loaded = tokio::task::block_in_place(|| load_logs(&dirs, &log_config, zk_metadata.is_none()));
     let mut backlog = Backlog::default();
     if !loaded.unopened.is_empty() && loaded.unknown_format.is_none() {
         let looked = node.cancel.run_until_cancelled(look_ahead(&loaded, &mut *node.metadata));
@@ -444,13 +445,13 @@ async fn open(
         return Err(StartError::NoLogDir);
     }
     // The controller says nothing of directories. So nobody could tell which log is the right one.
-    if let Some((name, paths)) = told.and_then(|_| loaded.duplicate()) {
+    if let Some((name, paths)) = zk_metadata.and_then(|_| loaded.duplicate()) {
         return Err(StartError::DuplicateLogs { name, paths });
     }
     let mut metadata = MetadataCache::new(config.node_id, &config.cluster_id, &config.inter_broker_listener);
     metadata.leniency = leniency;
     let metadata =
-        Arc::new(metadata.naming(told.map(ZkMetadata::controller)).with_rules(node.metadata.rules()));
+        Arc::new(metadata.naming(zk_metadata.map(ZkMetadata::controller)).with_rules(node.metadata.rules()));
     let (task_senders, task_receivers) = channels();
     let previous_epoch = loaded.previous_broker_epoch();
     let replicas = ReplicaManager::new(
@@ -462,7 +463,7 @@ async fn open(
         task_senders,
     );
     let replicas = Arc::new(replicas);
-    Ok(Opened { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog })
+    Ok(OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog })
 }
 
 fn transaction_coordinator(
@@ -520,8 +521,8 @@ fn context(
         throttles,
         settings,
         heavy: Heavy::new(1),
-        unpackers: Heavy::new(decompression::PLACES),
-        converters: Heavy::new(decompression::PLACES),
+        unpackers: Heavy::new(decompression::MAX_CONCURRENT),
+        converters: Heavy::new(decompression::MAX_CONCURRENT),
         bounds,
         producer_ids: Arc::new(producer_ids),
         auto_topics,
@@ -560,7 +561,7 @@ fn shares(
     let now = settings.load();
     let states = ShareCoordinator::new(share_state_config(&now), log, metadata.clone());
     let peers = || Peers::new(config, "share-states", settings.clone(), metadata.clone());
-    let around = share::Surroundings {
+    let around = share::Dependencies {
         dead_letter_queues: share::DeadLetterQueues::new(
             peers(),
             (settings.clone(), settings_source.clone()),
@@ -611,7 +612,7 @@ fn start_background(
     let cancelled = background.cancelled();
     let applier_ctx = ctx.clone();
     background.spawn(async move {
-        let mut again = tokio::time::interval(NEW_LOGS_AGAIN);
+        let mut again = tokio::time::interval(LOG_CREATION_RETRY_INTERVAL);
         again.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             let delta = tokio::select! {
@@ -669,13 +670,14 @@ fn serve(ctx: &Arc<Context>, bound: Option<BoundListeners>, serving: &Tasks) {
 }
 
 /// How often the broker tries again to create logs that failed because there were too many open files.
-const NEW_LOGS_AGAIN: Duration = Duration::from_secs(1);
+const LOG_CREATION_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// If a directory does not respond for this long while the node stops, the node gives it up.
-const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+const DIR_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Flushes and closes every log. Then writes the clean-shutdown mark to every directory that works.
 fn close_logs(replicas: &ReplicaManager, broker_epoch: i64) {
-    for at in (0..replicas.dirs().len()).filter(|at| replicas.stall_detector().hangs(*at, STOP_TIMEOUT)) {
+    for at in (0..replicas.dirs().len()).filter(|at| replicas.stall_detector().hangs(*at, DIR_STALL_TIMEOUT))
+    {
         // The directory may never respond again. It must not get the mark of a clean shutdown.
         replicas.dir_failed(at, &"it does not respond");
     }
@@ -731,7 +733,7 @@ fn close_dir(dir: &LogDir, partitions: &[&Arc<Partition>]) -> Result<(), DirErro
     // The checkpoints must describe the records that the next start finds.
     partitions.iter().try_for_each(|p| p.end_replacement(&mut p.lock()))?;
     let unsynced = |p: &&Arc<Partition>| p.lock().log.has_unsynced_files();
-    if partitions.iter().copied().filter(unsynced).count() <= CLOSE_ONE_BY_ONE {
+    if partitions.iter().copied().filter(unsynced).count() <= MAX_SINGLE_LOG_SYNCS {
         return partitions.iter().try_for_each(|p| Ok(p.lock().log.close()?));
     }
     partitions.iter().try_for_each(|p| p.lock().log.seal())?;

@@ -1,4 +1,4 @@
-//! Where steering reaches into a broker. Under `minikafka start`, each of these costs one load.
+//! Hooks for fault injection and the request log. Under `minikafka start`, each costs one memory load.
 
 pub(crate) mod faults;
 pub(crate) mod results;

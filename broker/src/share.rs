@@ -11,10 +11,10 @@
 //!                                                                                      `__share_group_state`
 //! ```
 //!
-//! The members of a group and their assignment are the business of the group coordinator ([`coordinator::group`]).
+//! The members of a group and their assignment belong to the group coordinator ([`coordinator::group`]).
 //!
 //! Invariants:
-//! - A record is with one member at a time, until the member has finished it or its time is over.
+//! - A record is acquired by one member at a time, until it is acknowledged or its lock expires.
 //! - What a member has accepted is in the log of the share coordinator before the member hears of it. So the next leader of the
 //!   partition does not deliver it again.
 //!
@@ -36,6 +36,6 @@ pub(crate) use dead_letters::DeadLetterQueues;
 pub(crate) use in_flight::{
     AcknowledgeError, Acknowledgement, AcquiredRange, FetchedBatch, Outcome, Portion,
 };
-pub(crate) use partitions::{SharePartition, SharePartitions, Surroundings, Wanted, log_start};
+pub(crate) use partitions::{Dependencies, SharePartition, SharePartitions, Wanted, log_start};
 pub(crate) use persister::{Ends, Persister};
 pub(crate) use sessions::{ENDS, Member, OPENS, SessionGuard, SessionRequest, TopicPartition};

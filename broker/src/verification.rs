@@ -4,7 +4,7 @@
 //! open a transaction that nobody ends. With transactions v2, the same request adds the partitions.
 //!
 //! If this broker is the coordinator, it needs no request, and mostly knows the response at once. Each other broker has one
-//! connection with one request on its way. Meanwhile other questions wait, and the next request has all of them. So many
+//! connection with one request in flight. Other verifications queue up, and the next request has all of them. So many
 //! producers need few requests.
 //!
 //! The partition issues a token for each verification (Kafka's *verification guard*), which the append must present. A
@@ -119,15 +119,15 @@ impl Retries {
 
 /// The partitions that shall get the first records of a transaction.
 #[derive(Clone, Debug)]
-struct Question {
+struct Verification {
     transaction: OpenTransaction,
     partitions: Vec<TopicPartition>,
     protocol: Protocol,
 }
 
 /// A question for another broker.
-struct Sent {
-    question: Question,
+struct Pending {
+    verification: Verification,
     reply: oneshot::Sender<Vec<ErrorCode>>,
 }
 
@@ -138,7 +138,7 @@ pub(crate) struct TransactionVerifier {
     /// The coordinator in this broker.
     transactions: Arc<TransactionCoordinator>,
     /// The questions for each other broker.
-    queues: Mutex<HashMap<i32, mpsc::UnboundedSender<Sent>>>,
+    queues: Mutex<HashMap<i32, mpsc::UnboundedSender<Pending>>>,
     pub(crate) verifications: Arc<Verifications>,
 }
 
@@ -184,14 +184,14 @@ impl TransactionVerifier {
         partitions: Vec<TopicPartition>,
         protocol: Protocol,
     ) -> Reply<Vec<ErrorCode>> {
-        let question = Question { transaction, partitions, protocol };
+        let verification = Verification { transaction, partitions, protocol };
         let (verifications, began) = (self.verifications.clone(), Instant::now());
         let translate = move |codes: Vec<ErrorCode>| {
             let is_refused = codes.iter().any(|code| *code != ErrorCode::NONE);
             verifications.answered(began.elapsed(), is_refused);
             codes.into_iter().map(|code| protocol.translate(code)).collect::<Vec<_>>()
         };
-        self.send(&question).map(translate)
+        self.send(&verification).map(translate)
     }
 
     /// How long a request that comes now waits for the end of the producer's previous transaction.
@@ -205,31 +205,32 @@ impl TransactionVerifier {
         }
     }
 
-    fn send(&self, question: &Question) -> Reply<Vec<ErrorCode>> {
-        let count = question.partitions.len();
+    fn send(&self, verification: &Verification) -> Reply<Vec<ErrorCode>> {
+        let count = verification.partitions.len();
         let broker =
-            match self.peers.coordinator(TRANSACTION_STATE_TOPIC, &question.transaction.transactional_id) {
+            match self.peers.coordinator(TRANSACTION_STATE_TOPIC, &verification.transaction.transactional_id)
+            {
                 None => return Reply::ready(vec![ErrorCode::COORDINATOR_NOT_AVAILABLE; count]),
-                Some(broker) if broker == self.peers.node_id => return self.ask_here(question),
+                Some(broker) if broker == self.peers.node_id => return self.ask_here(verification),
                 Some(broker) => broker,
             };
         let (reply, answer) = oneshot::channel();
         let mut queues = self.queues.lock();
         let queue = queues.entry(broker).or_insert_with(|| {
-            let (queue, questions) = mpsc::unbounded_channel();
+            let (queue, queued) = mpsc::unbounded_channel();
             let peer = Peer { broker, peers: self.peers.clone() };
-            tokio::spawn(peer.run(questions));
+            tokio::spawn(peer.run(queued));
             queue
         });
         // The task ends only after the queue is gone.
-        let _ = queue.send(Sent { question: question.clone(), reply });
+        let _ = queue.send(Pending { verification: verification.clone(), reply });
         Reply::Later(Box::pin(async move {
             answer.await.unwrap_or_else(|_| vec![ErrorCode::NETWORK_EXCEPTION; count])
         }))
     }
 
-    fn ask_here(&self, question: &Question) -> Reply<Vec<ErrorCode>> {
-        let Question { transaction, partitions, protocol } = question;
+    fn ask_here(&self, verification: &Verification) -> Reply<Vec<ErrorCode>> {
+        let Verification { transaction, partitions, protocol } = verification;
         let OpenTransaction { transactional_id, producer_id, producer_epoch } = transaction;
         let producer = Producer { id: *producer_id, epoch: *producer_epoch };
         if *protocol == Protocol::Implicit {
@@ -252,7 +253,7 @@ impl TransactionVerifier {
     }
 }
 
-impl Question {
+impl Verification {
     fn for_broker(&self) -> AddPartitionsToTxnTransaction {
         let mut topics: Vec<AddPartitionsToTxnTopic> = Vec::new();
         for TopicPartition { topic, partition } in &self.partitions {
@@ -295,16 +296,17 @@ struct Peer {
 
 impl Peer {
     /// Sends questions until the queue is gone.
-    async fn run(self, mut questions: mpsc::UnboundedReceiver<Sent>) {
-        while let Some(first) = questions.recv().await {
+    async fn run(self, mut queued: mpsc::UnboundedReceiver<Pending>) {
+        while let Some(first) = queued.recv().await {
             let mut waiting = vec![first];
             while !waiting.is_empty() {
-                while let Ok(more) = questions.try_recv() {
+                while let Ok(more) = queued.try_recv() {
                     waiting.push(more);
                 }
                 // A request names each transactional id once.
                 let mut ids = HashSet::new();
-                let is_first = |sent: &Sent| ids.insert(sent.question.transaction.transactional_id.clone());
+                let is_first =
+                    |sent: &Pending| ids.insert(sent.verification.transaction.transactional_id.clone());
                 let (asked, later) = waiting.into_iter().partition(is_first);
                 waiting = later;
                 self.ask(asked).await;
@@ -312,10 +314,10 @@ impl Peer {
         }
     }
 
-    async fn ask(&self, sent: Vec<Sent>) {
+    async fn ask(&self, sent: Vec<Pending>) {
         let broker = self.broker;
-        let questions = sent.iter().map(|sent| sent.question.for_broker()).collect();
-        let request = |_| AddPartitionsToTxnRequest::default().with_transactions(questions);
+        let queued = sent.iter().map(|sent| sent.verification.for_broker()).collect();
+        let request = |_| AddPartitionsToTxnRequest::default().with_transactions(queued);
         let exchange = async {
             let peer = self.peers.reach(broker).await?;
             let (_, response) = peer.connection.request(VERSIONS, request).await?;
@@ -329,7 +331,7 @@ impl Peer {
         let results = match answered {
             Ok(response) if response.error_code == 0 => Ok(response.results_by_transaction),
             Ok(response) => Err(match ErrorCode(response.error_code) {
-                // Clients must not take this for their own lack of rights.
+                // Clients must not take this for their own lack of permissions.
                 ErrorCode::CLUSTER_AUTHORIZATION_FAILED => ErrorCode::INVALID_TXN_STATE,
                 error => error,
             }),
@@ -341,12 +343,12 @@ impl Peer {
             let results = results.into_iter();
             results.map(|result| (result.transactional_id, result.topic_results)).collect::<HashMap<_, _>>()
         });
-        for Sent { question, reply } in sent {
+        for Pending { verification, reply } in sent {
             let codes = match &by_id {
-                Err(error) => vec![*error; question.partitions.len()],
+                Err(error) => vec![*error; verification.partitions.len()],
                 Ok(by_id) => {
-                    let id = StrBytes::from_string(question.transaction.transactional_id.clone());
-                    question.codes(by_id.get(&TransactionalId(id)).map_or(&[], Vec::as_slice))
+                    let id = StrBytes::from_string(verification.transaction.transactional_id.clone());
+                    verification.codes(by_id.get(&TransactionalId(id)).map_or(&[], Vec::as_slice))
                 }
             };
             // The client may have closed its connection.
@@ -366,11 +368,13 @@ mod tests {
         let partitions =
             [("a", 0), ("b", 1), ("a", 2)].map(|(topic, index)| TopicPartition::new(topic, index));
         let transaction = OpenTransaction { transactional_id: "t".into(), producer_id: 1, producer_epoch: 2 };
-        let question =
-            Question { transaction, partitions: partitions.to_vec(), protocol: Protocol::Abortable };
-        let asked = question.for_broker();
+        let verification =
+            Verification { transaction, partitions: partitions.to_vec(), protocol: Protocol::Abortable };
+        let asked = verification.for_broker();
         assert!(asked.verify_only && asked.topics.len() == 2 && asked.topics[0].partitions == [0, 2]);
-        assert!(!Question { protocol: Protocol::Implicit, ..question.clone() }.for_broker().verify_only);
+        assert!(
+            !Verification { protocol: Protocol::Implicit, ..verification.clone() }.for_broker().verify_only
+        );
 
         let refused = AddPartitionsToTxnPartitionResult::default()
             .with_partition_index(2)
@@ -379,7 +383,7 @@ mod tests {
             .with_name(TopicName(StrBytes::from_static_str("a")))
             .with_results_by_partition(vec![refused]);
         let codes = [ErrorCode::NONE, ErrorCode::NONE, ErrorCode::TRANSACTION_ABORTABLE];
-        assert_eq!(question.codes(&[topic]), codes);
+        assert_eq!(verification.codes(&[topic]), codes);
     }
 
     #[test]

@@ -91,11 +91,11 @@ pub struct GroupConfig {
     pub offsets_partitions: i32,
     /// `offsets.topic.compression.codec`: the compression of the written records.
     pub offsets_codec: Codec,
-    /// The settings of consumer groups of KIP-848. A group may have its own time-outs.
+    /// The settings of consumer groups of KIP-848. A group may have its own timeouts.
     pub consumer: ConsumerSettings,
-    /// The settings of share groups. A group may have its own time-outs.
+    /// The settings of share groups. A group may have its own timeouts.
     pub share: ShareSettings,
-    /// The settings of streams groups. A group may have its own time-outs and its own number of standby tasks.
+    /// The settings of streams groups. A group may have its own timeouts and its own number of standby tasks.
     pub streams: StreamsSettings,
     /// Whether `group.coordinator.rebalance.protocols` has the protocol of KIP-848.
     pub has_consumer_protocol: bool,

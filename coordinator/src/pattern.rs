@@ -2,7 +2,7 @@
 //! (KIP-1152). The syntax is that of RE2, and a pattern must match a whole name.
 //!
 //! The crate `regex` matches in linear time too. Compiling must be fast as well: a pattern has a limited length and size, and needs
-//! no Unicode for names that have only ASCII ([`re2`]). A second expression is compiled when the first other name comes.
+//! no Unicode for names that have only ASCII ([`re2`]). A second expression is compiled for the first name that is not ASCII.
 
 mod re2;
 

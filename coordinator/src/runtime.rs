@@ -1,4 +1,4 @@
-//! The runtime of every coordinator: groups and transactions are the same machine with other rules.
+//! The runtime that the group, transaction and share coordinators share, like Kafka's `CoordinatorRuntime`.
 //!
 //! A coordinator keeps its state in an internal topic. Whoever leads a partition of this topic has the state of the
 //! partition in memory, as a [`Shard`]. The shard has the rules and is pure. Everything else is here.
@@ -13,7 +13,7 @@
 //! - The partition's log has every record that the shard has applied, in the same order.
 //! - A response that depends on a record leaves when the record is below the high watermark.
 //! - Every parked request gets exactly one response. If leadership is lost, this is NOT_COORDINATOR.
-//! - News for a shard (a high watermark, deleted topics) waits beside its lock until the shard has taken it in.
+//! - Updates for a shard (the high watermark, deleted topics) are kept outside its lock until it has applied them.
 
 mod coordinator;
 pub(crate) mod marker;
@@ -74,7 +74,7 @@ pub trait Shard: Send + Sized + 'static {
     fn shrink(&mut self) -> bool;
 
     /// The leadership is lost. Every parked request gets `error`.
-    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Self::Response)>);
+    fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, Self::Response)>);
 
     /// The next timer fires at this tick or later.
     fn next_timer_ms(&mut self) -> Option<i64>;
@@ -111,7 +111,7 @@ pub struct Cx<'a, R> {
     /// The log of the partition.
     pub log: &'a dyn ShardLog,
     /// The responses to parked requests.
-    pub answers: &'a mut Vec<(Token, R)>,
+    pub responses: &'a mut Vec<(Token, R)>,
 }
 
 impl<R> Cx<'_, R> {

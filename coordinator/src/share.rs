@@ -13,7 +13,7 @@ use crate::runtime::{Coordinator, Reply, TopicLog};
 
 pub use self::ranges::Ranges;
 pub use self::shard::ShareStateConfig;
-use self::shard::{Answer, ShareStates, StateShard};
+use self::shard::{ShareStates, StateResponse, StateShard};
 
 /// The share coordinator's view of the topics.
 pub trait ShareTopics: Send + Sync {
@@ -45,7 +45,7 @@ impl ShareCoordinator {
         }
         let parked =
             self.parked(&key.coordinator_key(), |shard, token, cx| shard.answer(key, request, token, cx));
-        parked.map(|Answer(answer)| answer)
+        parked.map(|StateResponse(answer)| answer)
     }
 }
 

@@ -5,7 +5,7 @@
 //! ```text
 //!   api/*.rs ──► coordinator (on the runtime of all coordinators)             async shell
 //!                    │
-//!                  shard (the ids of one partition: writes, time-outs)       ┐ pure: time is an argument
+//!                  shard (the ids of one partition: writes, timeouts)        ┐ pure: time is an argument
 //!                   ├── state (the rules for one id)                         │
 //!                   └── records (written, and replayed at start)             ┘
 //!                    │
@@ -45,7 +45,7 @@ pub type TransactionCoordinator = Coordinator<TransactionShard>;
 /// The broker's settings for transactions. The defaults are Kafka's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionConfig {
-    /// `transaction.max.timeout.ms`: the longest time-out that a client may choose.
+    /// `transaction.max.timeout.ms`: the longest timeout that a client may choose.
     pub max_timeout_ms: i32,
     /// `transaction.abort.timed.out.transaction.cleanup.interval.ms`: the time between two searches for late transactions.
     pub abort_interval_ms: i64,
@@ -66,7 +66,7 @@ pub struct Transactions {
     version: AtomicI16,
     next_order: AtomicU64,
     orders: mpsc::UnboundedSender<Order>,
-    /// Set only in a steered cluster.
+    /// Set only under `dev`.
     ages: OnceLock<Arc<dyn DevClock>>,
     /// Set only under `dev`.
     survivors: OnceLock<Arc<Survivors>>,

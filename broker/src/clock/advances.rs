@@ -1,10 +1,10 @@
-//! What a test has done to the time of a cluster. All its brokers share this, and it outlives each of them.
+//! The clock advances of a `dev` cluster. All its brokers share them, and they outlive each broker.
 //!
-//! An advance changes no clock and no stored time. It makes older what exists:
-//! - For a time that a broker has taken, such as that of a commit, the time of the advance tells what existed.
-//! - For records, each replica notes the end of its log: at the advance, or when it is opened after one.
+//! An advance changes no clock and no stored timestamp. Instead, everything that exists at that moment counts as older:
+//! - A timestamp that a broker took, such as that of an offset commit, is compared with the time of the advance.
+//! - For records, each replica notes its log end offset at the advance, or when it is opened after one.
 //!
-//! Invariant: a replica notes its end before it takes a record that was sent after an advance.
+//! Invariant: a replica notes its end before it appends a record that was sent after an advance.
 
 use std::collections::BTreeMap;
 use std::time::Instant;

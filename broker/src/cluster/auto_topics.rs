@@ -26,7 +26,7 @@ use crate::metadata_cache::{
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 /// The largest number of topics that are being created at a time. For more topics, the client must ask again.
-const MAX_ON_THEIR_WAY: usize = 10_000;
+const MAX_PENDING_TOPICS: usize = 10_000;
 /// Each internal topic, the key of its replication factor, and what cannot work without it.
 const INTERNAL_TOPICS: [(&str, &str, &str); 3] = [
     (GROUP_METADATA_TOPIC, "offsets.topic.replication.factor", "Group consumers"),
@@ -41,9 +41,9 @@ pub(crate) struct AutoTopics {
     settings: Arc<ArcSwap<BrokerSettings>>,
     controller: Arc<dyn ControllerChannel>,
     metadata: Arc<MetadataCache>,
-    on_their_way: Mutex<HashMap<String, Creation>>,
+    pending: Mutex<HashMap<String, Creation>>,
     /// One for each row of [`INTERNAL_TOPICS`]. Clients ask for their coordinator several times a second.
-    told_of_factor: [LogPause; INTERNAL_TOPICS.len()],
+    factor_warnings: [LogPause; INTERNAL_TOPICS.len()],
 }
 
 /// One request to the controller.
@@ -68,15 +68,15 @@ impl AutoTopics {
         controller: Arc<dyn ControllerChannel>,
         metadata: Arc<MetadataCache>,
     ) -> Self {
-        let (on_their_way, told_of_factor) = Default::default();
+        let (pending, factor_warnings) = Default::default();
         Self {
             node_id: config.node_id,
             fixed: config.properties.clone(),
             settings,
             controller,
             metadata,
-            on_their_way,
-            told_of_factor,
+            pending,
+            factor_warnings,
         }
     }
 
@@ -159,21 +159,21 @@ impl AutoTopics {
         client: Option<(&Requester, &str)>,
         topics: impl Iterator<Item = CreatableTopic>,
     ) -> Vec<Creation> {
-        let mut on_their_way = self.on_their_way.lock();
+        let mut pending = self.pending.lock();
         let mut creations = Vec::new();
         let mut missing = Vec::new();
         for topic in topics {
-            match on_their_way.get(topic.name.as_str()) {
+            match pending.get(topic.name.as_str()) {
                 Some(creation) => creations.push(creation.clone()),
-                None if on_their_way.len() + missing.len() < MAX_ON_THEIR_WAY => missing.push(topic),
+                None if pending.len() + missing.len() < MAX_PENDING_TOPICS => missing.push(topic),
                 None => {}
             }
         }
         if !missing.is_empty() {
             let creation =
                 Creation { began: Instant::now(), ended: CancellationToken::new(), refused: Arc::default() };
-            on_their_way.extend(missing.iter().map(|topic| (topic.name.to_string(), creation.clone())));
-            let order = Order { by: self.clone(), topics: missing, creation: creation.clone() };
+            pending.extend(missing.iter().map(|topic| (topic.name.to_string(), creation.clone())));
+            let order = CreationTask { by: self.clone(), topics: missing, creation: creation.clone() };
             let (origin, client_id) = match client {
                 Some((requester, client_id)) => (Origin::BrokerFor(requester.clone()), client_id.to_owned()),
                 None => (Origin::Broker, self.node_id.to_string()),
@@ -185,23 +185,23 @@ impl AutoTopics {
     }
 }
 
-/// Topics for the controller to create. Dropping the order removes them from `on_their_way`, with or without success.
-struct Order {
+/// Topics for the controller to create. Dropping the order removes them from `pending`, with or without success.
+struct CreationTask {
     by: Arc<AutoTopics>,
     topics: Vec<CreatableTopic>,
     creation: Creation,
 }
 
-impl Drop for Order {
+impl Drop for CreationTask {
     fn drop(&mut self) {
-        let mut on_their_way = self.by.on_their_way.lock();
-        self.topics.iter().for_each(|topic| drop(on_their_way.remove(topic.name.as_str())));
-        drop(on_their_way);
+        let mut pending = self.by.pending.lock();
+        self.topics.iter().for_each(|topic| drop(pending.remove(topic.name.as_str())));
+        drop(pending);
         self.creation.ended.cancel();
     }
 }
 
-impl Order {
+impl CreationTask {
     async fn carry_out(&self, origin: Origin, client_id: &str) {
         let AutoTopics { settings, controller, metadata, .. } = &*self.by;
         let request = CreateTopicsRequest::default()
@@ -227,7 +227,7 @@ impl Order {
         if ErrorCode(result.error_code) != ErrorCode::INVALID_REPLICATION_FACTOR {
             return false;
         }
-        if self.by.told_of_factor[at].is_over(Instant::now()) {
+        if self.by.factor_warnings[at].is_over(Instant::now()) {
             let (_, key, clients) = INTERNAL_TOPICS[at];
             let factor = creatable(&self.by.settings.load(), &self.by.fixed, name).replication_factor;
             let why = result.error_message.as_deref().unwrap_or_default();

@@ -14,7 +14,7 @@ use crate::config::{BrokerConfig, BrokerSettings};
 use crate::metadata_cache::MetadataCache;
 
 /// The largest number of requests in progress for each broker.
-const MOST: usize = 8;
+const MAX_IN_FLIGHT_PER_BROKER: usize = 8;
 
 /// A connection pool.
 pub(crate) struct Peers {
@@ -28,7 +28,7 @@ pub(crate) struct Peers {
 
 /// The connections to one broker. Each has one request at a time, because a request waits for the disks of the replicas.
 struct Lane {
-    places: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     idle: Mutex<Vec<Connection>>,
 }
 
@@ -36,7 +36,7 @@ struct Lane {
 pub(crate) struct Peer {
     pub(crate) connection: Connection,
     lane: Arc<Lane>,
-    _place: OwnedSemaphorePermit,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl Peer {
@@ -61,15 +61,20 @@ impl Peers {
 
     /// Connects to a broker, or takes a connection that is idle. Waits while too many requests are in progress.
     pub(crate) async fn reach(&self, broker: i32) -> Result<Peer, ClientError> {
-        let new = || Arc::new(Lane { places: Arc::new(Semaphore::new(MOST)), idle: Mutex::default() });
+        let new = || {
+            Arc::new(Lane {
+                permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT_PER_BROKER)),
+                idle: Mutex::default(),
+            })
+        };
         let lane = self.lanes.lock().entry(broker).or_insert_with(new).clone();
-        let place = lane.places.clone().acquire_owned().await.map_err(|_| ClientError::Disconnected)?;
+        let permit = lane.permits.clone().acquire_owned().await.map_err(|_| ClientError::Disconnected)?;
         let idle = lane.idle.lock().pop().filter(Connection::is_open);
         let connection = match idle {
             Some(connection) => connection,
             None => self.connect(broker).await?,
         };
-        Ok(Peer { connection, lane, _place: place })
+        Ok(Peer { connection, lane, _permit: permit })
     }
 
     /// Waits for the response of a broker as long as the broker lives.

@@ -22,9 +22,9 @@ use crate::cluster::controller_channel::{ControllerChannel, Origin, send};
 use crate::cluster::lifecycle::Lifecycle;
 
 /// An id that is further ahead of the controller than this was made up by a client, and is not skipped.
-const MOST_SKIPPED: i64 = 10_000_000;
+const MAX_SKIPPED_IDS: i64 = 10_000_000;
 /// The pause after a failed attempt to skip ids.
-const RETRY: Duration = Duration::from_secs(1);
+const SKIP_RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The current block of ids, and the request for the next one.
 #[derive(Default)]
@@ -82,7 +82,7 @@ impl ProducerIds {
             if is_in_doubt {
                 match self.allocate().await {
                     Some((_, end)) => counter = Some(end),
-                    None => tokio::time::sleep(RETRY).await,
+                    None => tokio::time::sleep(SKIP_RETRY_BACKOFF).await,
                 }
             } else if used.changed().await.is_err() {
                 return;
@@ -91,7 +91,7 @@ impl ProducerIds {
     }
 
     fn is_behind_logs(&self, id: i64) -> bool {
-        self.used.borrow().range(id..id.saturating_add(MOST_SKIPPED)).next().is_some()
+        self.used.borrow().range(id..id.saturating_add(MAX_SKIPPED_IDS)).next().is_some()
     }
 
     fn take(&self) -> Option<i64> {

@@ -1,6 +1,6 @@
-//! What a broker must tell the controller, in batches. The code is pure: the broker and the simulation both drive it.
+//! Batches a broker's updates for the controller. The code is pure: the broker and the simulation both drive it.
 //!
-//! One request is open at a time, and it is repeated until the controller has decided. What comes meanwhile goes into the next.
+//! One request is in flight at a time, and is retried until the controller has decided. Later updates go into the next one.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! What a broker asks about the faults that a test has given its node. Under `minikafka start` there is nobody to ask.
+//! The interface through which a broker checks for injected faults. Under `minikafka start` it has no implementation.
 
 use std::io;
 

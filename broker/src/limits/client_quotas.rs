@@ -14,7 +14,7 @@ use protocol::throttle::rate::{Rate, Window};
 use tokio::time::Instant;
 
 /// Above this number of rates, idle ones are removed. Clients choose their ids, so there may be many.
-const MANY_RATES: usize = 10_000;
+const RATES_BEFORE_CLEANUP: usize = 10_000;
 
 /// What is limited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ struct Rates {
 
 impl ClientQuotas {
     pub(crate) fn new(window: Window) -> Self {
-        let rates = Rates { all: HashMap::new(), many: MANY_RATES };
+        let rates = Rates { all: HashMap::new(), many: RATES_BEFORE_CLEANUP };
         Self { is_on: AtomicBool::new(false), window, started: Instant::now(), rates: Mutex::new(rates) }
     }
 
@@ -110,7 +110,7 @@ impl ClientQuotas {
         let mut rates = self.rates.lock();
         if rates.all.len() >= rates.many {
             rates.all.retain(|_, rate| !rate.is_idle(now_ms));
-            rates.many = (2 * rates.all.len()).max(MANY_RATES);
+            rates.many = (2 * rates.all.len()).max(RATES_BEFORE_CLEANUP);
         }
         let rate = rates.all.entry((limited.key(), sharers)).or_insert_with(|| Rate::new(self.window));
         let throttle_ms = rate.record(now_ms, amount, limit);

@@ -10,7 +10,7 @@ use storage::validate::{self, ValidateArgs, ValidateError, Validated};
 use crate::limits::heavy_requests::aside;
 
 /// How many connections may decompress large batches at once. Apache Kafka has as many request handler threads.
-pub(crate) const PLACES: usize = 8;
+pub(crate) const MAX_CONCURRENT: usize = 8;
 /// How many bytes a connection may decompress before it yields to others. Decompression runs at 1 to 5 GB/s.
 const TURN_BYTES: usize = 1024 * 1024;
 /// Compressing a record takes this many times longer than checking it.

@@ -17,14 +17,14 @@ pub(crate) struct Heavy {
 }
 
 impl Heavy {
-    pub(crate) fn new(places: usize) -> Self {
-        Self { free: AtomicUsize::new(places), freed: Arc::default() }
+    pub(crate) fn new(slots: usize) -> Self {
+        Self { free: AtomicUsize::new(slots), freed: Arc::default() }
     }
 
     /// Runs a handler while another thread serves the other connections. If no slot is free, the request waits for one.
-    pub(crate) fn run(&self, answer: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
+    pub(crate) fn run(&self, handler: impl FnOnce() -> RequestOutcome) -> RequestOutcome {
         match self.take() {
-            Ok(_turn) => aside(answer),
+            Ok(_turn) => aside(handler),
             Err(freed) => RequestOutcome::Early(Box::pin(freed)),
         }
     }

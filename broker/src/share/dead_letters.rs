@@ -1,7 +1,8 @@
-//! Dead-letter queues (KIP-1191): a topic gets one record for each that a share group has rejected or given up.
+//! Dead-letter queues (KIP-1191): a topic receives the records that a share group rejects, or that exceed the delivery limit.
 //!
-//! A letter is written at least once. While its queue cannot be written, the record stays archiving, and the caller tries again.
-//! Apache Kafka drops the letter after a few attempts. A queue that is not set up as one gets nothing, and the log says why.
+//! A dead-letter record is written at least once. While the topic is unavailable, the original stays in the archiving state
+//! and the caller retries, whereas Apache Kafka gives up after a few attempts. A topic that is not configured as a
+//! dead-letter queue receives nothing, and the reason is logged.
 
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ use crate::replica::partition::ReadBound;
 /// The bytes that one round reads, and about those that it writes.
 const ROUND_BYTES: usize = 1 << 20;
 
-/// The way to the dead-letter queues of all groups.
+/// Writes to the dead-letter queues of all groups.
 pub(crate) struct DeadLetterQueues {
     settings: Arc<ArcSwap<BrokerSettings>>,
     source: Arc<SettingsSource>,
@@ -41,17 +42,17 @@ pub(crate) struct DeadLetterQueues {
     peers: Peers,
 }
 
-/// Why letters are not written.
+/// Why dead-letter records are not written.
 enum Failure {
     /// It may work later.
-    Passing(ErrorCode),
+    Retriable(ErrorCode),
     /// Somebody must change the set-up.
-    Lasting(String),
+    Permanent(String),
 }
 
 impl From<ErrorCode> for Failure {
     fn from(error: ErrorCode) -> Self {
-        if error.is_retriable() { Self::Passing(error) } else { Self::Lasting(error.name().to_owned()) }
+        if error.is_retriable() { Self::Retriable(error) } else { Self::Permanent(error.name().to_owned()) }
     }
 }
 
@@ -69,7 +70,7 @@ impl DeadLetterQueues {
         Self { settings, source, metadata, auto_topics, replicas, peers }
     }
 
-    /// Writes the first of these letters, or all. Returns the offset of the last one that needs no further attempt, or why they
+    /// Writes the first of these dead-letter records, or all. Returns the offset of the last one that needs no further attempt, or why they
     /// must wait.
     pub(super) async fn write(
         &self,
@@ -80,8 +81,8 @@ impl DeadLetterQueues {
         let queue = config.dead_letter_queue.as_deref().unwrap_or_default();
         match self.try_write(key, queue, config.copies_dead_letters, &mut letters).await {
             Ok(last) => Ok(last),
-            Err(Failure::Passing(error)) => Err(error),
-            Err(Failure::Lasting(why)) => {
+            Err(Failure::Retriable(error)) => Err(error),
+            Err(Failure::Permanent(why)) => {
                 let (group, DeadLetters { first, last, .. }) = (&*key.group, letters);
                 let image = self.metadata.image();
                 let topic = image.topics.by_id(key.topic).map_or("", |topic| &topic.name);
@@ -108,7 +109,7 @@ impl DeadLetterQueues {
         let target = image.topics.by_name(queue).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         let settings = self.source.topic(&image, queue);
         if !settings.topic.is_dead_letter_queue {
-            return Err(Failure::Lasting(
+            return Err(Failure::Permanent(
                 "that topic needs errors.deadletterqueue.group.enable=true".to_owned(),
             ));
         }
@@ -120,9 +121,10 @@ impl DeadLetterQueues {
         let limit = clock::millis(self.settings.load().request_timeout_ms.into());
         loop {
             let (batch, last) = batch_of(key, &topic.name, *letters, &originals, most);
-            let produced = match leader == self.source.node_id {
-                true => tokio::time::timeout(limit, self.append(queue, index, batch)).await,
-                false => tokio::time::timeout(limit, self.send(leader, queue, index, batch)).await,
+            let produced = if leader == self.source.node_id {
+                tokio::time::timeout(limit, self.append(queue, index, batch)).await
+            } else {
+                tokio::time::timeout(limit, self.send(leader, queue, index, batch)).await
             };
             match produced.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
                 Ok(()) => return Ok(last),
@@ -169,7 +171,7 @@ impl DeadLetterQueues {
                 _ => return Ok(()),
             }
         };
-        Err(Failure::Lasting(wrong))
+        Err(Failure::Permanent(wrong))
     }
 
     /// Reads the records of the letters. If one round cannot read all, there are fewer letters afterwards.
@@ -257,9 +259,10 @@ fn batch_of(
     most: usize,
 ) -> (BytesMut, i64) {
     let (partition, deliveries) = (key.partition.to_string(), letters.deliveries.to_string());
-    let cause = match letters.is_rejected {
-        true => "Offset rejected by client.",
-        false => "Offset delivery count exceeded the threshold.",
+    let cause = if letters.is_rejected {
+        "Offset rejected by client."
+    } else {
+        "Offset delivery count exceeded the threshold."
     };
     let (mut builder, now_ms, mut last) = (BatchBuilder::new(0), clock::now_ms(), letters.first);
     for offset in letters.first..=letters.last {

@@ -1,4 +1,4 @@
-//! Who has which record of a share partition. The code is pure: time is an argument.
+//! The delivery state of the in-flight records of a share partition. The code is pure: time is an argument.
 //!
 //! ```text
 //!                 ┌──────────────── released, or the time is over ────────────────┐
@@ -9,14 +9,14 @@
 //!                                        renewed
 //! ```
 //!
-//! What members have done is written first ([`Write`]), and counts when it is committed ([`InFlight::settle`]). If the group has a
+//! Acknowledgements are persisted first ([`Write`]), and take effect at the commit ([`InFlight::settle`]). If the group has a
 //! dead-letter queue, a record that it rejects or gives up is *archiving* until that queue has it.
 //!
 //! Invariants:
 //! - A record is locked by one member at a time.
 //! - A record that was accepted or archived never becomes available again.
-//! - A record that comes for the last time is the only one of its partition in the response. So one that kills its member
-//!   takes no neighbours with it.
+//! - A record on its final delivery attempt is the only one of its partition in the response. So a poison record
+//!   does not use up the attempts of its neighbours.
 //! - Everything before `start` is finished. An offset without an entry was never delivered.
 
 use std::sync::Arc;
@@ -312,9 +312,10 @@ impl InFlight {
             if batch.is_void {
                 self.archive(next, until);
             } else {
-                let end = match portion.is_exact {
-                    true => self.end_of(next, until.min(self.last_within_limit()), portion.records - taken),
-                    false => until,
+                let end = if portion.is_exact {
+                    self.end_of(next, until.min(self.last_within_limit()), portion.records - taken)
+                } else {
+                    until
                 };
                 self.records.update(next, end, |(first, last), old| {
                     let before = match old {

@@ -1,11 +1,10 @@
 //! The share partitions that this broker leads, for all groups.
 //!
-//! A share partition is loaded from the share coordinator when the first member fetches, and is forgotten when the leadership
-//! or the last session of the group ends. What members have done is written by tasks of their own, so it does not matter whether
-//! the member still waits.
+//! A share partition is loaded from the share coordinator at the first fetch, and dropped when the leadership or the group's
+//! last session ends. Acknowledgements are persisted by separate tasks, which continue if the member disconnects.
 //!
-//! Nobody tells the leader when an administrator changes the offsets of a group or deletes it, and a session can outlive its
-//! member. But the group has no members then. So the leader asks the share coordinator when somebody begins to fetch again.
+//! The leader is not notified when an administrator alters a group's offsets or deletes the group, and a session can outlive
+//! its member. Both operations need an empty group, so the leader checks with the share coordinator when fetching resumes.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -41,11 +40,11 @@ use super::{
 };
 
 /// If nobody has fetched from a share partition for so long, its group may have been empty.
-const PAUSE_MS: i64 = 1_000;
+const IDLE_BEFORE_RECHECK_MS: i64 = 1_000;
 /// How long a share partition stays for its dead letters after its last session.
 const ARCHIVING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first and the longest pause before a dead-letter queue is tried again.
-const ARCHIVING_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
+const ARCHIVING_BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
 
 /// A partition, as one share group reads it.
 pub(crate) struct SharePartition {
@@ -95,7 +94,7 @@ pub(crate) struct SharePartitions {
 }
 
 /// What the share partitions need of the broker.
-pub(crate) struct Surroundings {
+pub(crate) struct Dependencies {
     pub(crate) persister: Persister,
     pub(crate) dead_letter_queues: DeadLetterQueues,
     pub(crate) replicas: Arc<ReplicaManager>,
@@ -119,8 +118,8 @@ impl SharePartition {
 }
 
 impl SharePartitions {
-    pub(crate) fn new(around: Surroundings) -> Arc<Self> {
-        let Surroundings { persister, dead_letter_queues, replicas, metadata, settings, max_sessions } =
+    pub(crate) fn new(around: Dependencies) -> Arc<Self> {
+        let Dependencies { persister, dead_letter_queues, replicas, metadata, settings, max_sessions } =
             around;
         let (sessions, abandoned) = ShareSessions::new(max_sessions);
         Arc::new(Self {
@@ -317,7 +316,7 @@ impl SharePartitions {
     /// A fetch begins or ends. Returns whether there was a pause before.
     pub(crate) fn note_use(&self, partition: &SharePartition) -> bool {
         let now_ms = self.now_ms();
-        now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= PAUSE_MS
+        now_ms - partition.used_ms.swap(now_ms, Ordering::Relaxed) >= IDLE_BEFORE_RECHECK_MS
     }
 
     /// Forgets a share partition if the share coordinator has another state by now, or has seen another leader.
@@ -498,10 +497,8 @@ impl SharePartitions {
     ) -> tokio::task::JoinHandle<Result<(), ErrorCode>> {
         let this = self.clone();
         tokio::spawn(async move {
-            let written = match write.batches.is_empty() {
-                true => Ok(()),
-                false => this.persist(&partition, &write).await,
-            };
+            let written =
+                if write.batches.is_empty() { Ok(()) } else { this.persist(&partition, &write).await };
             let mut records = partition.records.lock();
             if let Some(in_flight) = &mut *records {
                 let has_news = in_flight.settle(&write, written.is_ok());
@@ -527,7 +524,7 @@ impl SharePartitions {
     /// Writes dead letters until none is left, or the share partition is forgotten. Its next load goes on with them.
     async fn archive(&self, partition: &SharePartition) {
         let _turn = partition.archiving.lock().await;
-        let (mut pause, mut is_told) = (ARCHIVING_PAUSES.0, false);
+        let (mut pause, mut is_told) = (ARCHIVING_BACKOFF.0, false);
         loop {
             let Some(letters) = partition.records.lock().as_ref().and_then(InFlight::dead_letters) else {
                 return;
@@ -536,7 +533,7 @@ impl SharePartitions {
             let last = match self.dead_letter_queues.write(&partition.key, &config, letters).await {
                 Ok(last) => last,
                 Err(error) => {
-                    if pause == ARCHIVING_PAUSES.1 && !std::mem::replace(&mut is_told, true) {
+                    if pause == ARCHIVING_BACKOFF.1 && !std::mem::replace(&mut is_told, true) {
                         let group = &partition.key.group;
                         tracing::warn!(
                             "Records of the share group {group} are waiting to be written to its \
@@ -544,7 +541,7 @@ impl SharePartitions {
                         );
                     }
                     tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(ARCHIVING_PAUSES.1);
+                    pause = (pause * 2).min(ARCHIVING_BACKOFF.1);
                     continue;
                 }
             };

@@ -1,7 +1,6 @@
-//! Asks the share coordinator of a partition, here or on another broker (KIP-932 calls this the persister).
+//! The persister of KIP-932: sends requests to a partition's share coordinator, on this broker or another.
 //!
-//! If the coordinator moves, or does not answer, the question is repeated. This does no harm: a state that gets the same
-//! news twice stays the same.
+//! A request is retried if the coordinator moves or does not respond. This is safe because the updates are idempotent.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,9 +20,9 @@ mod remote;
 /// After this time, the client gets the error, and asks again by itself.
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(15);
 /// The first and the longest pause between two attempts.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
-/// The way to all share coordinators.
+/// The client of all share coordinators.
 pub(crate) struct Persister {
     metadata: Arc<MetadataCache>,
     auto_topics: Arc<AutoTopics>,
@@ -51,21 +50,21 @@ impl Persister {
         key: &ShareKey,
         request: &StateRequest,
     ) -> Result<PartitionState, ErrorCode> {
-        let (deadline, mut pause) = (Instant::now() + COORDINATOR_TIMEOUT, PAUSES.0);
+        let (deadline, mut backoff) = (Instant::now() + COORDINATOR_TIMEOUT, RETRY_BACKOFF.0);
         loop {
-            let answer = self.ask_once(key, request).await;
-            let is_passing = matches!(
-                answer,
+            let response = self.ask_once(key, request).await;
+            let is_retriable = matches!(
+                response,
                 Err(ErrorCode::NOT_COORDINATOR
                     | ErrorCode::COORDINATOR_NOT_AVAILABLE
                     | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
                     | ErrorCode::NETWORK_EXCEPTION)
             );
-            if !is_passing || Instant::now() + pause > deadline {
-                return answer;
+            if !is_retriable || Instant::now() + backoff > deadline {
+                return response;
             }
-            tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(PAUSES.1);
+            tokio::time::sleep(backoff).await;
+            backoff = (2 * backoff).min(RETRY_BACKOFF.1);
         }
     }
 
@@ -73,13 +72,13 @@ impl Persister {
         match self.leader(key).await? {
             broker if broker == self.peers.node_id => self.coordinator.ask(key, request).await,
             broker => {
-                let answer = async {
+                let response = async {
                     let peer = self.peers.reach(broker).await?;
-                    let answer = remote::ask(&peer.connection, key, request).await?;
+                    let response = remote::ask(&peer.connection, key, request).await?;
                     peer.keep();
-                    Ok(answer)
+                    Ok(response)
                 };
-                self.peers.while_alive(broker, answer).await.unwrap_or_else(|error| {
+                self.peers.while_alive(broker, response).await.unwrap_or_else(|error| {
                     tracing::debug!("the share coordinator on broker {broker} is not responding: {error}");
                     Err(ErrorCode::NETWORK_EXCEPTION)
                 })
@@ -99,13 +98,13 @@ impl Persister {
 
     /// Asks a leader where its partitions end. Empty if it does not answer.
     pub(crate) async fn ends(&self, broker: i32, partitions: &[(TopicName, i32)]) -> Ends {
-        let answer = async {
+        let response = async {
             let peer = self.peers.reach(broker).await?;
             let ends = remote::ends(&peer.connection, partitions).await?;
             peer.keep();
             Ok(ends)
         };
-        self.peers.while_alive(broker, answer).await.unwrap_or_else(|error| {
+        self.peers.while_alive(broker, response).await.unwrap_or_else(|error| {
             tracing::debug!("cannot get end offsets from broker {broker}: {error}");
             Ends::new()
         })

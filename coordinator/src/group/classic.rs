@@ -213,7 +213,7 @@ impl ClassicGroup {
 
     /// Creates the group that `stored` describes. Call [`ClassicGroup::loaded`] when the whole log has been read.
     pub fn from_stored(stored: GroupMetadataValue) -> Self {
-        let mut group = Self::default();
+        let mut group = Self::new(Now::default());
         group.state = if stored.members.is_empty() { State::Empty } else { State::Stable };
         group.state_since_ms =
             (stored.current_state_timestamp != -1).then_some(stored.current_state_timestamp);

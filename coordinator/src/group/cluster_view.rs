@@ -27,7 +27,7 @@ pub(crate) struct ClusterView {
     pub(super) known: RwLock<KnownTopics>,
     /// Takes the names of topics that have offsets, and whose deletion the source of the metadata must confirm.
     pub(super) missing: OnceLock<mpsc::UnboundedSender<Vec<Arc<str>>>>,
-    /// Set only in a steered cluster.
+    /// Set only under `dev`.
     pub(super) ages: OnceLock<Arc<dyn DevClock>>,
     /// Empty unless `ages` is set.
     pub(super) connections: Arc<Connections>,
@@ -42,7 +42,7 @@ pub(crate) struct ClusterView {
 }
 
 /// The cluster at one moment.
-pub(super) struct Seen {
+pub(super) struct ClusterSnapshot {
     pub(super) metadata: Arc<MetadataImage>,
     pub(super) topics_changed: i64,
     pub(super) topics_created: i64,
@@ -80,7 +80,7 @@ impl ClusterView {
     }
 
     /// The cluster, for somebody to whom all topics matter.
-    pub(super) fn look(&self) -> Seen {
+    pub(super) fn look(&self) -> ClusterSnapshot {
         self.look_for(&mut Followed::default(), |_| true)
     }
 
@@ -89,12 +89,12 @@ impl ClusterView {
         &self,
         followed: &mut Followed,
         matters: impl FnOnce(&[Arc<str>]) -> bool,
-    ) -> Seen {
+    ) -> ClusterSnapshot {
         // The order matters: a change that is noted must be in the metadata.
         let topics_changed = self.changes.read().follow(followed, matters);
         let topics_created = self.topics_created.load(Ordering::Acquire);
         let assignment_intervals = self.assignment_intervals.each_ref().map(|ms| ms.load(Ordering::Relaxed));
-        Seen {
+        ClusterSnapshot {
             metadata: self.topics.metadata(),
             topics_changed,
             topics_created,
@@ -105,13 +105,13 @@ impl ClusterView {
 }
 
 /// The cluster and the settings of one group, for one event.
-pub(super) struct Surroundings<Settings> {
-    pub(super) seen: Seen,
+pub(super) struct EventContext<Settings> {
+    pub(super) seen: ClusterSnapshot,
     pub(super) settings: Settings,
     pub(super) now: Now,
 }
 
-impl<Settings> Surroundings<Settings> {
+impl<Settings> EventContext<Settings> {
     pub(super) fn view(&self) -> View<'_, Settings> {
         View {
             now: self.now,
@@ -123,7 +123,7 @@ impl<Settings> Surroundings<Settings> {
     }
 }
 
-impl Seen {
+impl ClusterSnapshot {
     /// The settings of one streams group: its own, and those of the broker.
     pub(super) fn streams_settings(&self, group_id: &str, broker: streams::Settings) -> streams::Settings {
         let value = |key: &str, default: i32| self.own_value(group_id, key).unwrap_or(default);

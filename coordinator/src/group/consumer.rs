@@ -1,6 +1,6 @@
 //! One consumer group of KIP-848: the state machine behind ConsumerGroupHeartbeat.
 //!
-//! The coordinator assigns the partitions. Three numbers tell how far the work is:
+//! The coordinator assigns the partitions. Three epochs track the progress of a rebalance:
 //!
 //! ```text
 //!   group epoch ────────► assignment epoch ────────► member epoch
@@ -74,12 +74,12 @@ pub(crate) struct ConsumerGroup {
     matches: BTreeMap<Arc<str>, Matches>,
     /// The log has a record that only brokers before 4.1 need. The next change deletes it.
     has_old_metadata: bool,
-    noted: Noted,
+    soft: SoftState,
 }
 
 /// What a group remembers without a record. A new coordinator finds it out again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Noted {
+pub(crate) struct SoftState {
     /// When this coordinator has last assigned for the group.
     assigned_ms: Option<i64>,
     /// The offset of the metadata in which the group has last looked at its topics.
@@ -118,7 +118,7 @@ pub struct Settings {
 pub(crate) struct Change<T> {
     pub(crate) records: Vec<OffsetsRecord>,
     pub(crate) alarms: Vec<Alarm>,
-    pub(crate) noted: Noted,
+    pub(crate) soft: SoftState,
     /// Look up the topics for these patterns, and pass them to [`ConsumerGroup::looked_up`].
     pub(crate) look_up: BTreeSet<Arc<str>>,
     /// The group is a classic one from now on.
@@ -129,13 +129,13 @@ pub(crate) struct Change<T> {
 impl<T> Change<T> {
     /// Replaces the response.
     pub(crate) fn map<U>(self, answer: impl FnOnce(T) -> U) -> Change<U> {
-        let Self { records, alarms, noted, look_up, classic, answer: before } = self;
-        Change { records, alarms, noted, look_up, classic, answer: answer(before) }
+        let Self { records, alarms, soft, look_up, classic, answer: before } = self;
+        Change { records, alarms, soft, look_up, classic, answer: answer(before) }
     }
 }
 
 impl ModernGroup for ConsumerGroup {
-    type Noted = Noted;
+    type SoftState = SoftState;
 
     fn new(id: Arc<str>) -> Self {
         Self { id, ..Self::default() }
@@ -208,8 +208,8 @@ impl ModernGroup for ConsumerGroup {
         Applied::Exists
     }
 
-    fn note(&mut self, noted: Noted) -> bool {
-        self.noted = noted;
+    fn note(&mut self, soft: SoftState) -> bool {
+        self.soft = soft;
         false
     }
 
@@ -228,7 +228,7 @@ impl ConsumerGroup {
         Change {
             records: Vec::new(),
             alarms: Vec::new(),
-            noted: self.noted,
+            soft: self.soft,
             look_up: BTreeSet::new(),
             classic: None,
             answer,

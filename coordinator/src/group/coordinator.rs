@@ -36,7 +36,7 @@ use super::shard::{
 use super::{ClientContext, GroupConfig, Groups, IfMissing, StreamsBeat, TopicLookup};
 
 /// The pause before a shard whose lock was not free is asked again.
-const BUSY_PAUSE: Duration = Duration::from_millis(500);
+const BUSY_RETRY_BACKOFF: Duration = Duration::from_millis(500);
 
 /// The coordinator of every group whose partition of `__consumer_offsets` this broker leads.
 pub type GroupCoordinator = Coordinator<Shard>;
@@ -77,7 +77,7 @@ impl GroupCoordinator {
                 shard.charge_and_join((group_id, client), request, token, cx)
             })
         });
-        parked.map(move |answer| match answer {
+        parked.map(move |response| match response {
             ShardResponse::Join(reply) => reply,
             other => JoinReply::error(member_id, other.error()),
         })
@@ -90,7 +90,7 @@ impl GroupCoordinator {
                 shard.charge_and_sync((group_id, client), request, token, cx)
             })
         });
-        parked.map(|answer| match answer {
+        parked.map(|response| match response {
             ShardResponse::Sync(reply) => reply,
             other => SyncReply::error(other.error()),
         })
@@ -184,7 +184,7 @@ impl GroupCoordinator {
                 });
             };
             while this.with_id(&id, tell).err() == Some(ErrorCode::COORDINATOR_NOT_AVAILABLE) {
-                tokio::time::sleep(BUSY_PAUSE).await;
+                tokio::time::sleep(BUSY_RETRY_BACKOFF).await;
             }
         });
     }
@@ -228,7 +228,7 @@ impl GroupCoordinator {
             Ok((fetched, None)) => return Reply::ready(Ok(fetched.in_time)),
             Ok((fetched, Some(parked))) => (fetched, parked),
         };
-        parked.map(move |answer| match answer {
+        parked.map(move |response| match response {
             ShardResponse::Done(Ok(())) => Ok(fetched.in_time),
             ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)) => {
                 fetched.late.ok_or(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS)
@@ -346,7 +346,7 @@ impl GroupCoordinator {
         match called {
             Err(error) => Reply::ready(Err(error.into())),
             Ok((result, None)) => Reply::ready(result),
-            Ok((result, Some(parked))) => parked.map(move |answer| match answer {
+            Ok((result, Some(parked))) => parked.map(move |response| match response {
                 ShardResponse::Done(Ok(())) => result,
                 other => Err(write_error(other.error()).into()),
             }),

@@ -19,7 +19,7 @@ pub(super) const STATIC_LEAVE_EPOCH: i32 = -2;
 /// A group whose members get their assignment from the coordinator.
 pub(in crate::group) trait ModernGroup {
     /// What a group remembers without a record.
-    type Noted;
+    type SoftState;
 
     /// Creates a group without members. It exists once it has a record.
     fn new(id: Arc<str>) -> Self;
@@ -44,7 +44,7 @@ pub(in crate::group) trait ModernGroup {
 
     /// Keeps what a change has found out. The records of the change are written and applied. Returns whether this may change
     /// the state that administrators see.
-    fn note(&mut self, noted: Self::Noted) -> bool;
+    fn note(&mut self, soft: Self::SoftState) -> bool;
 
     /// Whether the assignment depends on any of these topics.
     fn depends_on(&self, topics: &[Arc<str>]) -> bool;
@@ -81,10 +81,10 @@ impl<Settings> View<'_, Settings> {
 
 /// The result of an event in a share group or streams group. The shard writes the records first, and then does the rest.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Change<T, Noted> {
+pub(crate) struct Change<T, SoftState> {
     pub(crate) records: Vec<OffsetsRecord>,
     pub(crate) alarms: Vec<Alarm>,
-    pub(crate) noted: Noted,
+    pub(crate) soft: SoftState,
     pub(crate) answer: T,
 }
 

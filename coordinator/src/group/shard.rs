@@ -206,21 +206,21 @@ impl runtime::Shard for Shard {
             | self.offsets.shrink()
     }
 
-    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, ShardResponse)>) {
+    fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, ShardResponse)>) {
         for mut group in self.groups.into_groups() {
             let mut out = Vec::new();
             group.unload(error, &mut out);
             for effect in out {
                 match effect {
-                    Effect::Join(token, reply) => answers.push((token, ShardResponse::Join(reply))),
-                    Effect::Sync(token, reply) => answers.push((token, ShardResponse::Sync(reply))),
+                    Effect::Join(token, reply) => responses.push((token, ShardResponse::Join(reply))),
+                    Effect::Sync(token, reply) => responses.push((token, ShardResponse::Sync(reply))),
                     Effect::Write(..) | Effect::SetTimer(..) | Effect::CancelTimer(_) => {}
                 }
             }
         }
         for deferred in self.deferred.into_values() {
             if let Deferred::Answer(token) | Deferred::Response(token, _) = deferred {
-                answers.push((token, ShardResponse::Done(Err(error))));
+                responses.push((token, ShardResponse::Done(Err(error))));
             }
         }
     }
@@ -348,10 +348,10 @@ impl Shard {
 
     fn complete(&mut self, deferred: Deferred, outcome: Result<(), ErrorCode>, cx: &mut Cx<'_>) {
         match deferred {
-            Deferred::Answer(token) => cx.answers.push((token, ShardResponse::Done(outcome))),
+            Deferred::Answer(token) => cx.responses.push((token, ShardResponse::Done(outcome))),
             Deferred::Response(token, response) => {
                 let response = outcome.map_or_else(ShardResponse::from, |()| *response);
-                cx.answers.push((token, response));
+                cx.responses.push((token, response));
             }
             Deferred::Group(id, after) => {
                 let outcome = outcome.map_err(write_error);
@@ -397,8 +397,8 @@ impl Shard {
         let mut queue = VecDeque::from(effects);
         while let Some(effect) = queue.pop_front() {
             match effect {
-                Effect::Join(token, reply) => cx.answers.push((token, ShardResponse::Join(reply))),
-                Effect::Sync(token, reply) => cx.answers.push((token, ShardResponse::Sync(reply))),
+                Effect::Join(token, reply) => cx.responses.push((token, ShardResponse::Join(reply))),
+                Effect::Sync(token, reply) => cx.responses.push((token, ShardResponse::Sync(reply))),
                 Effect::SetTimer(timer, at) => self.timers.set(ShardTimer::Group(id.clone(), timer), at),
                 Effect::CancelTimer(timer) => {
                     if let Timer::Session(member) = &timer {

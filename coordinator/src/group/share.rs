@@ -1,7 +1,7 @@
 //! One share group (KIP-932): the state machine behind ShareGroupHeartbeat.
 //!
 //! The members of a share group read partitions together. So a member takes a new assignment at once, and nobody has to give
-//! up a partition before. The leader of a partition decides who gets which record ([`crate::share`]).
+//! up a partition before. The leader of a partition decides who gets which record (`share` in the broker).
 //!
 //! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they are
 //! written, the caller passes them to [`ShareGroup::apply`], as it does with those that it finds in the log.
@@ -45,12 +45,12 @@ pub(crate) struct ShareGroup {
     /// The number of members that name each topic.
     topics: NameCounts,
     states: StatePartitions,
-    noted: Noted,
+    soft: SoftState,
 }
 
 /// What a group remembers without a record. A new coordinator finds it out again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Noted {
+pub(crate) struct SoftState {
     /// When this coordinator has last assigned for the group.
     assigned_ms: Option<i64>,
     /// The offset of the metadata in which the group has last looked at its topics.
@@ -81,7 +81,7 @@ pub(super) struct MemberMetadata {
 }
 
 pub(crate) type View<'a> = super::modern::View<'a, Settings>;
-pub(crate) type Change<T> = super::modern::Change<T, Noted>;
+pub(crate) type Change<T> = super::modern::Change<T, SoftState>;
 
 /// The settings of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +97,7 @@ pub struct Settings {
 }
 
 impl ModernGroup for ShareGroup {
-    type Noted = Noted;
+    type SoftState = SoftState;
 
     fn new(id: Arc<str>) -> Self {
         // As in Apache Kafka, the first member gets epoch 2.
@@ -170,8 +170,8 @@ impl ModernGroup for ShareGroup {
         Applied::Exists
     }
 
-    fn note(&mut self, noted: Noted) -> bool {
-        self.noted = noted;
+    fn note(&mut self, soft: SoftState) -> bool {
+        self.soft = soft;
         false
     }
 

@@ -48,18 +48,18 @@ const STANDBY_REPLICAS: &str = "num.standby.replicas";
 pub(crate) struct StreamsGroup {
     id: Arc<str>,
     epoch: i32,
-    basis: Basis,
+    basis: AssignmentInputs,
     assignment_epoch: i32,
     topology: Option<Arc<StreamsGroupTopologyValue>>,
     members: BTreeMap<Arc<str>, Member>,
     /// The tasks that each member should have.
     targets: HashMap<Arc<str>, Tasks>,
-    noted: Noted,
+    soft: SoftState,
 }
 
 /// What an assignment depends on, beside the members. The epoch rises when it changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Basis {
+struct AssignmentInputs {
     /// The hash of the topics of the topology.
     metadata_hash: i64,
     /// The epoch of the topology if all its topics are as they must be, otherwise -1.
@@ -70,7 +70,7 @@ struct Basis {
 
 /// What a group remembers without a record. A new coordinator finds it out again.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Noted {
+pub(crate) struct SoftState {
     /// When this coordinator has last assigned for the group.
     assigned_ms: Option<i64>,
     /// The offset of the metadata in which the group has last looked at its topics.
@@ -86,7 +86,7 @@ pub(crate) struct Noted {
     reported: Option<(Arc<str>, TaskOffsets)>,
 }
 
-impl Default for Noted {
+impl Default for SoftState {
     fn default() -> Self {
         Self {
             assigned_ms: None,
@@ -101,7 +101,7 @@ impl Default for Noted {
 }
 
 pub(crate) type View<'a> = super::modern::View<'a, Settings>;
-pub(crate) type Change<T> = super::modern::Change<T, Noted>;
+pub(crate) type Change<T> = super::modern::Change<T, SoftState>;
 
 /// The settings of one group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,18 +138,18 @@ impl StreamsGroup {
 }
 
 impl ModernGroup for StreamsGroup {
-    type Noted = Noted;
+    type SoftState = SoftState;
 
     fn new(id: Arc<str>) -> Self {
         Self {
             id,
             epoch: 0,
-            basis: Basis { metadata_hash: 0, validated_epoch: -1, standby_replicas: None },
+            basis: AssignmentInputs { metadata_hash: 0, validated_epoch: -1, standby_replicas: None },
             assignment_epoch: 0,
             topology: None,
             members: BTreeMap::new(),
             targets: HashMap::new(),
-            noted: Noted::default(),
+            soft: SoftState::default(),
         }
     }
 
@@ -185,7 +185,7 @@ impl ModernGroup for StreamsGroup {
     fn apply(&mut self, record: OffsetsRecord) -> Applied {
         match record {
             OffsetsRecord::StreamsGroup(_, Some(value)) => {
-                (self.epoch, self.basis) = (value.epoch, Basis::from_record(&value));
+                (self.epoch, self.basis) = (value.epoch, AssignmentInputs::from_record(&value));
             }
             OffsetsRecord::StreamsGroup(_, None) => return Applied::IsGone,
             OffsetsRecord::StreamsGroupMember(key, Some(value)) => {
@@ -204,7 +204,7 @@ impl ModernGroup for StreamsGroup {
             }
             OffsetsRecord::StreamsGroupTopology(_, value) => {
                 self.topology = value.map(topology::sorted).map(Arc::new);
-                self.noted.configured = None;
+                self.soft.configured = None;
             }
             // The tombstone of a member's tasks comes with the tombstone of the member.
             _ => {}
@@ -212,17 +212,17 @@ impl ModernGroup for StreamsGroup {
         Applied::Exists
     }
 
-    fn note(&mut self, noted: Noted) -> bool {
-        let configured = |noted: &Noted| noted.configured.as_ref().map(Arc::as_ptr);
-        let has_looked = configured(&self.noted) != configured(&noted);
-        self.noted = noted;
-        if let Some((id, offsets)) = self.noted.reported.take()
+    fn note(&mut self, soft: SoftState) -> bool {
+        let configured = |soft: &SoftState| soft.configured.as_ref().map(Arc::as_ptr);
+        let has_looked = configured(&self.soft) != configured(&soft);
+        self.soft = soft;
+        if let Some((id, offsets)) = self.soft.reported.take()
             && let Some(member) = self.members.get_mut(&id)
         {
             member.offsets = offsets;
         }
         if self.members.is_empty() {
-            self.noted.shutdown_by = None;
+            self.soft.shutdown_by = None;
         }
         has_looked
     }

@@ -1,11 +1,11 @@
-//! The topics that have changed lately. With them a group finds out cheaply that a change of the metadata is not about its topics.
+//! The recently changed topics, which let a group skip metadata changes that do not affect it.
 //!
-//! Invariant: in doubt a group looks at its topics again. That is so if it is new, or has missed more changes than are kept.
+//! Invariant: a group checks all its topics if it is new, or has missed more changes than are kept.
 
 use std::sync::Arc;
 
 /// The number of changes that are kept at least.
-const KEPT: usize = 4_096;
+const MIN_CHANGES_KEPT: usize = 4_096;
 
 /// The last changes of topics.
 pub(super) struct TopicChanges {
@@ -33,8 +33,8 @@ impl TopicChanges {
     /// The metadata with this offset has changed or deleted these topics.
     pub(super) fn note<'a>(&mut self, topics: impl Iterator<Item = &'a str>, offset: i64) {
         for topic in topics {
-            if self.recent.len() == 2 * KEPT {
-                self.recent.drain(..KEPT);
+            if self.recent.len() == 2 * MIN_CHANGES_KEPT {
+                self.recent.drain(..MIN_CHANGES_KEPT);
             }
             self.recent.push(topic.into());
             (self.count, self.offset) = (self.count.wrapping_add(1), offset);
@@ -73,8 +73,8 @@ mod tests {
         assert_eq!([follow(&changes), follow(&changes)], [1, 1]);
         changes.note(["mine", "other"].into_iter(), 3);
         assert_eq!([follow(&changes), follow(&changes)], [3, 3]);
-        changes.note(std::iter::repeat_n("other", 3 * KEPT), 4);
+        changes.note(std::iter::repeat_n("other", 3 * MIN_CHANGES_KEPT), 4);
         assert_eq!(follow(&changes), 4, "the group has missed too much");
-        assert!(seen == 4 && changes.recent.len() <= 2 * KEPT);
+        assert!(seen == 4 && changes.recent.len() <= 2 * MIN_CHANGES_KEPT);
     }
 }

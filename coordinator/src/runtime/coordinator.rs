@@ -34,7 +34,7 @@ use super::{
 /// How long a request waits for the lock of a shard while the disk responds. The holder may wait as long for a slow disk.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// When the lock of a shard is not free, its timers fire after this delay. So does a failed removal of deleted topics.
-const STUCK_MS: i64 = 1_000;
+const RETRY_BACKOFF_MS: i64 = 1_000;
 /// The longest time between two checks of [`Coordinator::in_each_shard`].
 const RECHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -57,7 +57,7 @@ pub(crate) struct Cell<S: Shard> {
     partition: i32,
     /// The newest known high watermark. The shard may not have processed it yet.
     high_watermark: AtomicI64,
-    taken_in: AtomicI64,
+    applied_watermark: AtomicI64,
     /// Topics were deleted, and the shard has not looked at that yet.
     has_deleted_topics: AtomicBool,
     /// These topics. They are here before `has_deleted_topics` is set.
@@ -216,12 +216,12 @@ impl<S: Shard> Coordinator<S> {
             let Some(partition) = partition else { return };
             if let Some(cell) = self.cell(partition) {
                 let Ok(mut inner) = cell.lock(&*self.log) else {
-                    self.alarms.lock().insert((now + STUCK_MS, partition));
+                    self.alarms.lock().insert((now + RETRY_BACKOFF_MS, partition));
                     continue;
                 };
                 inner.alarm = None;
-                let answers = self.settle(&cell, &mut inner);
-                self.release(&cell, inner, answers);
+                let responses = self.settle(&cell, &mut inner);
+                self.release(&cell, inner, responses);
                 changes::tell();
             }
             // The tasks that this turn has woken wait on this thread.
@@ -277,7 +277,7 @@ impl<S: Shard> Coordinator<S> {
         let number = self.token().0;
         inner.state = CellState::Loading { epoch: leader_epoch, load: number };
         cell.high_watermark.store(0, Ordering::SeqCst);
-        cell.taken_in.store(0, Ordering::SeqCst);
+        cell.applied_watermark.store(0, Ordering::SeqCst);
         Some(Load::new(number, partition, S::new(&self.shared)))
     }
 
@@ -309,15 +309,15 @@ impl<S: Shard> Coordinator<S> {
         let epoch = inner.state.epoch();
         let Load { partition, mut shard, end_offset, .. } = load;
         cell.high_watermark.fetch_max(high_watermark, Ordering::SeqCst);
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let log = self.partition_log(partition);
-        let mut cx = Cx { now: self.now(), leader_epoch: epoch, log: &log, answers: &mut answers };
+        let mut cx = Cx { now: self.now(), leader_epoch: epoch, log: &log, responses: &mut responses };
         shard.loaded(end_offset, high_watermark, &mut cx);
         // Perhaps the partition had no coordinator when a topic was deleted.
         cell.has_deleted_topics.store(true, Ordering::SeqCst);
         inner.state = CellState::Active { epoch, shard: Box::new(shard) };
-        answers.append(&mut self.settle(&cell, &mut inner));
-        self.release(&cell, inner, answers);
+        responses.append(&mut self.settle(&cell, &mut inner));
+        self.release(&cell, inner, responses);
         changes::tell();
     }
 
@@ -336,12 +336,12 @@ impl<S: Shard> Coordinator<S> {
         }
         let epoch = leader_epoch.unwrap_or(-1);
         let state = std::mem::replace(&mut inner.state, CellState::Resigned { epoch });
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         if let CellState::Active { shard, .. } = state {
-            shard.unload(ErrorCode::NOT_COORDINATOR, &mut answers);
+            shard.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
             self.memory_freed.notify_one();
         }
-        self.release(&cell, inner, answers);
+        self.release(&cell, inner, responses);
     }
 
     /// The high watermark of a partition has advanced. Any thread may call this
@@ -422,18 +422,18 @@ impl<S: Shard> Coordinator<S> {
             CellState::Loading { .. } => return Err(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
             CellState::Resigned { .. } => return Err(ErrorCode::NOT_COORDINATOR),
         };
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let log = self.partition_log(cell.partition);
         let (result, parked) =
-            call(shard, &mut Cx { now: self.now(), leader_epoch, log: &log, answers: &mut answers });
+            call(shard, &mut Cx { now: self.now(), leader_epoch, log: &log, responses: &mut responses });
         let receiver = parked.map(|token| {
             let (sender, receiver) = oneshot::channel();
             inner.waiting.insert(token, sender);
             changes::tell();
             receiver
         });
-        answers.append(&mut self.settle(cell, &mut inner));
-        self.release(cell, inner, answers);
+        responses.append(&mut self.settle(cell, &mut inner));
+        self.release(cell, inner, responses);
         Ok((result, receiver.map(receive)))
     }
 
@@ -489,13 +489,13 @@ impl<S: Shard> Coordinator<S> {
         self.with(partition, |_, _| ()).is_ok()
     }
 
-    /// Applies the news, fires due timers, and sets the next alarm.
+    /// Applies pending updates, fires due timers, and sets the next alarm.
     fn settle(&self, cell: &Cell<S>, inner: &mut Inner<S>) -> Vec<(Token, S::Response)> {
-        let mut answers = Vec::new();
-        let CellState::Active { epoch, shard } = &mut inner.state else { return answers };
+        let mut responses = Vec::new();
+        let CellState::Active { epoch, shard } = &mut inner.state else { return responses };
         let high_watermark = cell.high_watermark.load(Ordering::SeqCst);
         let log = self.partition_log(cell.partition);
-        let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, answers: &mut answers };
+        let mut cx = Cx { now: self.now(), leader_epoch: *epoch, log: &log, responses: &mut responses };
         let is_due = inner.drop_again.is_some_and(|at| at <= cx.now.ticks_ms);
         if cell.has_deleted_topics.swap(false, Ordering::SeqCst) || is_due {
             let deleted = std::mem::take(&mut *cell.deleted_topics.lock());
@@ -510,10 +510,10 @@ impl<S: Shard> Coordinator<S> {
                     "a coordinator cannot apply topic changes to its state yet, retrying"
                 );
             }
-            inner.drop_again = failed.map(|_| cx.now.ticks_ms + STUCK_MS);
+            inner.drop_again = failed.map(|_| cx.now.ticks_ms + RETRY_BACKOFF_MS);
         }
         shard.settle(high_watermark, &mut cx);
-        cell.taken_in.store(high_watermark, Ordering::SeqCst);
+        cell.applied_watermark.store(high_watermark, Ordering::SeqCst);
         if shard.shrink() {
             self.memory_freed.notify_one();
         }
@@ -532,20 +532,20 @@ impl<S: Shard> Coordinator<S> {
                 self.alarm_changed.notify_one();
             }
         }
-        answers
+        responses
     }
 
     /// Unlocks the shard and sends the responses. Then it applies
-    /// the news that arrived while the shard was locked.
-    fn release(&self, cell: &Cell<S>, inner: MutexGuard<'_, Inner<S>>, answers: Vec<(Token, S::Response)>) {
-        deliver(inner, answers);
+    /// the updates that arrived while the shard was locked.
+    fn release(&self, cell: &Cell<S>, inner: MutexGuard<'_, Inner<S>>, responses: Vec<(Token, S::Response)>) {
+        deliver(inner, responses);
         self.catch_up(cell);
     }
 
-    /// Applies the news. If another thread holds the lock, this method returns
-    /// at once: that thread looks for news again after it unlocks the shard.
+    /// Applies pending updates. If another thread holds the lock, this method returns
+    /// at once: that thread checks for updates again after it unlocks the shard.
     fn catch_up(&self, cell: &Cell<S>) {
-        while cell.high_watermark.load(Ordering::SeqCst) > cell.taken_in.load(Ordering::SeqCst)
+        while cell.high_watermark.load(Ordering::SeqCst) > cell.applied_watermark.load(Ordering::SeqCst)
             || cell.has_deleted_topics.load(Ordering::SeqCst)
         {
             let Some(mut inner) = cell.inner.try_lock() else { return };
@@ -554,8 +554,8 @@ impl<S: Shard> Coordinator<S> {
                 cell.deleted_topics.lock().clear();
                 return;
             }
-            let answers = self.settle(cell, &mut inner);
-            deliver(inner, answers);
+            let responses = self.settle(cell, &mut inner);
+            deliver(inner, responses);
             changes::tell();
         }
     }
@@ -577,7 +577,7 @@ impl<S: Shard> Cell<S> {
         Self {
             partition,
             high_watermark: AtomicI64::new(0),
-            taken_in: AtomicI64::new(0),
+            applied_watermark: AtomicI64::new(0),
             has_deleted_topics: AtomicBool::new(false),
             deleted_topics: Mutex::default(),
             inner: Mutex::new(Inner {
@@ -604,15 +604,15 @@ async fn sleep_until(wake: Option<Instant>) {
 }
 
 /// Unlocks a shard and sends the responses.
-fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, answers: Vec<(Token, S::Response)>) {
+fn deliver<S: Shard>(mut inner: MutexGuard<'_, Inner<S>>, responses: Vec<(Token, S::Response)>) {
     let mut ready = Vec::new();
-    for (token, answer) in answers {
-        ready.extend(inner.waiting.remove(&token).map(|sender| (sender, answer)));
+    for (token, response) in responses {
+        ready.extend(inner.waiting.remove(&token).map(|sender| (sender, response)));
     }
     drop(inner);
-    for (sender, answer) in ready {
+    for (sender, response) in ready {
         // The connection of the request may be closed.
-        let _ = sender.send(answer);
+        let _ = sender.send(response);
     }
 }
 
@@ -621,7 +621,7 @@ fn receive<R: From<ErrorCode> + Send + 'static>(mut receiver: oneshot::Receiver<
     // A sender is dropped without a response only together with the coordinator.
     let gone = || ErrorCode::NOT_COORDINATOR.into();
     match receiver.try_recv() {
-        Ok(answer) => Reply::ready(answer),
+        Ok(response) => Reply::ready(response),
         Err(oneshot::error::TryRecvError::Closed) => Reply::ready(gone()),
         Err(oneshot::error::TryRecvError::Empty) => {
             Reply::Later(Box::pin(async move { receiver.await.unwrap_or_else(|_| gone()) }))

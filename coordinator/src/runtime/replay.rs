@@ -97,7 +97,10 @@ impl<S: Shard> Load<S> {
     fn note(&mut self, replayed: Result<(), DecodeError>, offset: i64) {
         if let Err(error) = replayed {
             if self.unreadable == 0 {
-                tracing::warn!(target: "minikafka_broker::coordinator::replay", partition = self.partition, offset, %error, "skipped an unreadable coordinator record");
+                tracing::warn!(
+                    target: "minikafka_broker::coordinator::replay",
+                    partition = self.partition, offset, %error, "skipped an unreadable coordinator record"
+                );
             }
             self.unreadable += 1;
         }

@@ -28,14 +28,14 @@ impl<T: Send + 'static> Reply<T> {
             return Reply::ready(ready.collect());
         }
         Reply::Later(Box::pin(async move {
-            let mut answers = Vec::with_capacity(replies.len());
+            let mut responses = Vec::with_capacity(replies.len());
             for reply in replies {
                 match reply {
-                    Reply::Ready(value) => answers.extend(value),
-                    Reply::Later(future) => answers.push(future.await),
+                    Reply::Ready(value) => responses.extend(value),
+                    Reply::Later(future) => responses.push(future.await),
                 }
             }
-            answers
+            responses
         }))
     }
 

@@ -8,7 +8,7 @@
 //! - A snapshot leaves the log only when the record that replaces it is committed.
 //! - A state accepts no write of a leader or of a state epoch that it knows to be replaced.
 //! - Only a deletion makes a state forget its start.
-//! - Of two writes about the same record, the one with more deliveries counts, in whatever order they come.
+//! - Of two writes about the same record, the one with the higher delivery count wins, in whatever order they come.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -57,19 +57,19 @@ pub struct ShareStates {
 
 /// The response to a parked request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer(pub(super) Result<PartitionState, ErrorCode>);
+pub struct StateResponse(pub(super) Result<PartitionState, ErrorCode>);
 
-impl From<ErrorCode> for Answer {
+impl From<ErrorCode> for StateResponse {
     fn from(error: ErrorCode) -> Self {
         Self(Err(error))
     }
 }
 
-type Cx<'a> = runtime::Cx<'a, Answer>;
+type Cx<'a> = runtime::Cx<'a, StateResponse>;
 
 /// What the shard knows of one share partition.
 #[derive(Clone, Debug, Default, PartialEq)]
-struct Kept {
+struct StateEntry {
     state: PartitionState,
     snapshot_epoch: i32,
     created_ms: i64,
@@ -84,7 +84,7 @@ struct Kept {
 /// A response that waits until its record is committed.
 struct Waiting {
     token: Token,
-    answer: Answer,
+    answer: StateResponse,
     deadline_ms: i64,
 }
 
@@ -98,7 +98,7 @@ struct Cut {
 /// The states of one partition. See the module's documentation.
 pub struct StateShard {
     common: Arc<ShareStates>,
-    kept: HashMap<ShareKey, Kept>,
+    kept: HashMap<ShareKey, StateEntry>,
     /// The keys of `kept`, by topic.
     by_topic: BTreeMap<Uuid, BTreeSet<ShareKey>>,
     /// The topics that may be deleted. `None` means all, as after the load.
@@ -117,7 +117,7 @@ pub struct StateShard {
 
 impl Shard for StateShard {
     type Shared = Arc<ShareStates>;
-    type Response = Answer;
+    type Response = StateResponse;
     const BASE_SEQUENCE: i32 = 0;
 
     fn new(common: &Arc<ShareStates>) -> Self {
@@ -171,8 +171,8 @@ impl Shard for StateShard {
         shrink(&mut self.kept)
     }
 
-    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Answer)>) {
-        answers.extend(self.waiting.into_values().map(|waiting| (waiting.token, error.into())));
+    fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, StateResponse)>) {
+        responses.extend(self.waiting.into_values().map(|waiting| (waiting.token, error.into())));
     }
 
     fn next_timer_ms(&mut self) -> Option<i64> {
@@ -188,7 +188,7 @@ impl Shard for StateShard {
             }
             let Waiting { token, answer, .. } = first.remove();
             let late = || write_error(ErrorCode::REQUEST_TIMED_OUT).into();
-            cx.answers.push((token, if is_committed { answer } else { late() }));
+            cx.responses.push((token, if is_committed { answer } else { late() }));
         }
     }
 }
@@ -200,11 +200,13 @@ impl StateShard {
         // A read may depend on a record that is not committed yet, too.
         let is_committed = self.end_offset <= self.high_watermark;
         if answered.is_err() || is_committed {
-            return cx.answers.push((token, Answer(answered)));
+            return cx.responses.push((token, StateResponse(answered)));
         }
         let deadline_ms = cx.now.ticks_ms + self.common.config.write_timeout_ms;
-        self.waiting
-            .insert((self.end_offset, token.0), Waiting { token, answer: Answer(answered), deadline_ms });
+        self.waiting.insert(
+            (self.end_offset, token.0),
+            Waiting { token, answer: StateResponse(answered), deadline_ms },
+        );
     }
 
     fn carry_out(
@@ -279,7 +281,13 @@ impl StateShard {
     }
 
     /// The record of a change: an update, or a snapshot from time to time.
-    fn change(&self, key: &ShareKey, kept: &Kept, update: ShareUpdateValue, cx: &Cx<'_>) -> ShareStateRecord {
+    fn change(
+        &self,
+        key: &ShareKey,
+        kept: &StateEntry,
+        update: ShareUpdateValue,
+        cx: &Cx<'_>,
+    ) -> ShareStateRecord {
         if kept.updates >= self.common.config.updates_per_snapshot {
             let mut state = kept.state.clone();
             state.take(&update);
@@ -322,7 +330,7 @@ impl StateShard {
                 };
                 of_topic.insert(key.clone());
                 let highest = before.map_or(0, |before| before.highest_leader).max(value.leader_epoch);
-                let kept = Kept {
+                let kept = StateEntry {
                     snapshot_epoch: value.snapshot_epoch,
                     created_ms: value.create_timestamp,
                     highest_leader: highest,
@@ -373,7 +381,10 @@ impl StateShard {
         if !again.is_empty()
             && let Err(error) = self.write(again, cx)
         {
-            tracing::debug!(target: "minikafka_broker::share::shard", error = error.name(), "cannot rewrite old share group state");
+            tracing::debug!(
+                target: "minikafka_broker::share::shard",
+                error = error.name(), "cannot rewrite old share group state"
+            );
             return;
         }
         let needed = self.snapshots.first().map_or(self.end_offset, |(at, _)| *at);
@@ -446,7 +457,12 @@ fn stored_key(key: &ShareKey) -> SharePartitionKey {
 }
 
 /// The record with a whole state. `kept` is what was known before.
-fn snapshot(key: &ShareKey, kept: Option<&Kept>, state: PartitionState, cx: &Cx<'_>) -> ShareStateRecord {
+fn snapshot(
+    key: &ShareKey,
+    kept: Option<&StateEntry>,
+    state: PartitionState,
+    cx: &Cx<'_>,
+) -> ShareStateRecord {
     let value = ShareSnapshotValue {
         snapshot_epoch: kept.map_or(0, |kept| kept.snapshot_epoch + 1),
         state_epoch: state.state_epoch,

@@ -20,7 +20,7 @@ use super::Order;
 use super::state::{Outcome, Partitions};
 
 /// The largest number of transactions in one request.
-const PER_REQUEST: usize = 500;
+const MAX_TRANSACTIONS_PER_REQUEST: usize = 500;
 
 /// Where the marker of a partition goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,7 +104,7 @@ impl Markers {
         for piece in self.queues.remove(&broker).unwrap_or_default() {
             let Some(ending) = self.endings.get(&piece.transaction) else { continue };
             // An order from before a change of the coordinator can meet that of the producer's next transaction.
-            if taken.len() < PER_REQUEST && producers.insert(ending.order.producer.id) {
+            if taken.len() < MAX_TRANSACTIONS_PER_REQUEST && producers.insert(ending.order.producer.id) {
                 taken.push(piece);
             } else {
                 left.push(piece);

@@ -1,6 +1,6 @@
 //! The transactional ids of one partition of `__transaction_state`.
 //!
-//! A new state is written first. It counts when the log has committed it; until then, all other requests for this id
+//! A new state is written first. It takes effect when the log has committed it; until then, all other requests for this id
 //! get CONCURRENT_TRANSACTIONS. So nobody acts on a state that can still be lost, and the markers of a transaction
 //! never contradict its record.
 //!
@@ -71,7 +71,7 @@ struct Held {
 }
 
 /// How long a request is held. Clients would wait for at least 20 ms before they ask again.
-const HOLD_MS: i64 = 100;
+const MAX_REQUEST_HOLD_MS: i64 = 100;
 /// The largest number of tombstones in one batch.
 const TOMBSTONES_PER_BATCH: usize = 1_000;
 
@@ -89,7 +89,7 @@ pub struct TransactionShard {
     /// By the offset that commits them.
     writes: BTreeMap<i64, Write>,
     /// The requests that wait for writes up to this offset already have an error.
-    given_up: i64,
+    revoking: i64,
     high_watermark: i64,
     /// The end of the log when it was read. Until the high watermark reaches it, the ids are not available.
     loaded_end: Option<i64>,
@@ -113,7 +113,7 @@ impl Shard for TransactionShard {
             held: HashMap::new(),
             hold_ends: VecDeque::new(),
             writes: BTreeMap::new(),
-            given_up: -1,
+            revoking: -1,
             high_watermark: 0,
             loaded_end: None,
             next_abort_ms: None,
@@ -147,14 +147,14 @@ impl Shard for TransactionShard {
         shrink(&mut self.transactions)
     }
 
-    fn unload(self, error: ErrorCode, answers: &mut Vec<(Token, Answer)>) {
+    fn unload(self, error: ErrorCode, responses: &mut Vec<(Token, Answer)>) {
         let waiting = self.writes.into_values().filter_map(|write| write.answer);
         let held = self.held.into_values().flatten().map(|held| held.token);
-        answers.extend(waiting.map(|(token, _)| token).chain(held).map(|token| (token, error.into())));
+        responses.extend(waiting.map(|(token, _)| token).chain(held).map(|token| (token, error.into())));
     }
 
     fn next_timer_ms(&mut self) -> Option<i64> {
-        let late = self.writes.range(self.given_up + 1..).next().map(|(_, write)| write.deadline_ms);
+        let late = self.writes.range(self.revoking + 1..).next().map(|(_, write)| write.deadline_ms);
         let hold_end = self.hold_ends.front().map(|(at, _)| *at);
         [late, hold_end, self.next_abort_ms, self.next_expiry_ms].into_iter().flatten().min()
     }
@@ -195,13 +195,13 @@ impl TransactionShard {
     /// InitProducerId.
     pub(super) fn init(&mut self, id: &str, request: Init, token: Token, cx: &mut Cx<'_>) {
         if let Err(error) = self.check_loaded() {
-            return cx.answers.push((token, error.into()));
+            return cx.responses.push((token, error.into()));
         }
         self.revive(id, cx.now.wall_ms);
         let new = match (self.transactions.get(id), request.fresh_id) {
             (Some(_), _) => None,
             (None, Some(fresh_id)) => Some(Transaction::new(fresh_id)),
-            (None, None) => return cx.answers.push((token, Answer::NeedsProducerId)),
+            (None, None) => return cx.responses.push((token, Answer::NeedsProducerId)),
         };
         let Some(current) = self.transactions.get(id).or(new.as_ref()) else { return };
         let next = current.init(request, self.common.version(), cx.now.wall_ms);
@@ -226,7 +226,7 @@ impl TransactionShard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let deadline_ms = cx.now.ticks_ms + if may_wait { HOLD_MS } else { 0 };
+        let deadline_ms = cx.now.ticks_ms + if may_wait { MAX_REQUEST_HOLD_MS } else { 0 };
         let request = Held { token, producer, version, partitions: partitions.clone(), deadline_ms };
         if let Some(id) = self.add_or_hold(id, request, cx) {
             self.hold_ends.push_back((deadline_ms, id));
@@ -304,7 +304,7 @@ impl TransactionShard {
         cx: &mut Cx<'_>,
     ) {
         if next == Ok(Next::Done) {
-            return cx.answers.push((token, Answer::Done(current)));
+            return cx.responses.push((token, Answer::Done(current)));
         }
         let Some(next) = written(next, token, cx) else { return };
         let answer = Answer::Done(next.next_producer());
@@ -321,7 +321,7 @@ fn written(next: Result<Next, ErrorCode>, token: Token, cx: &mut Cx<'_>) -> Opti
         Ok(Next::Done) => ErrorCode::UNKNOWN_SERVER_ERROR.into(),
         Err(error) => error.into(),
     };
-    cx.answers.push((token, answer));
+    cx.responses.push((token, answer));
     None
 }
 
@@ -337,7 +337,7 @@ impl TransactionShard {
             if self.transactions.get(&id).is_some_and(|current| current.producer.epoch < 0) {
                 self.transactions.remove(&id);
             }
-            cx.answers.extend(answer.map(|(token, _)| (token, write_error(error).into())));
+            cx.responses.extend(answer.map(|(token, _)| (token, write_error(error).into())));
         }
     }
 
@@ -357,7 +357,7 @@ impl TransactionShard {
         }
         let (told, answer) =
             if planted::is(Bug::DecisionToldEarly) { (answer, None) } else { (None, answer) };
-        cx.answers.extend(told);
+        cx.responses.extend(told);
         self.wait(appended, Change::To(id.clone(), next), answer, cx);
         Ok(())
     }
@@ -398,7 +398,7 @@ impl TransactionShard {
                 }
             }
         }
-        cx.answers.extend(write.answer);
+        cx.responses.extend(write.answer);
     }
 
     /// Tries the held requests of an id again.
@@ -410,13 +410,13 @@ impl TransactionShard {
 
     /// The requests whose writes take too long get an error.
     fn give_up(&mut self, cx: &mut Cx<'_>) {
-        for (offset, write) in self.writes.range_mut(self.given_up + 1..) {
+        for (offset, write) in self.writes.range_mut(self.revoking + 1..) {
             if write.deadline_ms > cx.now.ticks_ms {
                 return;
             }
-            self.given_up = *offset;
+            self.revoking = *offset;
             let late = write.answer.take();
-            cx.answers
+            cx.responses
                 .extend(late.map(|(token, _)| (token, write_error(ErrorCode::REQUEST_TIMED_OUT).into())));
         }
     }
@@ -480,7 +480,10 @@ impl TransactionShard {
             match self.append(&id, Box::new(next), None, cx) {
                 Ok(()) => aborted.push(id),
                 Err(error) => {
-                    tracing::warn!(target: "minikafka_broker::transaction::shard", id = &*id, error = error.name(), "cannot abort a transaction now")
+                    tracing::warn!(
+                        target: "minikafka_broker::transaction::shard",
+                        id = &*id, error = error.name(), "cannot abort a transaction now"
+                    )
                 }
             }
         }
@@ -506,7 +509,10 @@ impl TransactionShard {
                 Ok((appended, count)) => {
                     let (ids, rest) = left.split_at(count);
                     (left, most) = (rest, count);
-                    tracing::info!(target: "minikafka_broker::transaction::shard", ids = ids.len(), "deleted unused transactional ids");
+                    tracing::info!(
+                        target: "minikafka_broker::transaction::shard",
+                        ids = ids.len(), "deleted unused transactional ids"
+                    );
                     for id in ids {
                         self.note_expired(id, now_ms);
                         if let Some(current) = self.transactions.get_mut(id) {
@@ -516,7 +522,10 @@ impl TransactionShard {
                     self.wait(appended, Change::Delete(ids.to_vec()), None, cx);
                 }
                 Err(error) => {
-                    tracing::warn!(target: "minikafka_broker::transaction::shard", error = error.name(), "cannot delete unused transactional ids");
+                    tracing::warn!(
+                        target: "minikafka_broker::transaction::shard",
+                        error = error.name(), "cannot delete unused transactional ids"
+                    );
                     break;
                 }
             }

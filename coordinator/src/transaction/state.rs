@@ -5,10 +5,10 @@
 //!   Empty ──────────────────► Ongoing ──────► PrepareCommit ─────────────────► CompleteCommit
 //!     ▲                         │  ▲    or    PrepareAbort                     CompleteAbort
 //!     └── init ── Complete*     │  └────────────── add partitions ──────────────────┘
-//!                               └── init, or the time-out: PrepareAbort, with a higher epoch
+//!                               └── init, or the timeout: PrepareAbort, with a higher epoch
 //! ```
 //!
-//! A rule does not change the state. It returns the next one, which counts when the log has committed it.
+//! A rule does not change the state. It returns the next one, which takes effect when the log has committed it.
 //!
 //! Transactions v2 (KIP-890): every end increases the epoch of the producer. So a late message of a transaction
 //! can never become a part of the next one. The client gets its new epoch with the response to EndTxn.
@@ -122,7 +122,7 @@ impl TransactionVersion {
 /// InitProducerId.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Init {
-    /// The time-out of the producer's transactions.
+    /// The timeout of the producer's transactions.
     pub timeout_ms: i32,
     /// The producer that the client already is, if it goes on after an error (KIP-360).
     pub expected: Option<Producer>,
@@ -165,7 +165,7 @@ pub struct Transaction {
     pub(crate) previous_id: i64,
     /// The producer id after the end of this transaction, if the epochs are exhausted.
     pub(crate) next_id: i64,
-    /// The time-out of a transaction.
+    /// The timeout of a transaction.
     pub timeout_ms: i32,
     /// The state.
     pub state: State,
@@ -297,7 +297,7 @@ impl Transaction {
 
     fn check(&self, producer: Producer) -> Result<(), ErrorCode> {
         if self.next_id != i64::from(NONE) && producer == self.next_producer() {
-            // The client already has its next producer id, which counts when this transaction has ended.
+            // The client already has its next producer id, which takes effect when this transaction has ended.
             return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
         }
         if producer.id != self.producer.id {
@@ -389,7 +389,7 @@ impl Transaction {
         Ok(Next::Write(Box::new(next.with_next_epoch())))
     }
 
-    /// Whether the transaction is open for longer than its time-out.
+    /// Whether the transaction is open for longer than its timeout.
     pub(crate) fn is_late(&self, now_ms: i64) -> bool {
         self.state == State::Ongoing
             && !planted::is(Bug::LateTransactionForgotten)

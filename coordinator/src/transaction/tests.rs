@@ -70,7 +70,7 @@ struct World {
     orders: mpsc::UnboundedReceiver<Order>,
     leader_epoch: i32,
     now_ms: i64,
-    answers: HashMap<Token, Answer>,
+    responses: HashMap<Token, Answer>,
     tokens: u64,
     next_producer_id: i64,
 }
@@ -94,7 +94,7 @@ impl World {
             orders: receiver,
             leader_epoch: 0,
             now_ms: 1_000,
-            answers: HashMap::new(),
+            responses: HashMap::new(),
             tokens: 0,
             next_producer_id: 1_000,
         };
@@ -105,10 +105,10 @@ impl World {
     /// Another broker takes over. Of the log, the first `kept` records are left.
     fn fail_over(&mut self, kept: i64) {
         self.log.records.borrow_mut().truncate(usize::try_from(kept).unwrap());
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let dead = std::mem::replace(&mut self.shard, TransactionShard::new(&self.common));
-        dead.unload(ErrorCode::NOT_COORDINATOR, &mut answers);
-        self.answers.extend(answers);
+        dead.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
+        self.responses.extend(responses);
         self.leader_epoch += 1;
         self.load();
     }
@@ -125,11 +125,11 @@ impl World {
 
     fn run<R>(&mut self, call: impl FnOnce(&mut TransactionShard, &mut Cx<'_>) -> R) -> R {
         let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
-        let mut answers = Vec::new();
-        let mut cx = Cx { now, leader_epoch: self.leader_epoch, log: &self.log, answers: &mut answers };
+        let mut responses = Vec::new();
+        let mut cx = Cx { now, leader_epoch: self.leader_epoch, log: &self.log, responses: &mut responses };
         let result = call(&mut self.shard, &mut cx);
         self.shard.settle(self.log.high_watermark(), &mut cx);
-        self.answers.extend(answers);
+        self.responses.extend(responses);
         result
     }
 
@@ -156,7 +156,7 @@ impl World {
             self.tokens += 1;
             let token = Token(self.tokens);
             self.run(|shard, cx| request(shard, fresh_id, token, cx));
-            if self.answers.get(&token) != Some(&Answer::NeedsProducerId) {
+            if self.responses.get(&token) != Some(&Answer::NeedsProducerId) {
                 return token;
             }
             fresh_id = Some(self.fresh_id());
@@ -185,7 +185,7 @@ impl World {
     }
 
     fn answer(&self, token: Token) -> Result<Producer, ErrorCode> {
-        match self.answers[&token] {
+        match self.responses[&token] {
             Answer::Done(producer) => Ok(producer),
             Answer::Refused(error) => Err(error),
             Answer::NeedsProducerId => panic!("it was asked again"),
@@ -205,7 +205,7 @@ impl World {
         partition: i32,
     ) -> Result<Producer, ErrorCode> {
         let token = self.begin_add(id, producer, version, &[("t", partition)]);
-        if !self.answers.contains_key(&token) {
+        if !self.responses.contains_key(&token) {
             self.sleep(100);
         }
         self.answer(token)

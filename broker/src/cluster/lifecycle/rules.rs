@@ -22,7 +22,7 @@ const CONTROLLER_LOST_MS: i64 = 1_500;
 const SHUTDOWN_HEARTBEAT_MS: i64 = 20;
 
 /// A registration with such an error will not succeed later.
-const FINAL: [ErrorCode; 3] =
+const FATAL_ERRORS: [ErrorCode; 3] =
     [ErrorCode::INCONSISTENT_CLUSTER_ID, ErrorCode::UNSUPPORTED_VERSION, ErrorCode::INVALID_REQUEST];
 
 /// Where a broker is in its life.
@@ -245,7 +245,7 @@ impl LifecycleRules {
                 );
                 self.epoch = epoch.max(self.epoch);
             }
-            _ if is_first && FINAL.contains(&code) => {
+            _ if is_first && FATAL_ERRORS.contains(&code) => {
                 return self.enter(BrokerState::Failed(Some(code)), None);
             }
             _ if is_first => tracing::info!(

@@ -137,7 +137,7 @@ impl ClassicGroup {
                         for (id, member) in &mut self.members {
                             member.assignment = assignments.get(id).cloned().unwrap_or_default();
                         }
-                        self.answer_syncs(ErrorCode::NONE, now, out);
+                        self.respond_to_syncs(ErrorCode::NONE, now, out);
                         self.enter(State::Stable, now);
                     }
                     Err(error) => {
@@ -154,10 +154,10 @@ impl ClassicGroup {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
         }
-        self.answer_syncs(error, now, out);
+        self.respond_to_syncs(error, now, out);
     }
 
-    fn answer_syncs(&mut self, error: ErrorCode, now: Now, out: &mut Vec<Effect>) {
+    fn respond_to_syncs(&mut self, error: ErrorCode, now: Now, out: &mut Vec<Effect>) {
         let (protocol_type, protocol) = (self.protocol_type.clone(), self.protocol.clone());
         for (id, member) in &mut self.members {
             let Some(token) = member.syncing.take() else { continue };

@@ -39,7 +39,7 @@ impl ConsumerGroup {
         if !view.settings.may_upgrade && !view.settings.may_downgrade {
             return Err(refuse("The group uses the consumer protocol, and protocol migration is disabled."));
         }
-        self.check_room(member_id, request.instance_id.as_deref(), view)?;
+        self.check_capacity(member_id, request.instance_id.as_deref(), view)?;
         if !self.supports(&request.protocol_type, &request.protocols) {
             return Err(refuse("The group does not support the protocols of the member."));
         }

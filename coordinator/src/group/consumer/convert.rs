@@ -1,4 +1,4 @@
-//! The live change of a group from the classic to the newer protocol, and back (`group.consumer.migration.policy`).
+//! The online migration of a group from the classic to the newer protocol, and back (`group.consumer.migration.policy`).
 //!
 //! A classic group changes when the first member of the newer protocol joins. A consumer group
 //! changes back when the last such member leaves. All members keep their partitions.
@@ -9,11 +9,11 @@
 //! - Its record has no leader. So a new coordinator starts the rebalance again, and no partition is left unread.
 //!
 //! A cooperative member reads its partitions while the group waits for its next assignment, and the classic group may have
-//! forgotten by then what they are. So a member also keeps what it told when it joined, unless somebody else has it.
+//! forgotten by then what they are. So a member also keeps the owned partitions of its JoinGroup, unless they were reassigned.
 //! Apache Kafka 4.1 does not look at that, and can give such a partition to a second reader.
 //!
 //! A classic group may change while partitions have no reader: during a rebalance, or before its leader has heard of new ones.
-//! A static member that takes the place of its old self causes no new assignment, so the change itself must. In Apache Kafka 4.1,
+//! A static member that rejoins under a new member id causes no new assignment, so the change itself must. In Apache Kafka 4.1,
 //! these partitions stay unread.
 
 use std::cmp::Reverse;
@@ -182,9 +182,10 @@ impl ConsumerGroup {
         // What the members still read, not what they should have. The next member of the newer protocol may come before
         // they have joined again, and must not get their partitions.
         let assigned = |member_id: &str, metadata: &Bytes| {
-            let held = match planted::is(Bug::TargetsTakenForHeld) {
-                true => self.targets.get(member_id).cloned(),
-                false => self.members.get(member_id).map(|member| member.current.held().collect()),
+            let held = if planted::is(Bug::TargetsTakenForHeld) {
+                self.targets.get(member_id).cloned()
+            } else {
+                self.members.get(member_id).map(|member| member.current.held().collect())
             };
             assignment(&held.unwrap_or_default(), version_of(metadata), &view.metadata.topics)
         };

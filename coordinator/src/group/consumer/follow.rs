@@ -1,5 +1,5 @@
-//! What follows when a member tells something: perhaps a new epoch of the
-//! group, perhaps a new assignment, and the member's next step towards it.
+//! The three steps after a heartbeat or JoinGroup: bump the group epoch if the subscriptions have changed, compute a new
+//! target assignment if one is due, and reconcile the member.
 
 use std::borrow::Cow;
 use std::cell::LazyCell;
@@ -18,7 +18,7 @@ use crate::group::modern::{Alarm, MemberTimer, Reconciliation, Refused, When};
 use crate::pattern::Pattern;
 
 /// The shortest time between two look-ups of the topics for the patterns.
-const LOOK_UP_PAUSE_MS: i64 = 10_000;
+const MIN_REGEX_REFRESH_INTERVAL_MS: i64 = 10_000;
 
 /// The member that sent a request, as the group has it.
 pub(super) struct Sender<'a> {
@@ -52,8 +52,8 @@ impl ConsumerGroup {
             let gone = [joined.id].into_iter().chain(joined.replaces.filter(|old| *old != joined.id));
             Subscriptions::of(self, gone, Some(joined.metadata), &self.matches)
         });
-        let (mut epoch, mut noted) = (self.epoch, self.noted);
-        if has_changed || noted.checked_at.is_none_or(|at| at < view.topics_changed) {
+        let (mut epoch, mut soft) = (self.epoch, self.soft);
+        if has_changed || soft.checked_at.is_none_or(|at| at < view.topics_changed) {
             let hash = subscriptions.hash(view.metadata);
             if has_changed || hash != self.metadata_hash {
                 epoch += 1;
@@ -62,13 +62,13 @@ impl ConsumerGroup {
             if self.has_old_metadata {
                 records.push(self.old_metadata_tombstone());
             }
-            noted.checked_at = Some(view.metadata.provenance.last_offset);
+            soft.checked_at = Some(view.metadata.provenance.last_offset);
         }
         let nothing = Partitions::default();
         let assigns = epoch > self.assignment_epoch
-            && view.may_assign(noted.assigned_ms, view.settings.assignment_interval_ms);
+            && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
         let partitions = if assigns {
-            noted.assigned_ms = Some(view.now.ticks_ms);
+            soft.assigned_ms = Some(view.now.ticks_ms);
             Cow::Owned(self.assign(epoch, joined, subscriptions.kind(), view, &mut records))
         } else {
             Cow::Borrowed(self.target_of(&sender.id, sender.replaces).unwrap_or(&nothing))
@@ -82,7 +82,7 @@ impl ConsumerGroup {
             when: When::In(metadata.session_timeout_ms(view.settings)),
         });
         alarms.extend(sender.replaces.filter(|old| **old != sender.id).into_iter().flat_map(stop_timers));
-        Ok(Change { records, alarms, noted, look_up, classic: None, answer })
+        Ok(Change { records, alarms, soft, look_up, classic: None, answer })
     }
 
     /// Takes the next step of the member towards the target.
@@ -155,12 +155,12 @@ impl ConsumerGroup {
             })?;
         }
         let has_patterns = is_unknown || !self.patterns.is_empty();
-        if !has_patterns || self.noted.is_looking_up {
+        if !has_patterns || self.soft.is_looking_up {
             return Ok((has_changed, BTreeSet::new()));
         }
         let last = self.matches.values().next();
         let since_ms = last.map_or(i64::MAX, |last| view.now.wall_ms.saturating_sub(last.at_ms));
-        if since_ms <= LOOK_UP_PAUSE_MS {
+        if since_ms <= MIN_REGEX_REFRESH_INTERVAL_MS {
             return Ok((has_changed, BTreeSet::new()));
         }
         let kept = self.patterns.keys().filter(|pattern| Some(*pattern) != dropped);
@@ -185,7 +185,7 @@ impl ConsumerGroup {
     /// The topics for the patterns are known. They may be the same as before.
     pub(crate) fn looked_up(&self, found: BTreeMap<Arc<str>, Matches>, view: &View<'_>) -> Change<()> {
         let mut change = self.unchanged(());
-        change.noted.is_looking_up = false;
+        change.soft.is_looking_up = false;
         let mut matches = self.matches.clone();
         let mut has_changed = false;
         for (pattern, found) in found.into_iter().filter(|(pattern, _)| self.patterns.contains_key(pattern)) {
@@ -201,7 +201,7 @@ impl ConsumerGroup {
         let hash = Subscriptions::of(self, [], None, &matches).hash(view.metadata);
         if has_changed || hash != self.metadata_hash {
             change.records.push(self.epoch_record(self.epoch + 1, hash));
-            change.noted.checked_at = Some(view.metadata.provenance.last_offset);
+            change.soft.checked_at = Some(view.metadata.provenance.last_offset);
         }
         change
     }

@@ -1,6 +1,6 @@
 //! ConsumerGroupHeartbeat of a member that joins or stays.
 //!
-//! Invariant: most heartbeats tell nothing new. They only extend the session.
+//! Invariant: most heartbeats change nothing, and only extend the session.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ impl ConsumerGroup {
         if request.member_epoch < 0 {
             return self.leave(request, view);
         }
-        self.check_room(&request.member_id, request.instance_id.as_deref(), view)?;
+        self.check_capacity(&request.member_id, request.instance_id.as_deref(), view)?;
         let owned = request.topic_partitions.as_ref().map(|topics| {
             let topics =
                 topics.iter().flat_map(|topic| topic.partitions.iter().map(|p| (topic.topic_id, *p)));
@@ -44,23 +44,24 @@ impl ConsumerGroup {
         let metadata = told(&sender.member.metadata, request, client);
         let mut followed = self.follow(&sender, &metadata, owned.as_ref(), view, records)?;
         // Only a heartbeat starts a look-up. After the JoinGroup of a classic member, it is still due.
-        followed.noted.is_looking_up |= !followed.look_up.is_empty();
+        followed.soft.is_looking_up |= !followed.look_up.is_empty();
         let current = &followed.answer;
-        let tells_all = request.rebalance_timeout_ms != -1
+        let is_full_request = request.rebalance_timeout_ms != -1
             && (request.subscribed_topic_names.is_some() || request.subscribed_topic_regex.is_some())
             && owned.is_some();
-        let is_told =
-            request.member_epoch == 0 || tells_all || current.assigned != sender.member.current.assigned;
+        let sends_assignment = request.member_epoch == 0
+            || is_full_request
+            || current.assigned != sender.member.current.assigned;
         let answer = ConsumerGroupHeartbeatResponse::default()
             .with_member_id(Some(request.member_id.clone()))
             .with_member_epoch(current.epoch)
             .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
-            .with_assignment(is_told.then(|| assignment(&current.assigned)));
+            .with_assignment(sends_assignment.then(|| assignment(&current.assigned)));
         Ok(followed.map(|_| answer))
     }
 
     /// Refuses a new member if the group is full. A static member that restarts is not new, although its member id is.
-    pub(super) fn check_room(
+    pub(super) fn check_capacity(
         &self,
         member_id: &str,
         instance_id: Option<&str>,
@@ -78,7 +79,7 @@ impl ConsumerGroup {
     }
 
     /// The member that joins. It is new, or was fenced, or is a static member that
-    /// takes the place of its old self, for which it needs records.
+    /// rejoins under a new member id, for which it needs records.
     fn joining(
         &self,
         member_id: &str,

@@ -1,4 +1,4 @@
-//! Members that go: by themselves, or because a timer has fired.
+//! Removes members that leave the group or time out.
 
 use std::sync::Arc;
 
@@ -55,7 +55,7 @@ impl ConsumerGroup {
             return change.map(|()| answer);
         }
         let mut records: Vec<_> = gone.iter().flat_map(|id| self.removal(id)).collect();
-        let mut noted = self.noted;
+        let mut soft = self.soft;
         let hash = if matches!(gone, [id] if self.keeps_hash_without(id, view)) {
             self.metadata_hash
         } else {
@@ -64,7 +64,7 @@ impl ConsumerGroup {
             records.extend(unused.map(|pattern| self.pattern_record(pattern, None)));
             // The look of a heartbeat also deletes the old record.
             if !self.has_old_metadata {
-                noted.checked_at = Some(view.metadata.provenance.last_offset);
+                soft.checked_at = Some(view.metadata.provenance.last_offset);
             }
             subscriptions.hash(view.metadata)
         };
@@ -72,11 +72,11 @@ impl ConsumerGroup {
         if gone.len() == self.members.len() {
             // An empty group has nothing to assign, and its next member does not wait for the assignment interval.
             records.push(self.assignment_record(self.epoch + 1));
-            noted.assigned_ms = None;
+            soft.assigned_ms = None;
         }
         Change {
             records,
-            noted,
+            soft,
             alarms: gone.iter().flat_map(|id| stop_timers(id)).collect(),
             ..self.unchanged(answer)
         }
@@ -88,7 +88,7 @@ impl ConsumerGroup {
         let Some(Member { metadata, .. }) = self.members.get(member_id) else { return false };
         let stays =
             |topic: &Arc<str>| view.metadata.topics.by_name(topic).is_none() || self.topics.is_shared(topic);
-        self.noted.checked_at.is_some_and(|at| at >= view.topics_changed)
+        self.soft.checked_at.is_some_and(|at| at >= view.topics_changed)
             && self.members.len() > 1
             && metadata.pattern().is_none_or(|pattern| self.patterns.is_shared(pattern))
             && metadata.topics.iter().all(stays)

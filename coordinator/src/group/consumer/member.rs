@@ -1,6 +1,4 @@
-//! One member of a consumer group: what it told of itself, and how far it has followed the assignments.
-//!
-//! Each of the two parts is the content of one record.
+//! A member of a consumer group: its metadata and its current assignment, which have one record each.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;

@@ -1,4 +1,4 @@
-//! The records that a consumer group writes. Kafka refuses to load a tombstone if the order is another one:
+//! The records that a consumer group writes. Kafka loads tombstones only in this order:
 //! first the partitions of a member, then the member, and the group last.
 
 use std::sync::Arc;

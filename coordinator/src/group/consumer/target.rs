@@ -1,4 +1,4 @@
-//! The assignment that a group should reach: who takes part, and what has changed since the last one.
+//! Computes the target assignment, and the records for the members whose target has changed.
 
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! What others ask a consumer group: how it is, who may commit, and which topics it needs.
+//! Read-only queries of a consumer group: its state, ConsumerGroupDescribe, and the checks for OffsetCommit and OffsetFetch.
 
 use metadata::image::TopicsImage;
 use protocol::ErrorCode;
@@ -65,14 +65,14 @@ impl ConsumerGroup {
         &self,
         member_id: &str,
         epoch: i32,
-        speaks_of_epochs: bool,
+        has_member_epochs: bool,
         mut partitions: impl Iterator<Item = (Uuid, i32)>,
     ) -> Result<(), ErrorCode> {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
         let member = self.members.get(member_id).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
-        if member.metadata.classic.is_none() && !speaks_of_epochs {
+        if member.metadata.classic.is_none() && !has_member_epochs {
             return Err(ErrorCode::UNSUPPORTED_VERSION);
         }
         let Current { since, epoch: now, .. } = &member.current;

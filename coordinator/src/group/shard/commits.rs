@@ -86,7 +86,7 @@ pub(in crate::group) struct Fetched {
 
 impl CommitRequest<'_> {
     /// Whether the request has version 9 or later, which has member epochs. Only it has this error.
-    fn speaks_of_epochs(&self) -> bool {
+    fn has_member_epochs(&self) -> bool {
         self.unknown_group == ErrorCode::GROUP_ID_NOT_FOUND
     }
 
@@ -211,7 +211,7 @@ impl Shard {
         } else if let Some(served) = self.consumers.get(group_id) {
             // A transactional producer need not name a member.
             if !is_transactional || !request.is_anonymous() {
-                let knows_epochs = is_transactional || request.speaks_of_epochs();
+                let knows_epochs = is_transactional || request.has_member_epochs();
                 let partitions = request.offsets.iter().map(|commit| {
                     let topic =
                         self.cluster.topics.metadata().topics.by_name(commit.topic).map(|topic| topic.id);
@@ -224,7 +224,7 @@ impl Shard {
             return Err(ErrorCode::GROUP_ID_NOT_FOUND);
         } else if let Some(served) = self.streams.get(group_id) {
             if !is_transactional || !request.is_anonymous() {
-                let knows_epochs = is_transactional || request.speaks_of_epochs();
+                let knows_epochs = is_transactional || request.has_member_epochs();
                 let by = Committer { member_id: request.member_id, epoch: request.generation, knows_epochs };
                 let partitions = request.offsets.iter().map(|commit| (commit.topic, commit.partition));
                 served.group.check_commit(by, partitions)?;
@@ -333,12 +333,11 @@ impl Shard {
             Some(group) if group.state() != State::Empty && !group.is_consumer_type() => {
                 return Err(ErrorCode::NON_EMPTY_GROUP);
             }
-            None if !self.is_newer(group_id) => return Err(ErrorCode::GROUP_ID_NOT_FOUND),
+            None if !self.is_modern(group_id) => return Err(ErrorCode::GROUP_ID_NOT_FOUND),
             _ => {}
         }
-        let code = |(topic, _): &(&str, i32)| match self.uses(group_id, topic) {
-            true => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
-            false => ErrorCode::NONE,
+        let code = |(topic, _): &(&str, i32)| {
+            if self.uses(group_id, topic) { ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC } else { ErrorCode::NONE }
         };
         let codes: Vec<ErrorCode> = partitions.iter().map(code).collect();
         let known = self.offsets.partitions(group_id);
@@ -402,9 +401,9 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> Result<Wait, ErrorCode> {
         let has_members = self.groups.get(group_id).is_some_and(|group| group.state() != State::Empty);
-        let has_sharers = self.shares.get(group_id).is_some_and(|served| !served.group.is_empty());
+        let has_share_members = self.shares.get(group_id).is_some_and(|served| !served.group.is_empty());
         let is_running = self.streams.get(group_id).is_some_and(|served| !served.group.is_empty());
-        if has_members || has_sharers || is_running || self.is_consumer_group(group_id) {
+        if has_members || has_share_members || is_running || self.is_consumer_group(group_id) {
             return Err(ErrorCode::NON_EMPTY_GROUP);
         }
         if !self.is_known(group_id) {

@@ -1,4 +1,4 @@
-//! Consumer groups of KIP-848: the shard writes what their state machine wants, and then applies it.
+//! Consumer groups of KIP-848: the shard writes the records that their state machine returns, and then applies them.
 //!
 //! A classic group becomes a consumer group when the first member of the newer protocol joins, and changes back when
 //! the last one leaves. The records of such a change are one batch, so the group is never of both kinds, or of none.
@@ -14,7 +14,7 @@ use protocol::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatRe
 use crate::runtime::{Now, Token, write_error};
 
 use super::super::classic::{JoinReply, JoinRequest, LeaveRequest, LeaveResult, SyncRequest, Timer};
-use super::super::cluster_view::Surroundings;
+use super::super::cluster_view::EventContext;
 use super::super::consumer::{Change, ConsumerGroup, Matches, Settings, Upgrade, View};
 use super::super::{ClientContext, classic, records};
 use super::memory::RecordSizes;
@@ -37,8 +37,8 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(Beat, Wait), Refused> {
-        let around = self.surroundings(&request.group_id, cx.now);
-        let view = around.view();
+        let context = self.consumer_context(&request.group_id, cx.now);
+        let view = context.view();
         let (id, first, mut change) = match self.consumers.get_key_value(request.group_id.as_str()) {
             Some((id, served)) => (id.clone(), Vec::new(), served.group.heartbeat(request, client, &view)?),
             None => {
@@ -50,16 +50,17 @@ impl Shard {
             }
         };
         let look_up = change.look_up.clone();
-        let (sender, told) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
+        let (sender, sizes) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
         change.records.splice(0..0, first);
-        let response = self.charged(sender, told, cx.now, |shard| shard.carry_out(&id, change, cx))?;
+        let response =
+            self.charged(sender, sizes, cx.now, |shard| shard.write_consumer_change(&id, change, cx))?;
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
         Ok((Beat { response, look_up }, wait))
     }
 
     /// The group for a member that joins: a new one, or one that was a classic group before.
     fn begin(&self, id: &Arc<str>, joins: bool, view: &View<'_>) -> Result<Upgrade, Refused> {
-        if !joins || self.is_newer(id) {
+        if !joins || self.is_modern(id) {
             return Err(self.no_group(id, CONSUMER));
         }
         let classic = self.groups.get(id);
@@ -81,11 +82,11 @@ impl Shard {
         found: BTreeMap<Arc<str>, Matches>,
         cx: &mut Cx<'_>,
     ) {
-        let around = self.surroundings(group_id, cx.now);
+        let context = self.consumer_context(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
-        let (id, change) = (id.clone(), served.group.looked_up(found, &around.view()));
-        let noted = change.noted;
-        if let Err(error) = self.carry_out(&id, change, cx) {
+        let (id, change) = (id.clone(), served.group.looked_up(found, &context.view()));
+        let soft = change.soft;
+        if let Err(error) = self.write_consumer_change(&id, change, cx) {
             tracing::warn!(
                 target: "minikafka_broker::group::shard::consumers",
                 group = group_id,
@@ -93,18 +94,18 @@ impl Shard {
                 "cannot write the topics that match a subscription pattern"
             );
             // The next heartbeat looks them up again.
-            self.consumers.note(&id, noted);
+            self.consumers.note(&id, soft);
         }
     }
 
     /// Writes the records of a change, applies them, and does what else follows. If the write fails, nothing changes.
-    pub(super) fn carry_out<T>(
+    pub(super) fn write_consumer_change<T>(
         &mut self,
         id: &Arc<str>,
         change: Change<T>,
         cx: &mut Cx<'_>,
     ) -> Result<T, ErrorCode> {
-        let Change { records, alarms, noted, look_up: _, classic, answer } = change;
+        let Change { records, alarms, soft, look_up: _, classic, answer } = change;
         if !records.is_empty() {
             let entries: Result<Vec<_>, _> = records.iter().map(records::entry).collect();
             let mut entries = entries?;
@@ -117,7 +118,7 @@ impl Shard {
             self.arm_retention(cx.now);
             self.consumers.written(id, self.end_offset);
         }
-        self.consumers.note(id, noted);
+        self.consumers.note(id, soft);
         // The members of a group that changes its kind keep their memory: they are in the classic group before their timers stop.
         let is_classic = classic.map(|classic| self.groups.insert(id.clone(), *classic)).is_some();
         self.set_alarms(id, alarms, cx.now);
@@ -139,9 +140,9 @@ impl Shard {
         }
     }
 
-    pub(super) fn surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+    pub(super) fn consumer_context(&mut self, group_id: &str, now: Now) -> EventContext<Settings> {
         let seen = self.consumers.look(group_id, &self.cluster);
-        Surroundings { settings: seen.settings(group_id, self.config.consumer), seen, now }
+        EventContext { settings: seen.settings(group_id, self.config.consumer), seen, now }
     }
 }
 
@@ -160,11 +161,11 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let around = self.surroundings(group_id, cx.now);
+        let context = self.consumer_context(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
         let (id, group) = (id.clone(), &served.group);
-        if around.settings.may_downgrade && group.is_last_replaced_by(&request) {
-            match self.downgrade(&id, &request, &around.view(), cx) {
+        if context.settings.may_downgrade && group.is_last_replaced_by(&request) {
+            match self.downgrade(&id, &request, &context.view(), cx) {
                 Ok(()) if self.is_consumer_group(group_id) => self.join(group_id, request, token, cx),
                 Ok(()) => {
                     // The member is already counted, so it also fits into a group that is full.
@@ -179,16 +180,16 @@ impl Shard {
                     });
                 }
                 Err(error) => {
-                    cx.answers.push((token, ShardResponse::Join(JoinReply::error("".into(), error))))
+                    cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), error))))
                 }
             }
             return;
         }
-        match group.classic_join(&request, &around.view()) {
-            Ok(change) => self.answer_later(&id, Ok(change.map(ShardResponse::Join)), token, cx),
+        match group.classic_join(&request, &context.view()) {
+            Ok(change) => self.respond_after_commit(&id, Ok(change.map(ShardResponse::Join)), token, cx),
             // As in Apache Kafka, a refusal has no member id.
             Err(refused) => {
-                cx.answers.push((token, ShardResponse::Join(JoinReply::error("".into(), refused.error))))
+                cx.responses.push((token, ShardResponse::Join(JoinReply::error("".into(), refused.error))))
             }
         }
     }
@@ -207,10 +208,10 @@ impl Shard {
             JoinRequest { new_member_id: format!("{}-0", request.new_member_id).into(), ..request.clone() };
         let Some(served) = self.consumers.get(id) else { return Ok(()) };
         let joined = served.group.classic_join(&passing, view).map_err(|refused| refused.error)?;
-        self.carry_out(id, joined, cx)?;
+        self.write_consumer_change(id, joined, cx)?;
         let change =
             self.consumers.get(id).and_then(|served| served.group.led_by(&passing.new_member_id, view));
-        change.map_or(Ok(()), |change| self.carry_out(id, change, cx))
+        change.map_or(Ok(()), |change| self.write_consumer_change(id, change, cx))
     }
 
     /// SyncGroup.
@@ -221,34 +222,36 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let around = self.surroundings(group_id, cx.now);
+        let context = self.consumer_context(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return };
-        let (id, synced) = (id.clone(), served.group.classic_sync(request, &around.view()));
-        self.answer_later(&id, synced.map(|change| change.map(ShardResponse::Sync)), token, cx);
+        let (id, synced) = (id.clone(), served.group.classic_sync(request, &context.view()));
+        self.respond_after_commit(&id, synced.map(|change| change.map(ShardResponse::Sync)), token, cx);
     }
 
     /// Carries out a change. The response leaves when the records of the group are committed.
-    fn answer_later(
+    fn respond_after_commit(
         &mut self,
         id: &Arc<str>,
         change: Result<Change<ShardResponse>, Refused>,
         token: Token,
         cx: &mut Cx<'_>,
     ) {
-        let done = change.map_err(|refused| refused.error).and_then(|change| self.carry_out(id, change, cx));
+        let done = change
+            .map_err(|refused| refused.error)
+            .and_then(|change| self.write_consumer_change(id, change, cx));
         let end_offset = self.consumers.end_offset(id).unwrap_or(0);
         match done {
             Ok(answer) if end_offset > self.high_watermark => {
                 let written = super::Written { end_offset, ..self.written(cx.now) };
                 self.defer(Deferred::Response(token, Box::new(answer)), written);
             }
-            Ok(answer) => cx.answers.push((token, answer)),
-            Err(error) => cx.answers.push((token, ShardResponse::Done(Err(error)))),
+            Ok(answer) => cx.responses.push((token, answer)),
+            Err(error) => cx.responses.push((token, ShardResponse::Done(Err(error)))),
         }
     }
 
     /// Heartbeat.
-    pub(super) fn beat_consumers(
+    pub(super) fn heartbeat_consumers(
         &mut self,
         group_id: &str,
         member_id: &str,
@@ -261,7 +264,7 @@ impl Shard {
         };
         let (id, beat) = (id.clone(), served.group.classic_heartbeat(member_id, instance_id, generation));
         let beat = beat.map_err(|refused| refused.error);
-        beat.and_then(|change| self.carry_out(&id, change, cx)).unwrap_or_else(|error| error)
+        beat.and_then(|change| self.write_consumer_change(&id, change, cx)).unwrap_or_else(|error| error)
     }
 
     /// LeaveGroup, with one result for each member.
@@ -271,11 +274,11 @@ impl Shard {
         requests: Vec<LeaveRequest>,
         cx: &mut Cx<'_>,
     ) -> Vec<LeaveResult> {
-        let around = self.surroundings(group_id, cx.now);
+        let context = self.consumer_context(group_id, cx.now);
         let Some((id, served)) = self.consumers.get_key_value(group_id) else { return Vec::new() };
-        let (id, change) = (id.clone(), served.group.classic_leave(requests, &around.view()));
+        let (id, change) = (id.clone(), served.group.classic_leave(requests, &context.view()));
         let results = change.answer.clone();
-        self.carry_out(&id, change, cx).unwrap_or_else(|error| {
+        self.write_consumer_change(&id, change, cx).unwrap_or_else(|error| {
             results.into_iter().map(|result| LeaveResult { error, ..result }).collect()
         })
     }

@@ -27,13 +27,19 @@ impl Shard {
                     groups += usize::from(group_gone);
                 }
                 Err(error) => {
-                    tracing::warn!(target: "minikafka_broker::group::shard::expiry", group = &*id, error = error.name(), "cannot delete expired offsets");
+                    tracing::warn!(
+                        target: "minikafka_broker::group::shard::expiry",
+                        group = &*id, error = error.name(), "cannot delete expired offsets"
+                    );
                     return (groups, offsets, false);
                 }
             }
         }
         if groups + offsets > 0 {
-            tracing::info!(target: "minikafka_broker::group::shard::expiry", groups, offsets, "deleted expired offsets and empty groups");
+            tracing::info!(
+                target: "minikafka_broker::group::shard::expiry",
+                groups, offsets, "deleted expired offsets and empty groups"
+            );
         }
         (groups, offsets, true)
     }

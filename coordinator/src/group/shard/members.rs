@@ -29,7 +29,9 @@ impl Shard {
         if !self.groups.contains_key(group_id)
             && let Err(error) = self.create(group_id, &request, cx)
         {
-            return cx.answers.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
+            return cx
+                .responses
+                .push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))));
         }
         self.with_group(group_id, cx, |group, now, settings, out| {
             group.join(request, token, now, settings, out)
@@ -75,7 +77,7 @@ impl Shard {
         }
         if self.with_group(group_id, cx, |group, now, _, out| group.sync(request, token, now, out)).is_none()
         {
-            cx.answers.push((token, ShardResponse::Sync(SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID))));
+            cx.responses.push((token, ShardResponse::Sync(SyncReply::error(ErrorCode::UNKNOWN_MEMBER_ID))));
         }
     }
 
@@ -89,7 +91,7 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) -> ErrorCode {
         if self.is_consumer_group(group_id) {
-            return self.beat_consumers(group_id, member_id, instance_id, generation, cx);
+            return self.heartbeat_consumers(group_id, member_id, instance_id, generation, cx);
         }
         let error = self.with_group(group_id, cx, |group, now, _, out| {
             group.heartbeat(member_id, instance_id, generation, now, out)
@@ -107,7 +109,7 @@ impl Shard {
     ) -> Wait {
         for member_id in member_ids.iter().map(|id| Arc::from(id.as_str())) {
             // The removal of a member can turn a consumer group into a classic one.
-            if self.is_newer(group_id) {
+            if self.is_modern(group_id) {
                 self.member_expired(&group_id.into(), &member_id, MemberTimer::Session, cx);
             } else {
                 // The timer itself would spare a member that waits for a rebalance.

@@ -25,7 +25,7 @@ const MEMBER_BYTES: usize = 512;
 /// The overhead of a string, besides its bytes.
 const TEXT_BYTES: usize = 48;
 /// The shortest time between two warnings of a shard.
-const WARNING_PAUSE_MS: i64 = 60_000;
+const WARNING_INTERVAL_MS: i64 = 60_000;
 
 /// The charges of one shard.
 pub(super) struct Charges {
@@ -75,7 +75,7 @@ impl Shard {
         match self.charge((group_id, &member), bytes + topics, client, cx.now) {
             Ok(()) => self.join(group_id, request, token, cx),
             Err(error) => {
-                cx.answers.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))))
+                cx.responses.push((token, ShardResponse::Join(JoinReply::error(request.member_id, error))))
             }
         }
         self.release(group_id, &member);
@@ -94,7 +94,7 @@ impl Shard {
         let is_kept = self.groups.get(group_id).is_some_and(|group| group.takes_assignments_of(&request));
         let bytes = request.assignments.values().map(|assignment| assignment.len()).sum();
         if is_kept && let Err(error) = self.charge((group_id, WHOLE_GROUP), bytes, client, cx.now) {
-            return cx.answers.push((token, ShardResponse::Sync(SyncReply::error(error))));
+            return cx.responses.push((token, ShardResponse::Sync(SyncReply::error(error))));
         }
         self.sync(group_id, request, token, cx);
     }
@@ -103,17 +103,17 @@ impl Shard {
     pub(super) fn charged<T>(
         &mut self,
         (group_id, member_id, client): (&str, &str, ClientContext<'_>),
-        told: RecordSizes,
+        sizes: RecordSizes,
         now: Now,
         write: impl FnOnce(&mut Self) -> Result<T, ErrorCode>,
     ) -> Result<T, ErrorCode> {
-        if told == RecordSizes::default() {
+        if sizes == RecordSizes::default() {
             self.note_connection(group_id, member_id, Some(client.peer));
             return write(self);
         }
         let written = self
-            .charge((group_id, member_id), told.member, client, now)
-            .and_then(|()| self.charge((group_id, WHOLE_GROUP), told.topology, client, now))
+            .charge((group_id, member_id), sizes.member, client, now)
+            .and_then(|()| self.charge((group_id, WHOLE_GROUP), sizes.topology, client, now))
             .and_then(|()| write(self));
         self.release(group_id, member_id);
         self.note_connection(group_id, member_id, Some(client.peer));
@@ -137,7 +137,7 @@ impl Shard {
         if raise(charge, bytes, group, client) {
             return Ok(());
         }
-        if warned_ms.is_none_or(|at| now.ticks_ms - at >= WARNING_PAUSE_MS) {
+        if warned_ms.is_none_or(|at| now.ticks_ms - at >= WARNING_INTERVAL_MS) {
             *warned_ms = Some(now.ticks_ms);
             let ClientContext { client_id, peer, principal } = client;
             tracing::warn!(
@@ -193,7 +193,7 @@ pub(super) struct RecordSizes {
 impl RecordSizes {
     /// Measures the records of a request. A record has the member's full state, including what earlier requests sent.
     pub(super) fn of(records: &[OffsetsRecord]) -> Self {
-        let mut told = Self::default();
+        let mut sizes = Self::default();
         for record in records {
             let bytes = match record {
                 OffsetsRecord::ConsumerGroupMember(key, Some(value)) => {
@@ -222,14 +222,14 @@ impl RecordSizes {
                         + texts(value.client_tags.iter().flat_map(|tag| [&tag.key, &tag.value]))
                 }
                 OffsetsRecord::StreamsGroupTopology(_, Some(value)) => {
-                    told.topology = topology_bytes(value);
+                    sizes.topology = topology_bytes(value);
                     continue;
                 }
                 _ => continue,
             };
-            told.member = MEMBER_BYTES + bytes;
+            sizes.member = MEMBER_BYTES + bytes;
         }
-        told
+        sizes
     }
 
     /// Adds the task offsets of a heartbeat, which the group keeps without a record.

@@ -1,4 +1,5 @@
-//! The groups of one newer protocol in a shard, and what they all need: their writes, and timers.
+//! What a shard does alike for consumer, share and streams groups: it stores them, writes their records and runs their
+//! timers.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Deref;
@@ -9,7 +10,7 @@ use protocol::internal_topics::offsets::OffsetsRecord;
 
 use crate::runtime::{Entry, Now, Token, shrink, write_error};
 
-use super::super::cluster_view::{ClusterView, Seen};
+use super::super::cluster_view::{ClusterSnapshot, ClusterView};
 use super::super::records;
 use super::super::topic_changes::Followed;
 use super::{Cx, Deferred, Shard, ShardTimer, Wait, Written};
@@ -22,10 +23,10 @@ pub(in crate::group) const SHARE: &str = "share";
 pub(in crate::group) const STREAMS: &str = "streams";
 
 /// When a member could not be removed because the write has failed, the shard tries again after this time.
-const RETRY_MS: i64 = 500;
+const REMOVAL_RETRY_BACKOFF_MS: i64 = 500;
 
 /// A group, and what the shard keeps for it.
-pub(in crate::group) struct Served<G> {
+pub(in crate::group) struct GroupEntry<G> {
     pub(in crate::group) group: G,
     /// The end of the last write of this group.
     end_offset: i64,
@@ -36,7 +37,7 @@ pub(in crate::group) struct Served<G> {
 
 /// All groups of one protocol, by their ids.
 pub(in crate::group) struct ModernGroups<G> {
-    groups: HashMap<Arc<str>, Served<G>>,
+    groups: HashMap<Arc<str>, GroupEntry<G>>,
     /// The number of groups in each state, without those in `uncounted`.
     counts: BTreeMap<&'static str, u64>,
     /// The groups that have changed since they were counted. The state of a group depends on all its members, so it is found
@@ -51,7 +52,7 @@ impl<G> Default for ModernGroups<G> {
 }
 
 impl<G> Deref for ModernGroups<G> {
-    type Target = HashMap<Arc<str>, Served<G>>;
+    type Target = HashMap<Arc<str>, GroupEntry<G>>;
 
     fn deref(&self) -> &Self::Target {
         &self.groups
@@ -68,7 +69,8 @@ impl<G: ModernGroup> ModernGroups<G> {
             None => {
                 let id: Arc<str> = group_id.into();
                 let (group, followed) = (G::new(id.clone()), Followed::default());
-                self.groups.insert(id.clone(), Served { group, end_offset: 0, followed, counted_as: None });
+                self.groups
+                    .insert(id.clone(), GroupEntry { group, end_offset: 0, followed, counted_as: None });
                 self.uncounted.insert(id.clone());
                 (id.clone(), Some(id))
             }
@@ -81,8 +83,8 @@ impl<G: ModernGroup> ModernGroups<G> {
     }
 
     /// Lets a group keep what a change has found out without a record.
-    pub(super) fn note(&mut self, id: &Arc<str>, noted: G::Noted) {
-        if self.groups.get_mut(id).is_some_and(|served| served.group.note(noted)) {
+    pub(super) fn note(&mut self, id: &Arc<str>, soft: G::SoftState) {
+        if self.groups.get_mut(id).is_some_and(|served| served.group.note(soft)) {
             self.uncount(id);
         }
     }
@@ -115,9 +117,9 @@ impl<G: ModernGroup> ModernGroups<G> {
     }
 
     /// The cluster as one group sees it: changes of other groups' topics are no news.
-    pub(super) fn look(&mut self, id: &str, cluster: &ClusterView) -> Seen {
+    pub(super) fn look(&mut self, id: &str, cluster: &ClusterView) -> ClusterSnapshot {
         match self.groups.get_mut(id) {
-            Some(Served { group, followed, .. }) => {
+            Some(GroupEntry { group, followed, .. }) => {
                 cluster.look_for(followed, |topics| group.depends_on(topics))
             }
             None => cluster.look(),
@@ -171,13 +173,13 @@ impl Shard {
         &mut self,
         groups: fn(&mut Self) -> &mut ModernGroups<G>,
         id: &Arc<str>,
-        change: Change<T, G::Noted>,
+        change: Change<T, G::SoftState>,
         cx: &mut Cx<'_>,
     ) -> Result<T, ErrorCode> {
         if let Some(end_offset) = self.write(change.records, cx)? {
             groups(self).written(id, end_offset);
         }
-        groups(self).note(id, change.noted);
+        groups(self).note(id, change.soft);
         self.set_alarms(id, change.alarms, cx.now);
         Ok(change.answer)
     }
@@ -186,13 +188,13 @@ impl Shard {
     pub(super) fn start_sessions(&mut self, now: Now) {
         let seen = self.cluster.look();
         let mut all = Vec::new();
-        for (id, Served { group, .. }) in self.consumers.iter() {
+        for (id, GroupEntry { group, .. }) in self.consumers.iter() {
             all.push((id.clone(), group.loaded(&seen.settings(id, self.config.consumer))));
         }
-        for (id, Served { group, .. }) in self.shares.iter() {
+        for (id, GroupEntry { group, .. }) in self.shares.iter() {
             all.push((id.clone(), group.loaded(&seen.share_settings(id, self.config.share))));
         }
-        for (id, Served { group, .. }) in self.streams.iter() {
+        for (id, GroupEntry { group, .. }) in self.streams.iter() {
             all.push((id.clone(), group.loaded(&seen.streams_settings(id, self.config.streams))));
         }
         for (id, alarms) in all {
@@ -235,18 +237,18 @@ impl Shard {
         cx: &mut Cx<'_>,
     ) {
         let removed = if self.shares.contains_key(id) {
-            let around = self.share_surroundings(id, cx.now);
+            let context = self.share_context(id, cx.now);
             let change =
-                self.shares.get(id).and_then(|served| served.group.expired(member_id, &around.view()));
+                self.shares.get(id).and_then(|served| served.group.expired(member_id, &context.view()));
             change.map(|change| self.write_change(|shard| &mut shard.shares, id, change, cx))
         } else if let Some(served) = self.streams.get(id) {
             let change = served.group.expired(member_id);
             change.map(|change| self.write_change(|shard| &mut shard.streams, id, change, cx))
         } else {
-            let around = self.surroundings(id, cx.now);
+            let context = self.consumer_context(id, cx.now);
             let served = self.consumers.get(id);
-            let change = served.and_then(|served| served.group.expired(member_id, timer, &around.view()));
-            change.map(|change| self.carry_out(id, change, cx))
+            let change = served.and_then(|served| served.group.expired(member_id, timer, &context.view()));
+            change.map(|change| self.write_consumer_change(id, change, cx))
         };
         self.release(id, member_id);
         match removed {
@@ -261,9 +263,12 @@ impl Shard {
                 );
             }
             Some(Err(error)) => {
-                tracing::warn!(target: "minikafka_broker::group::shard::modern", group = &**id, error = error.name(), "cannot remove a member yet");
+                tracing::warn!(
+                    target: "minikafka_broker::group::shard::modern",
+                    group = &**id, error = error.name(), "cannot remove a member yet"
+                );
                 let timer = ShardTimer::Member(id.clone(), member_id.clone(), timer);
-                self.timers.set(timer, cx.now.ticks_ms + RETRY_MS);
+                self.timers.set(timer, cx.now.ticks_ms + REMOVAL_RETRY_BACKOFF_MS);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Share groups: the shard writes what their state machine wants, and then applies it.
+//! Share groups: the shard writes the records that their state machine returns, and then applies them.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use protocol::messages::share_group_describe_response::DescribedGroup;
 
 use crate::runtime::{Now, Token};
 
-use super::super::cluster_view::Surroundings;
+use super::super::cluster_view::EventContext;
 use super::super::share::{Beat, Change, Settings, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
 use super::memory::RecordSizes;
@@ -25,20 +25,20 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(Beat, Wait), Refused> {
-        let around = self.share_surroundings(&request.group_id, cx.now);
+        let context = self.share_context(&request.group_id, cx.now);
         let (id, change) = match self.shares.get_key_value(request.group_id.as_str()) {
-            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &around.view())?),
+            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &context.view())?),
             None => {
                 let id: Arc<str> = request.group_id.as_str().into();
                 if self.is_known(&id) || request.member_epoch != 0 {
                     return Err(self.no_group(&id, SHARE));
                 }
-                let change = ShareGroup::new(id.clone()).heartbeat(request, client, &around.view())?;
+                let change = ShareGroup::new(id.clone()).heartbeat(request, client, &context.view())?;
                 (id, change)
             }
         };
-        let (member, told) = (request.member_id.as_str(), RecordSizes::of(&change.records));
-        let beat = self.charged((&id, member, client), told, cx.now, |shard| {
+        let (member, sizes) = (request.member_id.as_str(), RecordSizes::of(&change.records));
+        let beat = self.charged((&id, member, client), sizes, cx.now, |shard| {
             shard.write_change(|shard| &mut shard.shares, &id, change, cx)
         })?;
         Ok((beat, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
@@ -66,16 +66,16 @@ impl Shard {
         token: Token,
         cx: &mut Cx<'_>,
     ) -> Result<(T, Wait), ErrorCode> {
-        let around = self.share_surroundings(group_id, cx.now);
+        let context = self.share_context(group_id, cx.now);
         let served = self.shares.get_key_value(group_id).ok_or(ErrorCode::GROUP_ID_NOT_FOUND)?;
-        let (id, change) = (served.0.clone(), change(&served.1.group, &around.view())?);
+        let (id, change) = (served.0.clone(), change(&served.1.group, &context.view())?);
         let answer = self.write_change(|shard| &mut shard.shares, &id, change, cx)?;
         Ok((answer, self.wait_for_write(self.shares.end_offset(&id), token, cx.now)))
     }
 
-    pub(super) fn share_surroundings(&mut self, group_id: &str, now: Now) -> Surroundings<Settings> {
+    pub(super) fn share_context(&mut self, group_id: &str, now: Now) -> EventContext<Settings> {
         let seen = self.shares.look(group_id, &self.cluster);
-        Surroundings { settings: seen.share_settings(group_id, self.config.share), seen, now }
+        EventContext { settings: seen.share_settings(group_id, self.config.share), seen, now }
     }
 }
 

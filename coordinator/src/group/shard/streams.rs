@@ -1,10 +1,9 @@
-//! Streams groups: the shard writes what their state machine wants, and then applies it.
+//! Streams groups: the shard writes the records that their state machine returns, and then applies them.
 //!
 //! A classic group without members becomes a streams group when the first member of the newer protocol joins. It keeps its offsets.
 
 use std::sync::Arc;
 
-use protocol::ErrorCode;
 use protocol::internal_topics::offsets::{GroupMetadataKey, OffsetsRecord};
 use protocol::messages::StreamsGroupHeartbeatRequest;
 use protocol::messages::streams_group_describe_v1::DescribedGroup;
@@ -13,7 +12,7 @@ use crate::runtime::Token;
 
 use super::super::ClientContext;
 use super::super::classic::State;
-use super::super::cluster_view::Surroundings;
+use super::super::cluster_view::EventContext;
 use super::super::streams::{Beat, IfMissing, StreamsGroup};
 use super::memory::RecordSizes;
 use super::modern::STREAMS;
@@ -31,17 +30,17 @@ impl Shard {
     ) -> Result<(Beat, Wait), Refused> {
         let seen = self.streams.look(&request.group_id, &self.cluster);
         let settings = seen.streams_settings(&request.group_id, self.config.streams);
-        let around = Surroundings { seen, settings, now: cx.now };
+        let context = EventContext { seen, settings, now: cx.now };
         let (id, change) = match self.streams.get_key_value(request.group_id.as_str()) {
-            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &around.view())?),
+            Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &context.view())?),
             None => {
                 let id: Arc<str> = request.group_id.as_str().into();
                 let classic = self.groups.get(&id);
                 let is_in_use = classic.is_some_and(|group| group.state() != State::Empty);
-                if self.is_newer(&id) || is_in_use || request.member_epoch != 0 {
+                if self.is_modern(&id) || is_in_use || request.member_epoch != 0 {
                     return Err(self.no_group(&id, STREAMS));
                 }
-                let mut change = StreamsGroup::new(id.clone()).heartbeat(request, client, &around.view())?;
+                let mut change = StreamsGroup::new(id.clone()).heartbeat(request, client, &context.view())?;
                 if classic.is_some() {
                     let key = GroupMetadataKey { group: id.to_string() };
                     change.records.insert(0, OffsetsRecord::Group(key, None));
@@ -52,9 +51,9 @@ impl Shard {
         if if_missing == IfMissing::Wait && !change.answer.missing.is_empty() {
             return Ok((change.answer, Wait::No));
         }
-        let (sender, told) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
-        let told = told.with_task_offsets(request);
-        let beat = self.charged(sender, told, cx.now, |shard| {
+        let (sender, sizes) = ((&*id, request.member_id.as_str(), client), RecordSizes::of(&change.records));
+        let sizes = sizes.with_task_offsets(request);
+        let beat = self.charged(sender, sizes, cx.now, |shard| {
             shard.write_change(|shard| &mut shard.streams, &id, change, cx)
         })?;
         Ok((beat, self.wait_for_write(self.streams.end_offset(&id), token, cx.now)))

@@ -94,7 +94,7 @@ struct World {
     shard: Shard,
     log: FakeLog,
     now: i64,
-    answers: HashMap<Token, ShardResponse>,
+    responses: HashMap<Token, ShardResponse>,
     next: u64,
 }
 
@@ -110,7 +110,7 @@ impl World {
             ),
             log: FakeLog::default(),
             now: 0,
-            answers: HashMap::new(),
+            responses: HashMap::new(),
             next: 0,
         }
     }
@@ -121,13 +121,13 @@ impl World {
     }
 
     fn run<R>(&mut self, event: impl FnOnce(&mut Shard, &mut Cx<'_>) -> R) -> R {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         let now = Now { ticks_ms: self.now, wall_ms: 1_000_000_000 + self.now };
-        let mut cx = Cx { now, leader_epoch: 0, log: &self.log, answers: &mut answers };
+        let mut cx = Cx { now, leader_epoch: 0, log: &self.log, responses: &mut responses };
         let result = event(&mut self.shard, &mut cx);
         self.shard.settle(self.log.high_watermark(), &mut cx);
-        for (token, answer) in answers {
-            assert!(self.answers.insert(token, answer).is_none(), "{token:?} is answered twice");
+        for (token, answer) in responses {
+            assert!(self.responses.insert(token, answer).is_none(), "{token:?} is answered twice");
         }
         for group in self.shard.groups.values() {
             group.check();
@@ -249,13 +249,13 @@ fn answers_wait_for_the_high_watermark_and_not_for_ever() {
     world.log.held_at.replace(Some(0));
     assert_eq!(world.commit("g", "t", 5), Ok(Wait::Yes));
     assert_eq!(world.commit("g", "t", 6), Ok(Wait::Yes));
-    assert_eq!(world.answers.len(), 0);
+    assert_eq!(world.responses.len(), 0);
     world.log.held_at.replace(Some(1));
     world.run(|_, _| ());
-    assert_eq!(world.answers[&Token(1)], ShardResponse::Done(Ok(())));
-    assert!(!world.answers.contains_key(&Token(2)));
+    assert_eq!(world.responses[&Token(1)], ShardResponse::Done(Ok(())));
+    assert!(!world.responses.contains_key(&Token(2)));
     world.pass(5_000);
-    assert_eq!(world.answers[&Token(2)], ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)));
+    assert_eq!(world.responses[&Token(2)], ShardResponse::Done(Err(ErrorCode::REQUEST_TIMED_OUT)));
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a_failed_append_changes_nothing() {
     let token = world.token();
     world.run(|shard, cx| shard.join("g", join_of("", "m"), token, cx));
     let refused = JoinReply::error("".into(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
-    assert_eq!(world.answers[&token], ShardResponse::Join(refused));
+    assert_eq!(world.responses[&token], ShardResponse::Join(refused));
     assert!(world.shard.list().is_empty() && world.shard.next_timer_ms().is_none());
 }
 
@@ -277,7 +277,10 @@ fn a_failed_assignment_is_told_and_retried() {
     world.pass(3_000);
     world.log.fail.replace(Some(ErrorCode::KAFKA_STORAGE_ERROR));
     world.run(|shard, cx| shard.sync("g", sync_of("m", 1), Token(51), cx));
-    assert_eq!(world.answers[&Token(51)], ShardResponse::Sync(SyncReply::error(ErrorCode::NOT_COORDINATOR)));
+    assert_eq!(
+        world.responses[&Token(51)],
+        ShardResponse::Sync(SyncReply::error(ErrorCode::NOT_COORDINATOR))
+    );
     assert_eq!(world.shard.groups["g"].state(), State::PreparingRebalance);
 }
 
@@ -475,9 +478,9 @@ impl Clients {
     }
 
     fn learn(&mut self) {
-        let mut answers: Vec<_> = std::mem::take(&mut self.world.answers).into_iter().collect();
-        answers.sort_unstable_by_key(|(token, _)| *token);
-        for (token, answer) in answers {
+        let mut responses: Vec<_> = std::mem::take(&mut self.world.responses).into_iter().collect();
+        responses.sort_unstable_by_key(|(token, _)| *token);
+        for (token, answer) in responses {
             assert!(self.asked.remove(&token), "{token:?} was not asked, or is answered again");
             let ShardResponse::Join(reply) = answer else { continue };
             let Some((group, instance)) = self.joins.remove(&token) else { continue };
@@ -545,9 +548,9 @@ proptest! {
         }
         prop_assert_eq!(&clients.world.replayed().offsets, &clients.world.shard.offsets);
         let Clients { world, mut asked, .. } = clients;
-        let mut answers = Vec::new();
-        world.shard.unload(ErrorCode::NOT_COORDINATOR, &mut answers);
-        for (token, _) in answers {
+        let mut responses = Vec::new();
+        world.shard.unload(ErrorCode::NOT_COORDINATOR, &mut responses);
+        for (token, _) in responses {
             prop_assert!(asked.remove(&token));
         }
         prop_assert!(asked.is_empty(), "never answered: {:?}", asked);

@@ -139,11 +139,11 @@ impl Shard {
 
     /// Whether any group has this id.
     pub(in crate::group) fn is_known(&self, group_id: &str) -> bool {
-        self.groups.contains_key(group_id) || self.is_newer(group_id)
+        self.groups.contains_key(group_id) || self.is_modern(group_id)
     }
 
     /// Whether a group of a newer protocol has this id.
-    pub(in crate::group) fn is_newer(&self, group_id: &str) -> bool {
+    pub(in crate::group) fn is_modern(&self, group_id: &str) -> bool {
         self.consumers.contains_key(group_id)
             || self.shares.contains_key(group_id)
             || self.streams.contains_key(group_id)

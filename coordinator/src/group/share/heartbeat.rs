@@ -1,6 +1,6 @@
 //! ShareGroupHeartbeat: a member joins, stays or leaves.
 //!
-//! Invariant: most heartbeats tell nothing new. They only extend the session.
+//! Invariant: most heartbeats change nothing, and only extend the session.
 
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
@@ -12,13 +12,13 @@ use protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartit
 use protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
 use super::assignor::{self, Candidate};
-use super::{Change, Member, MemberMetadata, Noted, Partitions, ShareGroup, View};
+use super::{Change, Member, MemberMetadata, Partitions, ShareGroup, SoftState, View};
 use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
 use crate::group::modern::{Alarm, LEAVE_EPOCH, MemberTimer, Refused, When};
 
 /// If the share coordinator has not answered in this time, it is asked again.
-const ASK_AGAIN_MS: i64 = 10_000;
+const INITIALIZE_RETRY_MS: i64 = 10_000;
 
 /// The response to a heartbeat, and what the share coordinator must do because of it.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,9 +34,9 @@ pub struct Beat {
 }
 
 /// What a look at the topics of the group has found.
-struct Looked {
+struct TopicCheck {
     epoch: i32,
-    noted: Noted,
+    soft: SoftState,
     /// The record of a new epoch.
     record: Option<OffsetsRecord>,
     /// The partitions that have no state yet.
@@ -61,7 +61,7 @@ impl ShareGroup {
             let beat = Beat { response, initialize, added, epoch: self.epoch };
             return Ok(self.without((id, member), view, beat));
         }
-        self.check_room(id, view)?;
+        self.check_capacity(id, view)?;
         let new = Member::default();
         let member = match request.member_epoch {
             0 => self.members.get(id).unwrap_or(&new),
@@ -72,14 +72,15 @@ impl ShareGroup {
         if let Cow::Owned(metadata) = &metadata {
             records.push(self.member_record(id, Some(metadata)));
         }
-        let Looked { epoch, mut noted, record, missing } = self.look(member, &metadata, view);
+        let TopicCheck { epoch, mut soft, record, missing } = self.look(member, &metadata, view);
         records.extend(record);
         let assigns = epoch > self.assignment_epoch
-            && view.may_assign(noted.assigned_ms, view.settings.assignment_interval_ms);
-        noted.assigned_ms = assigns.then_some(view.now.ticks_ms).or(noted.assigned_ms);
-        let target = match assigns {
-            true => Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records)),
-            false => Cow::Borrowed(self.targets.get(id).unwrap_or(&member.assigned)),
+            && view.may_assign(soft.assigned_ms, view.settings.assignment_interval_ms);
+        soft.assigned_ms = assigns.then_some(view.now.ticks_ms).or(soft.assigned_ms);
+        let target = if assigns {
+            Cow::Owned(self.assign(epoch, (id, &metadata), view, &mut records))
+        } else {
+            Cow::Borrowed(self.targets.get(id).unwrap_or(&member.assigned))
         };
         let reached = if assigns { epoch } else { self.assignment_epoch };
         // The target may be older than the subscription, because assignments have a minimum interval.
@@ -91,37 +92,37 @@ impl ShareGroup {
         if !missing.is_empty() {
             records.push(self.states_record(&self.states.begin(&missing, view), view));
         }
-        let is_told = request.member_epoch == 0
+        let sends_assignment = request.member_epoch == 0
             || request.subscribed_topic_names.is_some()
             || *assigned != member.assigned;
         let response = response
             .with_member_epoch(reached)
             .with_heartbeat_interval_ms(view.settings.heartbeat_interval_ms)
-            .with_assignment(is_told.then(|| assignment(assigned)));
+            .with_assignment(sends_assignment.then(|| assignment(assigned)));
         let added = self.states.added(&missing);
         let when = When::In(view.settings.session_timeout_ms);
         let alarms = vec![Alarm { member: id.into(), timer: MemberTimer::Session, when }];
-        Ok(Change { records, alarms, noted, answer: Beat { response, initialize: missing, added, epoch } })
+        Ok(Change { records, alarms, soft, answer: Beat { response, initialize: missing, added, epoch } })
     }
 
     /// Looks at the topics, if there may be news. The epoch rises when members subscribe to other topics, when the
     /// topics themselves change, and when there are partitions that the members do not have yet.
-    fn look(&self, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> Looked {
+    fn look(&self, member: &Member, metadata: &MemberMetadata, view: &View<'_>) -> TopicCheck {
         let mut looked =
-            Looked { epoch: self.epoch, noted: self.noted, record: None, missing: Partitions::default() };
+            TopicCheck { epoch: self.epoch, soft: self.soft, record: None, missing: Partitions::default() };
         let has_changed = member.metadata.topics != metadata.topics;
         let asks_again =
-            self.noted.asked_ms.is_some_and(|at| view.now.ticks_ms.saturating_sub(at) >= ASK_AGAIN_MS);
+            self.soft.asked_ms.is_some_and(|at| view.now.ticks_ms.saturating_sub(at) >= INITIALIZE_RETRY_MS);
         if !has_changed && self.has_current_hash(view) && !asks_again {
             return looked;
         }
-        looked.noted.checked_at = Some(view.metadata.provenance.last_offset);
+        looked.soft.checked_at = Some(view.metadata.provenance.last_offset);
         let topics: BTreeSet<&str> =
             self.topics_without(member).chain(metadata.topics.iter().map(|topic| &**topic)).collect();
-        let is_waiting = self.noted.asked_ms.is_some() && !asks_again;
+        let is_waiting = self.soft.asked_ms.is_some() && !asks_again;
         looked.missing = self.states.missing(&topics, is_waiting, view);
         if !looked.missing.is_empty() {
-            looked.noted.asked_ms = Some(view.now.ticks_ms);
+            looked.soft.asked_ms = Some(view.now.ticks_ms);
         }
         let hash = hash_of_topics(topics.iter().copied(), view.metadata);
         // An assignment that is already due will include the new partitions.
@@ -135,7 +136,7 @@ impl ShareGroup {
 
     /// Whether no topic of the group has changed since the last look.
     fn has_current_hash(&self, view: &View<'_>) -> bool {
-        self.noted.checked_at.is_some_and(|at| at >= view.topics_changed)
+        self.soft.checked_at.is_some_and(|at| at >= view.topics_changed)
     }
 
     /// The topics that the other members subscribe to, sorted by name.
@@ -183,7 +184,7 @@ impl ShareGroup {
         all.remove(sender.0).unwrap_or_default()
     }
 
-    fn check_room(&self, member_id: &str, view: &View<'_>) -> Result<(), Refused> {
+    fn check_capacity(&self, member_id: &str, view: &View<'_>) -> Result<(), Refused> {
         if self.members.len() < view.settings.max_size || self.members.contains_key(member_id) {
             return Ok(());
         }
@@ -201,19 +202,20 @@ impl ShareGroup {
         let mut records = self.removal(member_id).to_vec();
         let stays =
             |topic: &Arc<str>| view.metadata.topics.by_name(topic).is_none() || self.topics.is_shared(topic);
-        let hash = match self.has_current_hash(view) && member.metadata.topics.iter().all(stays) {
-            true => self.metadata_hash,
-            false => hash_of_topics(self.topics_without(member), view.metadata),
+        let hash = if self.has_current_hash(view) && member.metadata.topics.iter().all(stays) {
+            self.metadata_hash
+        } else {
+            hash_of_topics(self.topics_without(member), view.metadata)
         };
         records.push(self.epoch_record(self.epoch + 1, hash));
-        let mut noted = self.noted;
+        let mut soft = self.soft;
         if self.members.len() == 1 {
             // An empty group has nothing left to assign, and its next member need not wait for the assignment interval.
             records.push(self.assignment_record(self.epoch + 1));
-            noted.assigned_ms = None;
+            soft.assigned_ms = None;
         }
         let alarms = vec![Alarm { member: member_id.into(), timer: MemberTimer::Session, when: When::Never }];
-        Change { records, alarms, noted, answer }
+        Change { records, alarms, soft, answer }
     }
 
     /// A member has been silent for too long. `None` if it has gone already.

@@ -1,7 +1,7 @@
-//! The partitions for which the share coordinator keeps a state, as the group knows them.
+//! A group's record of the partitions that have a state in the share coordinator.
 //!
-//! The group coordinator asks the share coordinator to begin or to delete a state, and writes down before what it is going to
-//! ask. So a new group coordinator can go on where the last one stopped.
+//! The group coordinator logs its intent before it asks the share coordinator to initialize or delete a state, so that a new
+//! group coordinator can finish the operation.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use protocol::internal_topics::offsets::{
 };
 use uuid::Uuid;
 
-use super::{Change, Noted, Partitions, ShareGroup, View};
+use super::{Change, Partitions, ShareGroup, SoftState, View};
 
 /// The partitions of a group, by the condition of their state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -152,7 +152,7 @@ impl ShareGroup {
 
     fn with_states<T>(&self, next: &StatePartitions, view: &View<'_>, answer: T) -> Change<T> {
         let records = Vec::from_iter((*next != self.states).then(|| self.states_record(next, view)));
-        let noted = Noted { checked_at: None, asked_ms: None, ..self.noted };
-        Change { records, alarms: Vec::new(), noted, answer }
+        let soft = SoftState { checked_at: None, asked_ms: None, ..self.soft };
+        Change { records, alarms: Vec::new(), soft, answer }
     }
 }

@@ -57,13 +57,13 @@ impl World {
         let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
         let view =
             View { now, metadata: &self.image, topics_changed: 0, topics_created: 0, settings: &SETTINGS };
-        let Change { records, noted, answer, .. } = event(&self.group, &view)?;
+        let Change { records, soft, answer, .. } = event(&self.group, &view)?;
         let kinds = records.iter().map(OffsetsRecord::kind).collect();
         for record in records {
             self.log.push(record.clone());
             self.group.apply(record);
         }
-        self.group.note(noted);
+        self.group.note(soft);
         Ok((answer, kinds))
     }
 
@@ -71,8 +71,13 @@ impl World {
         self.beat_with(member, epoch, epoch == 0)
     }
 
-    fn beat_with(&mut self, member: &str, epoch: i32, tells_all: bool) -> Result<(Beat, Vec<i16>), Refused> {
-        let topics = tells_all.then(|| vec![TopicName("t".into())]);
+    fn beat_with(
+        &mut self,
+        member: &str,
+        epoch: i32,
+        is_full_request: bool,
+    ) -> Result<(Beat, Vec<i16>), Refused> {
+        let topics = is_full_request.then(|| vec![TopicName("t".into())]);
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId("g".into()))
             .with_member_id(member.to_owned().into())
@@ -154,7 +159,7 @@ fn a_new_coordinator_has_the_same_group() {
     for record in &world.log {
         assert_eq!(loaded.apply(record.clone()), Applied::Exists);
     }
-    loaded.note(world.group.noted);
+    loaded.note(world.group.soft);
     assert_eq!(loaded, world.group);
 
     let (gone, _) = world.event(|group, view| Ok(group.delete_states(None, view))).unwrap();

@@ -1,4 +1,4 @@
-//! Who may commit and read the offsets of a streams group.
+//! The member and epoch checks of a streams group for OffsetCommit and OffsetFetch.
 
 use protocol::ErrorCode;
 

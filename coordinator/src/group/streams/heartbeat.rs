@@ -1,6 +1,6 @@
 //! StreamsGroupHeartbeat: a member joins, stays or leaves.
 //!
-//! Invariant: most heartbeats tell nothing new. They only extend the session.
+//! Invariant: most heartbeats change nothing, and only extend the session.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResp
 use super::assignor::{self, Candidate, Work};
 use super::reconcile::Target;
 use super::topology::{Configured, configure, required_topics, sorted};
-use super::{Basis, Change, Current, Member, Noted, Role, StreamsGroup, Tasks, View};
+use super::{AssignmentInputs, Change, Current, Member, Role, SoftState, StreamsGroup, Tasks, View};
 use crate::group::ClientContext;
 use crate::group::consumer::hash_of_topics;
 use crate::group::modern::{Alarm, MemberTimer, ModernGroup, Reconciliation, Refused, When};
@@ -39,9 +39,9 @@ pub struct Beat {
 }
 
 /// The topics of the topology, after a look at them.
-struct Looked {
+struct TopicCheck {
     configured: Arc<Configured>,
-    basis: Basis,
+    basis: AssignmentInputs,
     checked_at: i64,
 }
 
@@ -57,7 +57,7 @@ impl StreamsGroup {
         if request.member_epoch < 0 {
             return self.leave(request);
         }
-        let Some(old_id) = self.old_self(request)? else { return self.follow(request, client, view) };
+        let Some(old_id) = self.replaced_member(request)? else { return self.follow(request, client, view) };
         let mut group = self.clone();
         let mut records = self.replacement(old_id, &request.member_id);
         for record in &records {
@@ -88,7 +88,7 @@ impl StreamsGroup {
             records.push(self.member_record(id, Some(&metadata)));
         }
         let topology = self.agree_on_topology(request, &mut records)?;
-        let Looked { configured, basis, checked_at } = self.look(&topology, view)?;
+        let TopicCheck { configured, basis, checked_at } = self.look(&topology, view)?;
         if let Some(owned) = &owned {
             configured.check_tasks(owned)?;
         }
@@ -101,14 +101,15 @@ impl StreamsGroup {
             Member { metadata, current: member.current.clone(), offsets: member.offsets.updated(request)? };
         let gathers_until_ms = self.gathers_until(view);
         let gathers = epoch > self.assignment_epoch && view.now.ticks_ms < gathers_until_ms;
-        let may_assign = view.may_assign(self.noted.assigned_ms, view.settings.assignment_interval_ms);
+        let may_assign = view.may_assign(self.soft.assigned_ms, view.settings.assignment_interval_ms);
         let assigns = epoch > self.assignment_epoch && !gathers && may_assign;
         let assigned = assigns.then(|| self.assign(epoch, (id, &told), &configured, view, &mut records));
         let nothing = Tasks::default();
         let tasks = assigned.as_ref().or_else(|| self.targets.get(id)).unwrap_or(&nothing);
-        let target = match gathers {
-            true => Target { epoch: self.assignment_epoch.max(1), tasks: &nothing },
-            false => Target { epoch: if assigns { epoch } else { self.assignment_epoch }, tasks },
+        let target = if gathers {
+            Target { epoch: self.assignment_epoch.max(1), tasks: &nothing }
+        } else {
+            Target { epoch: if assigns { epoch } else { self.assignment_epoch }, tasks }
         };
         let current = self.step((id, &told.metadata.process_id), &member.current, &target, owned.as_ref())?;
         if current != member.current {
@@ -116,39 +117,39 @@ impl StreamsGroup {
         }
         let has_moved = request.member_epoch == 0 || current.assigned != member.current.assigned;
         // The response with these tasks may have been lost. Apache Kafka never repeats it, and then nobody runs them.
-        let is_told = has_moved || owned.is_some_and(|owned| owned != current.assigned);
+        let sends_assignment = has_moved || owned.is_some_and(|owned| owned != current.assigned);
         let endpoint = &told.metadata.user_endpoint;
         let changed_endpoint = has_moved && endpoint.is_some() || *endpoint != member.metadata.user_endpoint;
-        let noted = Noted {
+        let soft = SoftState {
             checked_at,
             configured: Some(configured.clone()),
-            endpoint_epoch: self.noted.endpoint_epoch + i32::from(changed_endpoint),
+            endpoint_epoch: self.soft.endpoint_epoch + i32::from(changed_endpoint),
             shutdown_by: self.shutdown_by(request),
             gathers_until_ms,
-            assigned_ms: assigns.then_some(view.now.ticks_ms).or(self.noted.assigned_ms),
+            assigned_ms: assigns.then_some(view.now.ticks_ms).or(self.soft.assigned_ms),
             reported: (request.task_offsets.is_some() || request.task_end_offsets.is_some())
                 .then(|| (id.into(), told.offsets.clone())),
         };
         let now = Member { current, ..told };
         let alarms = now.alarms(id, &member.current, view);
-        let mut response = self.response((id, &now), is_told, &noted, view);
+        let mut response = self.response((id, &now), sends_assignment, &soft, view);
         let delay = (epoch > self.assignment_epoch && !assigns).then(|| delay_status(gathers));
-        response.status = Some(status(&now, &topology, &configured, &noted, delay));
-        if noted.endpoint_epoch != request.endpoint_information_epoch {
+        response.status = Some(status(&now, &topology, &configured, &soft, delay));
+        if soft.endpoint_epoch != request.endpoint_information_epoch {
             response.partitions_by_user_endpoint = Some(self.endpoints((id, &now), &topology, view));
         }
         let answer = Beat { response, missing: configured.missing.clone(), member: Some(now.metadata) };
-        Ok(Change { records, alarms, noted, answer })
+        Ok(Change { records, alarms, soft, answer })
     }
 
     fn response(
         &self,
         (id, member): (&str, &Member),
-        is_told: bool,
-        noted: &Noted,
+        sends_assignment: bool,
+        soft: &SoftState,
         view: &View<'_>,
     ) -> StreamsGroupHeartbeatResponse {
-        let tasks = |role| is_told.then(|| member.current.assigned.to_ids(role));
+        let tasks = |role| sends_assignment.then(|| member.current.assigned.to_ids(role));
         StreamsGroupHeartbeatResponse {
             member_id: id.to_owned(),
             member_epoch: member.current.epoch,
@@ -157,7 +158,7 @@ impl StreamsGroup {
             active_tasks: tasks(Role::Active),
             standby_tasks: tasks(Role::Standby),
             warmup_tasks: tasks(Role::Warmup),
-            endpoint_information_epoch: noted.endpoint_epoch,
+            endpoint_information_epoch: soft.endpoint_epoch,
             ..StreamsGroupHeartbeatResponse::default()
         }
     }
@@ -189,24 +190,28 @@ impl StreamsGroup {
     }
 
     /// Looks at the topics, if there may be news.
-    fn look(&self, topology: &StreamsGroupTopologyValue, view: &View<'_>) -> Result<Looked, Refused> {
+    fn look(&self, topology: &StreamsGroupTopologyValue, view: &View<'_>) -> Result<TopicCheck, Refused> {
         let standby_replicas = Some(view.settings.standby_replicas);
         // A group that waits for topics looks at each new image.
-        let waits = self.noted.configured.as_ref().is_some_and(|configured| configured.problem.is_some());
+        let waits = self.soft.configured.as_ref().is_some_and(|configured| configured.problem.is_some());
         let newest = if waits { view.metadata.provenance.last_offset } else { view.topics_changed };
-        if let Some(configured) = &self.noted.configured
-            && self.noted.checked_at >= newest
+        if let Some(configured) = &self.soft.configured
+            && self.soft.checked_at >= newest
         {
-            let basis = Basis { standby_replicas, ..self.basis };
-            return Ok(Looked { configured: configured.clone(), basis, checked_at: self.noted.checked_at });
+            let basis = AssignmentInputs { standby_replicas, ..self.basis };
+            return Ok(TopicCheck {
+                configured: configured.clone(),
+                basis,
+                checked_at: self.soft.checked_at,
+            });
         }
         let configured = Arc::new(configure(topology, &view.metadata.topics)?);
-        let basis = Basis {
+        let basis = AssignmentInputs {
             metadata_hash: hash_of_topics(required_topics(topology), view.metadata),
             validated_epoch: if configured.problem.is_none() { topology.epoch } else { -1 },
             standby_replicas,
         };
-        Ok(Looked { configured, basis, checked_at: view.metadata.provenance.last_offset })
+        Ok(TopicCheck { configured, basis, checked_at: view.metadata.provenance.last_offset })
     }
 
     /// Assigns the tasks anew. Adds the records of what changes, and returns the tasks of the sender.
@@ -249,9 +254,10 @@ impl StreamsGroup {
 
     /// The first member of an empty group waits for others, so that the tasks do not move with each new member.
     fn gathers_until(&self, view: &View<'_>) -> i64 {
-        match self.members.is_empty() {
-            true => view.now.ticks_ms + i64::from(view.settings.initial_delay_ms),
-            false => self.noted.gathers_until_ms,
+        if self.members.is_empty() {
+            view.now.ticks_ms + i64::from(view.settings.initial_delay_ms)
+        } else {
+            self.soft.gathers_until_ms
         }
     }
 
@@ -274,7 +280,7 @@ impl StreamsGroup {
 
     /// The member that wants all members to stop. The first one counts.
     pub(super) fn shutdown_by(&self, request: &StreamsGroupHeartbeatRequest) -> Option<Arc<str>> {
-        let by = self.noted.shutdown_by.clone();
+        let by = self.soft.shutdown_by.clone();
         by.or_else(|| request.shutdown_application.then(|| request.member_id.as_str().into()))
     }
 }
@@ -317,9 +323,10 @@ pub(super) fn alarm(member_id: &str, timer: MemberTimer, when: When) -> Alarm {
 
 /// Why the next assignment is not computed yet.
 fn delay_status(gathers: bool) -> Status {
-    let detail = match gathers {
-        true => "The group waits for more members before it assigns tasks.",
-        false => "The group waits for the end of its assignment interval before it assigns tasks.",
+    let detail = if gathers {
+        "The group waits for more members before it assigns tasks."
+    } else {
+        "The group waits for the end of its assignment interval before it assigns tasks."
     };
     Status { status_code: ASSIGNMENT_DELAYED, status_detail: detail.to_owned() }
 }
@@ -329,7 +336,7 @@ fn status(
     member: &Member,
     topology: &StreamsGroupTopologyValue,
     configured: &Configured,
-    noted: &Noted,
+    soft: &SoftState,
     delay: Option<Status>,
 ) -> Vec<Status> {
     let status = |status_code, status_detail| Status { status_code, status_detail };
@@ -340,7 +347,7 @@ fn status(
         status(STALE_TOPOLOGY, detail)
     });
     let problem = configured.problem.as_ref().map(|problem| status(problem.status, problem.detail.clone()));
-    let shutdown = noted.shutdown_by.as_ref().map(|by| {
+    let shutdown = soft.shutdown_by.as_ref().map(|by| {
         let detail = format!(
             "Streams group member {by} encountered a fatal error and requested a shutdown for the entire application."
         );

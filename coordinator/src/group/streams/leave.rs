@@ -25,16 +25,16 @@ impl StreamsGroup {
         let mut change = match request.member_epoch {
             STATIC_LEAVE_EPOCH => {
                 let since = member.current.since.keys().map(|task| (task.clone(), 0)).collect();
-                let given_up = Tasks::default();
+                let revoking = Tasks::default();
                 let current =
-                    Current { epoch: STATIC_LEAVE_EPOCH, given_up, since, ..member.current.clone() };
+                    Current { epoch: STATIC_LEAVE_EPOCH, revoking, since, ..member.current.clone() };
                 let records = vec![self.current_record(id, Some(&current))];
                 let alarms = vec![alarm(id, MemberTimer::Rebalance, When::Never)];
-                Change { records, alarms, noted: self.noted.clone(), answer }
+                Change { records, alarms, soft: self.soft.clone(), answer }
             }
             _ => self.without(id, answer),
         };
-        change.noted.shutdown_by = self.shutdown_by(request);
+        change.soft.shutdown_by = self.shutdown_by(request);
         Ok(change)
     }
 
@@ -42,15 +42,15 @@ impl StreamsGroup {
     fn without<T>(&self, member_id: &str, answer: T) -> Change<T> {
         let mut records = self.removal(member_id).to_vec();
         records.push(self.epoch_record(self.epoch + 1, self.basis));
-        let mut noted = self.noted.clone();
+        let mut soft = self.soft.clone();
         if self.members.len() == 1 {
             // An empty group has nothing to assign, and its next member does not wait for the assignment interval.
             records.push(self.assignment_record(self.epoch + 1));
-            noted.assigned_ms = None;
+            soft.assigned_ms = None;
         }
         let timers = [MemberTimer::Session, MemberTimer::Rebalance];
         let alarms = timers.map(|timer| alarm(member_id, timer, When::Never)).to_vec();
-        Change { records, alarms, noted, answer }
+        Change { records, alarms, soft, answer }
     }
 
     /// A member has been silent for too long, or has not given up its tasks in time. `None` if it has gone already.
@@ -85,7 +85,7 @@ impl StreamsGroup {
     }
 
     /// The old id of a static member that joins again under another one. Its old self must have left.
-    pub(super) fn old_self(
+    pub(super) fn replaced_member(
         &self,
         request: &StreamsGroupHeartbeatRequest,
     ) -> Result<Option<&Arc<str>>, Refused> {

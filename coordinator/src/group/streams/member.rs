@@ -1,4 +1,4 @@
-//! A member of a streams group: what it has told, and the tasks that it has.
+//! A member of a streams group: its metadata and its current tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ pub(super) struct Current {
     pub(super) previous_epoch: i32,
     pub(super) assigned: Tasks,
     /// The tasks that the member must give up. Nobody else may have them yet.
-    pub(super) given_up: Tasks,
+    pub(super) revoking: Tasks,
     /// The epoch in which the member got each of its active tasks.
     pub(super) since: BTreeMap<TaskId, i32>,
 }
@@ -104,7 +104,7 @@ impl Member {
 impl Current {
     /// Whether the member has this task, or has not given it up yet.
     pub(super) fn holds(&self, role: Role, task: &TaskId) -> bool {
-        self.assigned.of(role).contains(task) || self.given_up.of(role).contains(task)
+        self.assigned.of(role).contains(task) || self.revoking.of(role).contains(task)
     }
 
     pub(super) fn from_record(value: &StreamsGroupCurrentMemberAssignmentValue) -> Self {
@@ -115,12 +115,12 @@ impl Current {
             ..Self::default()
         };
         let assigned = [&value.active_tasks, &value.standby_tasks, &value.warmup_tasks];
-        let given_up = [
+        let revoking = [
             &value.active_tasks_pending_revocation,
             &value.standby_tasks_pending_revocation,
             &value.warmup_tasks_pending_revocation,
         ];
-        for (tasks, ids) in [(&mut current.assigned, assigned), (&mut current.given_up, given_up)] {
+        for (tasks, ids) in [(&mut current.assigned, assigned), (&mut current.revoking, revoking)] {
             for (role, ids) in Role::ALL.into_iter().zip(ids) {
                 for task in ids {
                     let subtopology: Arc<str> = task.subtopology_id.as_str().into();
@@ -148,9 +148,9 @@ impl Current {
             active_tasks: self.active_ids(self.assigned.of(Role::Active)),
             standby_tasks: plain_ids(self.assigned.of(Role::Standby)),
             warmup_tasks: plain_ids(self.assigned.of(Role::Warmup)),
-            active_tasks_pending_revocation: self.active_ids(self.given_up.of(Role::Active)),
-            standby_tasks_pending_revocation: plain_ids(self.given_up.of(Role::Standby)),
-            warmup_tasks_pending_revocation: plain_ids(self.given_up.of(Role::Warmup)),
+            active_tasks_pending_revocation: self.active_ids(self.revoking.of(Role::Active)),
+            standby_tasks_pending_revocation: plain_ids(self.revoking.of(Role::Standby)),
+            warmup_tasks_pending_revocation: plain_ids(self.revoking.of(Role::Warmup)),
         }
     }
 

@@ -29,7 +29,7 @@ impl StreamsGroup {
         let epoch = match current.progress {
             Reconciliation::Stable if current.epoch == target.epoch => return Ok(current.clone()),
             Reconciliation::Stable | Reconciliation::Unreleased => current.epoch,
-            Reconciliation::Unrevoked if owned.is_none_or(|owned| owned.meets(&current.given_up)) => {
+            Reconciliation::Unrevoked if owned.is_none_or(|owned| owned.meets(&current.revoking)) => {
                 return Ok(current.clone());
             }
             Reconciliation::Unrevoked => current.epoch + 1,
@@ -50,13 +50,13 @@ impl StreamsGroup {
         owned: Option<&Tasks>,
         previous_epoch: i32,
     ) -> Current {
-        let (mut kept, mut given_up, mut new) = (Tasks::default(), Tasks::default(), Tasks::default());
+        let (mut kept, mut revoking, mut new) = (Tasks::default(), Tasks::default(), Tasks::default());
         let mut waits = false;
         for role in Role::ALL {
             let (has, wanted) = (from.assigned.of(role), target.tasks.of(role));
             for task in has {
                 let is_promoted = target.tasks.of(Role::Active).contains(task);
-                let into = if wanted.contains(task) || is_promoted { &mut kept } else { &mut given_up };
+                let into = if wanted.contains(task) || is_promoted { &mut kept } else { &mut revoking };
                 into.of_mut(role).insert(task.clone());
             }
             for task in wanted.difference(has) {
@@ -69,9 +69,9 @@ impl StreamsGroup {
                 }
             }
         }
-        let must_give_up = !given_up.is_empty() && owned.is_none_or(|owned| owned.meets(&given_up));
+        let must_give_up = !revoking.is_empty() && owned.is_none_or(|owned| owned.meets(&revoking));
         let mut next = if must_give_up {
-            Current { progress: Reconciliation::Unrevoked, assigned: kept, given_up, ..from.clone() }
+            Current { progress: Reconciliation::Unrevoked, assigned: kept, revoking, ..from.clone() }
         } else {
             for role in Role::ALL {
                 kept.of_mut(role).retain(|task| !new.of(Role::Active).contains(task));
@@ -82,12 +82,12 @@ impl StreamsGroup {
                 progress,
                 epoch: target.epoch,
                 assigned: kept,
-                given_up: Tasks::default(),
+                revoking: Tasks::default(),
                 ..from.clone()
             }
         };
         next.previous_epoch = previous_epoch;
-        let held = next.assigned.of(Role::Active).union(next.given_up.of(Role::Active));
+        let held = next.assigned.of(Role::Active).union(next.revoking.of(Role::Active));
         next.since =
             held.map(|task| (task.clone(), from.since.get(task).copied().unwrap_or(target.epoch))).collect();
         next

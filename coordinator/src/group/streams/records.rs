@@ -1,4 +1,4 @@
-//! The records that a streams group writes. Kafka refuses to load a tombstone if the order is another one:
+//! The records that a streams group writes. Kafka loads tombstones only in this order:
 //! first the tasks of a member, then the member, and the group last.
 
 use protocol::internal_topics::offsets::{
@@ -9,9 +9,9 @@ use protocol::internal_topics::offsets::{
     StreamsGroupTopologyKey, StreamsGroupTopologyValue,
 };
 
-use super::{Basis, Current, Role, STANDBY_REPLICAS, StreamsGroup, Tasks};
+use super::{AssignmentInputs, Current, Role, STANDBY_REPLICAS, StreamsGroup, Tasks};
 
-impl Basis {
+impl AssignmentInputs {
     pub(super) fn from_record(value: &StreamsGroupMetadataValue) -> Self {
         let mut configs = value.last_assignment_configs.iter().flatten();
         let standby = configs.find(|config| config.key == STANDBY_REPLICAS);
@@ -25,7 +25,7 @@ impl Basis {
 
 impl StreamsGroup {
     /// A new epoch of the group, with what its assignment depends on.
-    pub(super) fn epoch_record(&self, epoch: i32, basis: Basis) -> OffsetsRecord {
+    pub(super) fn epoch_record(&self, epoch: i32, basis: AssignmentInputs) -> OffsetsRecord {
         let standby =
             |replicas: i32| vec![KeyValue { key: STANDBY_REPLICAS.to_owned(), value: replicas.to_string() }];
         let value = StreamsGroupMetadataValue {

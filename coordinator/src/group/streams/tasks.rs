@@ -1,4 +1,4 @@
-//! The tasks of a member, by what it does with them.
+//! The active, standby and warm-up tasks of a member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

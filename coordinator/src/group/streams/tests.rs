@@ -93,9 +93,9 @@ impl World {
         let topics_changed = self.image.provenance.last_offset;
         let metadata = &self.image;
         let view = View { now, metadata, topics_changed, topics_created: 0, settings: &self.settings };
-        let Change { records, noted, answer, .. } = self.group.heartbeat(&request, CLIENT, &view)?;
+        let Change { records, soft, answer, .. } = self.group.heartbeat(&request, CLIENT, &view)?;
         self.apply(records);
-        self.group.note(noted);
+        self.group.note(soft);
         let response = &answer.response;
         if let (Some(active), Some(standby)) = (&response.active_tasks, &response.standby_tasks) {
             self.owned.insert(member, [active.clone(), standby.clone(), Vec::new()]);
@@ -393,9 +393,9 @@ fn a_new_coordinator_has_the_same_group() {
     for record in &world.log {
         assert_eq!(loaded.apply(record.clone()), Applied::Exists);
     }
-    loaded.note(world.group.noted.clone());
+    loaded.note(world.group.soft.clone());
     assert_eq!(loaded, world.group);
-    loaded.note(Noted::default());
+    loaded.note(SoftState::default());
     assert_eq!(loaded.state(), "Stable", "before the first heartbeat");
     world.group = loaded;
     let records = world.log.len();

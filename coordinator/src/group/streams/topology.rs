@@ -41,7 +41,7 @@ pub(super) struct Problem {
 }
 
 /// Why a topology cannot be used.
-enum Flaw {
+enum TopologyError {
     /// The topics do not fit. An administrator can mend that.
     Topics(Problem),
     /// The topology itself is wrong.
@@ -50,10 +50,10 @@ enum Flaw {
 
 /// The largest topology. All groups of a coordinator wait while it assigns tasks, and a short request could ask for millions.
 /// One batch of `__consumer_offsets` has no room for many more tasks anyway.
-const MOST_PARTITIONS: i64 = 100_000;
-const MOST_SUBTOPOLOGIES: usize = 10_000;
+const MAX_PARTITIONS: i64 = 100_000;
+const MAX_SUBTOPOLOGIES: usize = 10_000;
 /// Each task has the id of its subtopology. Kafka Streams takes a number.
-const LONGEST_ID: usize = 255;
+const MAX_SUBTOPOLOGY_ID_LEN: usize = 255;
 
 const MISSING_SOURCE_TOPICS: i8 = 1;
 const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
@@ -88,10 +88,10 @@ pub(super) fn configure(
     let mut planner = Planner { topology, topics, decided: HashMap::new() };
     match planner.plan() {
         Ok(configured) => Ok(configured),
-        Err(Flaw::Topics(problem)) => {
+        Err(TopologyError::Topics(problem)) => {
             Ok(Configured { subtopologies: BTreeMap::new(), problem: Some(problem), missing: Vec::new() })
         }
-        Err(Flaw::Invalid(why)) => Err(Refused::new(ErrorCode::STREAMS_INVALID_TOPOLOGY, why)),
+        Err(TopologyError::Invalid(why)) => Err(Refused::new(ErrorCode::STREAMS_INVALID_TOPOLOGY, why)),
     }
 }
 
@@ -103,7 +103,7 @@ struct Planner<'a> {
 }
 
 impl<'a> Planner<'a> {
-    fn plan(&mut self) -> Result<Configured, Flaw> {
+    fn plan(&mut self) -> Result<Configured, TopologyError> {
         self.check_sources()?;
         self.decide_repartition_topics()?;
         self.enforce_copartitioning()?;
@@ -121,23 +121,23 @@ impl<'a> Planner<'a> {
         Ok(Configured { subtopologies, problem, missing })
     }
 
-    fn check_size(&self) -> Result<(), Flaw> {
+    fn check_size(&self) -> Result<(), TopologyError> {
         let parts = &self.topology.subtopologies;
         let read = parts.iter().flat_map(sources).filter_map(|topic| self.partitions(topic));
         let partitions: i64 = read.map(|count| i64::from(count.max(0))).sum();
-        let why = if parts.len() > MOST_SUBTOPOLOGIES {
-            format!("The topology has more than {MOST_SUBTOPOLOGIES} subtopologies.")
-        } else if parts.iter().any(|part| part.subtopology_id.len() > LONGEST_ID) {
-            format!("The id of a subtopology is longer than {LONGEST_ID} bytes.")
-        } else if partitions > MOST_PARTITIONS {
-            format!("The topology reads {partitions} partitions. The limit is {MOST_PARTITIONS}.")
+        let why = if parts.len() > MAX_SUBTOPOLOGIES {
+            format!("The topology has more than {MAX_SUBTOPOLOGIES} subtopologies.")
+        } else if parts.iter().any(|part| part.subtopology_id.len() > MAX_SUBTOPOLOGY_ID_LEN) {
+            format!("The id of a subtopology is longer than {MAX_SUBTOPOLOGY_ID_LEN} bytes.")
+        } else if partitions > MAX_PARTITIONS {
+            format!("The topology reads {partitions} partitions. The limit is {MAX_PARTITIONS}.")
         } else {
             return Ok(());
         };
-        Err(Flaw::Invalid(why))
+        Err(TopologyError::Invalid(why))
     }
 
-    fn check_sources(&self) -> Result<(), Flaw> {
+    fn check_sources(&self) -> Result<(), TopologyError> {
         let sources = self.topology.subtopologies.iter().flat_map(|part| &part.source_topics);
         let missing: BTreeSet<&str> =
             sources.map(String::as_str).filter(|name| self.topics.by_name(name).is_none()).collect();
@@ -146,7 +146,7 @@ impl<'a> Planner<'a> {
         }
         let names: Vec<&str> = missing.into_iter().collect();
         let detail = format!("Source topics {} are missing.", summary(&names));
-        Err(Flaw::Topics(Problem { status: MISSING_SOURCE_TOPICS, detail }))
+        Err(TopologyError::Topics(Problem { status: MISSING_SOURCE_TOPICS, detail }))
     }
 
     /// The number of partitions of a topic that exists, or else of one that will exist.
@@ -158,7 +158,7 @@ impl<'a> Planner<'a> {
 
     /// A repartition topic has as many partitions as the largest topic that is written into it. This may be another repartition
     /// topic, so it takes several rounds.
-    fn decide_repartition_topics(&mut self) -> Result<(), Flaw> {
+    fn decide_repartition_topics(&mut self) -> Result<(), TopologyError> {
         let topology = self.topology;
         let parts = &topology.subtopologies;
         let mut counts: HashMap<&'a str, i32> = HashMap::new();
@@ -171,12 +171,12 @@ impl<'a> Planner<'a> {
         if sinks.any(|sink| !counts.contains_key(sink.as_str())) {
             let why = "Failed to compute number of partitions for all repartition topics. \
                        There may be loops in the topology that cannot be resolved.";
-            return Err(Flaw::Invalid(why.to_owned()));
+            return Err(TopologyError::Invalid(why.to_owned()));
         }
         if all.clone().any(|topic| !counts.contains_key(topic.name.as_str())) {
             let why = "Failed to compute number of partitions for all repartition topics, \
                        because a repartition source topic is never used as a sink topic.";
-            return Err(Flaw::Invalid(why.to_owned()));
+            return Err(TopologyError::Invalid(why.to_owned()));
         }
         self.decided = counts;
         Ok(())
@@ -214,7 +214,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn enforce_copartitioning(&mut self) -> Result<(), Flaw> {
+    fn enforce_copartitioning(&mut self) -> Result<(), TopologyError> {
         let topology = self.topology;
         for part in &topology.subtopologies {
             for group in &part.copartition_groups {
@@ -228,7 +228,7 @@ impl<'a> Planner<'a> {
                         "A copartition group of subtopology {} refers to a topic that does not exist.",
                         part.subtopology_id
                     );
-                    return Err(Flaw::Invalid(why));
+                    return Err(TopologyError::Invalid(why));
                 };
                 self.copartition(&external, &internal)?;
             }
@@ -237,12 +237,17 @@ impl<'a> Planner<'a> {
     }
 
     /// Gives the internal topics of a group the number of partitions that the others have.
-    fn copartition(&mut self, external: &[&String], internal: &[&'a StreamsTopicInfo]) -> Result<(), Flaw> {
+    fn copartition(
+        &mut self,
+        external: &[&String],
+        internal: &[&'a StreamsTopicInfo],
+    ) -> Result<(), TopologyError> {
         let count = |topic: &str| (topic.to_owned(), self.partitions(topic).unwrap_or(0));
         let fixed = internal.iter().filter(|topic| topic.partitions != 0);
-        let given: BTreeMap<String, i32> = match external.is_empty() {
-            true => fixed.clone().map(|topic| count(&topic.name)).collect(),
-            false => external.iter().map(|topic| count(topic)).collect(),
+        let given: BTreeMap<String, i32> = if external.is_empty() {
+            fixed.clone().map(|topic| count(&topic.name)).collect()
+        } else {
+            external.iter().map(|topic| count(topic)).collect()
         };
         let largest = internal.iter().filter_map(|topic| self.partitions(&topic.name)).max();
         let Some(partitions) = given.values().next().copied().or(largest) else { return Ok(()) };
@@ -264,15 +269,15 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    fn configured(&self, part: &Subtopology) -> Result<ConfiguredSubtopology, Flaw> {
+    fn configured(&self, part: &Subtopology) -> Result<ConfiguredSubtopology, TopologyError> {
         let Some(tasks) = sources(part).filter_map(|topic| self.partitions(topic)).max() else {
-            return Err(Flaw::Invalid(format!(
+            return Err(TopologyError::Invalid(format!(
                 "No source topics found for subtopology {}",
                 part.subtopology_id
             )));
         };
         if let Some(topic) = part.repartition_source_topics.iter().find(|topic| topic.partitions < 0) {
-            return Err(Flaw::Invalid(format!(
+            return Err(TopologyError::Invalid(format!(
                 "Topic {} cannot have {} partitions.",
                 topic.name, topic.partitions
             )));
@@ -293,7 +298,7 @@ impl<'a> Planner<'a> {
     fn missing(
         &self,
         subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
-    ) -> Result<Vec<StreamsTopicInfo>, Flaw> {
+    ) -> Result<Vec<StreamsTopicInfo>, TopologyError> {
         let internal =
             subtopologies.values().flat_map(|part| part.repartition_sources.iter().chain(&part.changelogs));
         let internal: BTreeMap<&str, &StreamsTopicInfo> =
@@ -325,6 +330,6 @@ fn summary(names: &[&str]) -> String {
     }
 }
 
-fn wrong(detail: String) -> Flaw {
-    Flaw::Topics(Problem { status: INCORRECTLY_PARTITIONED_TOPICS, detail })
+fn wrong(detail: String) -> TopologyError {
+    TopologyError::Topics(Problem { status: INCORRECTLY_PARTITIONED_TOPICS, detail })
 }

@@ -21,7 +21,7 @@ impl StreamsGroup {
 
     /// Whether the topics of the topology exist. Until the first heartbeat after a load, the records say it.
     fn is_ready(&self) -> bool {
-        match &self.noted.configured {
+        match &self.soft.configured {
             Some(configured) => configured.problem.is_none(),
             None => {
                 self.topology.as_ref().is_some_and(|topology| topology.epoch == self.basis.validated_epoch)
@@ -62,7 +62,7 @@ impl StreamsGroup {
 
     /// The group for StreamsGroupDescribe.
     pub(crate) fn describe(&self) -> DescribedGroup {
-        let ready = self.noted.configured.as_ref().filter(|configured| configured.problem.is_none());
+        let ready = self.soft.configured.as_ref().filter(|configured| configured.problem.is_none());
         let topology = self.topology.as_ref().map(|topology| {
             let parts = topology.subtopologies.iter().map(|part| {
                 let configured =

@@ -91,18 +91,20 @@ impl World {
         Self { shard: shard(), log: FakeLog::default(), now_ms: 0, tokens: 0 }
     }
 
-    fn call(&mut self, call: impl FnOnce(&mut StateShard, &mut Cx<'_>)) -> Vec<(Token, Answer)> {
-        let mut answers = Vec::new();
+    fn call(&mut self, call: impl FnOnce(&mut StateShard, &mut Cx<'_>)) -> Vec<(Token, StateResponse)> {
+        let mut responses = Vec::new();
         let now = Now { ticks_ms: self.now_ms, wall_ms: self.now_ms };
-        call(&mut self.shard, &mut Cx { now, leader_epoch: 0, log: &self.log, answers: &mut answers });
-        answers
+        call(&mut self.shard, &mut Cx { now, leader_epoch: 0, log: &self.log, responses: &mut responses });
+        responses
     }
 
     /// The response to a request. `None` if it is not there yet.
     fn ask(&mut self, key: &ShareKey, request: &StateRequest) -> Option<Result<PartitionState, ErrorCode>> {
         self.tokens += 1;
         let token = Token(self.tokens);
-        self.call(|shard, cx| shard.answer(key, request, token, cx)).pop().map(|(_, Answer(answer))| answer)
+        self.call(|shard, cx| shard.answer(key, request, token, cx))
+            .pop()
+            .map(|(_, StateResponse(answer))| answer)
     }
 
     fn state(&mut self, key: &ShareKey) -> PartitionState {
@@ -222,7 +224,7 @@ fn answers_wait_for_the_replicas() {
     assert_eq!(world.ask(&key, &write(0, 1, &[])), None);
     world.now_ms += 5_000;
     let late = world.call(|shard, cx| shard.settle(1, cx));
-    assert_eq!(late[0].1, Answer(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
+    assert_eq!(late[0].1, StateResponse(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE)));
 }
 
 #[test]

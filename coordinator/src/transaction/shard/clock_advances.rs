@@ -1,4 +1,4 @@
-//! What the time of a steered cluster means for transactions, and for their ids.
+//! How clock advances and resets of `dev` affect transactions and transactional ids.
 
 use std::sync::Arc;
 

@@ -151,7 +151,7 @@ impl History {
         let client = &mut self.clients[number];
         let (id, version) = (client.id, client.version);
         if let Some((token, sent)) = client.sent {
-            if let Some(answer) = self.world.answers.remove(&token) {
+            if let Some(answer) = self.world.responses.remove(&token) {
                 client.sent = None;
                 self.answered(number, sent, answer);
             }

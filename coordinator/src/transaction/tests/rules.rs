@@ -1,4 +1,4 @@
-//! The rules for requests, time-outs and expiry, and the records of Apache Kafka.
+//! The rules for requests, timeouts and expiry, and the records of Apache Kafka.
 
 use protocol::compress::{LOG_RATIO, max_decompressed};
 
@@ -216,7 +216,7 @@ fn exhausted_epochs_lead_to_a_new_producer_id() {
     assert!(new.id > producer.id && new.epoch == 0);
 }
 
-/// With the highest epoch, the next time-out could not fence the producer, and it would commit half a transaction.
+/// With the highest epoch, the next timeout could not fence the producer, and it would commit half a transaction.
 #[test]
 fn a_time_out_in_the_last_epoch_leads_to_a_new_producer_id() {
     for aborts in [true, false] {
@@ -289,7 +289,7 @@ fn nothing_counts_before_it_is_committed() {
     world.add("a", producer, 2, 1).unwrap();
     world.log.held_at.set(Some(2));
     let ended = world.begin_end("a", producer, 2, Commit);
-    assert!(!world.answers.contains_key(&ended) && world.write_markers().is_empty());
+    assert!(!world.responses.contains_key(&ended) && world.write_markers().is_empty());
     assert_eq!(world.end("a", producer, 2, Abort), Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     world.sleep(30_000);
     assert_eq!(world.answer(ended), Err(ErrorCode::COORDINATOR_NOT_AVAILABLE));
@@ -320,7 +320,7 @@ fn the_next_transaction_begins_when_the_last_one_has_ended() {
     world.add("a", producer, 2, 1).unwrap();
     let next = world.end("a", producer, 2, Commit).unwrap();
     let held = [1, 2].map(|partition| world.begin_add("a", next, 2, &[("t", partition)]));
-    assert!(held.iter().all(|token| !world.answers.contains_key(token)));
+    assert!(held.iter().all(|token| !world.responses.contains_key(token)));
     world.write_markers();
     assert!(held.iter().all(|token| world.answer(*token) == Ok(next)));
     let open = world.shard.known("a").unwrap();

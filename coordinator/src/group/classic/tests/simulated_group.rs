@@ -1,6 +1,6 @@
 //! A classic group in virtual time, with helpers to send requests and to check the responses.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -21,7 +21,7 @@ pub(super) struct Sim {
     pub(super) now: i64,
     pub(super) settings: Settings,
     pub(super) timers: Timers<Timer>,
-    pub(super) answers: BTreeMap<Token, SimResponse>,
+    pub(super) responses: BTreeMap<Token, SimResponse>,
     pub(super) written: Vec<GroupMetadataValue>,
     pub(super) held: Vec<AfterWrite>,
     pub(super) hold: bool,
@@ -35,7 +35,7 @@ impl Sim {
             now: 0,
             settings: Settings { initial_rebalance_delay_ms: 3_000, max_size: 100 },
             timers: Timers::default(),
-            answers: BTreeMap::new(),
+            responses: BTreeMap::new(),
             written: Vec::new(),
             held: Vec::new(),
             hold: false,
@@ -57,10 +57,16 @@ impl Sim {
         while let Some(effect) = queue.pop_front() {
             match effect {
                 Effect::Join(token, reply) => {
-                    assert!(self.answers.insert(token, SimResponse::Join(reply)).is_none(), "answered twice");
+                    assert!(
+                        self.responses.insert(token, SimResponse::Join(reply)).is_none(),
+                        "answered twice"
+                    );
                 }
                 Effect::Sync(token, reply) => {
-                    assert!(self.answers.insert(token, SimResponse::Sync(reply)).is_none(), "answered twice");
+                    assert!(
+                        self.responses.insert(token, SimResponse::Sync(reply)).is_none(),
+                        "answered twice"
+                    );
                 }
                 Effect::SetTimer(timer, at) => self.timers.set(timer, at),
                 Effect::CancelTimer(timer) => self.timers.cancel(&timer),
@@ -154,21 +160,21 @@ impl Sim {
     }
 
     pub(super) fn joined(&self, token: Token) -> &JoinReply {
-        match self.answers.get(&token) {
+        match self.responses.get(&token) {
             Some(SimResponse::Join(reply)) => reply,
             other => panic!("{token:?}: {other:?}"),
         }
     }
 
     pub(super) fn synced(&self, token: Token) -> &SyncReply {
-        match self.answers.get(&token) {
+        match self.responses.get(&token) {
             Some(SimResponse::Sync(reply)) => reply,
             other => panic!("{token:?}: {other:?}"),
         }
     }
 
     pub(super) fn waits(&self, token: Token) -> bool {
-        !self.answers.contains_key(&token)
+        !self.responses.contains_key(&token)
     }
 
     /// New members join, the first rebalance ends, and all members sync. `ids` are the ids of the members.
@@ -227,11 +233,11 @@ impl ClassicGroup {
         assert!(!syncing || self.state == State::CompletingRebalance, "a sync waits in {:?}", self.state);
         let joining_allowed = matches!(self.state, State::PreparingRebalance | State::Stable);
         assert!(self.joining == 0 || joining_allowed, "a join waits in {:?}", self.state);
-        let mut support: HashMap<Arc<str>, usize> = HashMap::new();
+        let mut support: BTreeMap<Arc<str>, usize> = BTreeMap::new();
         for (name, _) in self.members.values().flat_map(|member| &member.protocols) {
             *support.entry(name.clone()).or_default() += 1;
         }
-        assert_eq!(*self.support, BTreeMap::from_iter(support));
+        assert_eq!(*self.support, support);
         let common = support.values().any(|count| *count == self.members.len());
         assert!(self.members.is_empty() || common, "no common protocol");
         let statics: BTreeMap<Arc<str>, Arc<str>> = self

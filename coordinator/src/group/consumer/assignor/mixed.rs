@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{Candidate, PartitionCounts, Partitions};
 
 /// How often all topics are balanced at most. Kafka stops there too.
-const ROUNDS: usize = 16;
+const MAX_BALANCE_ROUNDS: usize = 16;
 
 struct Topic {
     id: Uuid,
@@ -87,7 +87,7 @@ fn topics(members: &[Candidate<'_>], counts: &PartitionCounts) -> Vec<Topic> {
 fn balance(topics: &mut [Topic], loads: &mut [i64]) {
     let mut shared: Vec<&mut Topic> = topics.iter_mut().filter(|topic| topic.subscribers.len() > 1).collect();
     let mut last_changed = None;
-    for _ in 0..ROUNDS {
+    for _ in 0..MAX_BALANCE_ROUNDS {
         for (index, topic) in shared.iter_mut().enumerate() {
             if last_changed == Some(index) {
                 return;

@@ -138,10 +138,10 @@ impl World {
     }
 
     fn carry_out<T>(&mut self, change: Change<T>) -> T {
-        let Change { records, alarms, noted, look_up, classic, answer } = change;
+        let Change { records, alarms, soft, look_up, classic, answer } = change;
         assert!(classic.is_none());
         self.write(records);
-        self.group.note(noted);
+        self.group.note(soft);
         self.wanted.extend(look_up);
         alarms.into_iter().for_each(|alarm| self.set(alarm));
         answer
@@ -196,9 +196,9 @@ impl World {
         for record in &self.log {
             group.apply(record.clone());
         }
-        group.note(self.group.noted);
+        group.note(self.group.soft);
         assert_eq!(group, self.group, "the log must tell everything");
-        group.note(Noted::default());
+        group.note(SoftState::default());
         self.group = group;
         self.wanted.clear();
         self.timers = Timers::default();

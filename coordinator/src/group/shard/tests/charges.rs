@@ -73,7 +73,7 @@ impl World {
                 shard.streams_heartbeat((&request, client(port)), IfMissing::GoOn, token, cx).err()
             }
         });
-        let error = match self.answers.get(&token) {
+        let error = match self.responses.get(&token) {
             Some(ShardResponse::Join(reply)) => Some(reply.error),
             _ => error.map(|refused| refused.error),
         };
@@ -109,7 +109,7 @@ fn a_group_that_has_its_share_can_rebalance() {
         let assignments = HashMap::from([("0".into(), vec![0; bytes].into())]);
         let (request, token) = (SyncRequest { assignments, ..sync_of("0", 1) }, world.token());
         world.run(|shard, cx| shard.charge_and_sync(("g", client(0)), request, token, cx));
-        matches!(&world.answers[&token], ShardResponse::Sync(reply) if reply.error == ErrorCode::NONE)
+        matches!(&world.responses[&token], ShardResponse::Sync(reply) if reply.error == ErrorCode::NONE)
     };
     assert!(!sync(&mut world, 500_000) && sync(&mut world, 5_000));
     for port in 0..members as u16 {
@@ -145,7 +145,7 @@ fn a_group_that_admits_nobody_more_still_gets_its_assignment() {
     let assignments = HashMap::from([("0".into(), vec![0; 40_000].into())]);
     let (request, token) = (SyncRequest { assignments, ..sync_of("0", 1) }, world.token());
     world.run(|shard, cx| shard.charge_and_sync(("g", client(0)), request, token, cx));
-    let answer = &world.answers[&token];
+    let answer = &world.responses[&token];
     assert!(matches!(answer, ShardResponse::Sync(reply) if reply.error == ErrorCode::NONE), "{answer:?}");
 }
 
@@ -167,9 +167,9 @@ fn a_static_member_that_is_replaced_gives_its_memory_back_at_once() {
 fn parked_joins_of_peers_that_have_gone_keep_their_memory_for_one_session() {
     let mut world = world();
     let parked = (0..50).filter(|port| world.admits(Kind::Classic, ("g", *port), 30_000)).count();
-    assert_eq!(world.answers.len(), 50 - parked, "only the refused joins have a response");
+    assert_eq!(world.responses.len(), 50 - parked, "only the refused joins have a response");
     world.pass(9_000);
-    assert_eq!((world.answers.len(), world.shard.charges.is_empty()), (50, false));
+    assert_eq!((world.responses.len(), world.shard.charges.is_empty()), (50, false));
     world.pass(10_000);
     assert!(world.shard.charges.is_empty() && world.shard.groups["g"].members.is_empty());
 }

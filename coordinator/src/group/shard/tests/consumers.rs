@@ -115,10 +115,10 @@ impl World {
             JoinRequest { protocols, instance_id: instance_id.map(Arc::from), ..join_of(member_id, "m") };
         let token = self.token();
         self.run(|shard, cx| shard.join("g", request, token, cx));
-        if !self.answers.contains_key(&token) {
+        if !self.responses.contains_key(&token) {
             self.pass(3_000);
         }
-        match self.answers.remove(&token) {
+        match self.responses.remove(&token) {
             Some(ShardResponse::Join(reply)) => reply,
             Some(ShardResponse::Done(Err(error))) => JoinReply::error(member_id.into(), error),
             other => panic!("{other:?}"),
@@ -130,7 +130,7 @@ impl World {
         let request = SyncRequest { assignments, ..sync_of("m", generation) };
         let token = self.token();
         self.run(|shard, cx| shard.sync("g", request, token, cx));
-        match self.answers.remove(&token) {
+        match self.responses.remove(&token) {
             Some(ShardResponse::Sync(reply)) => reply,
             other => panic!("{other:?}"),
         }

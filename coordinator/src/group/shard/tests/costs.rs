@@ -33,8 +33,8 @@ fn a_count_looks_only_at_the_groups_that_have_changed() {
     for group in 0..50 {
         world.beat(&heartbeat("m", 0).with_group_id(GroupId(format!("g{group}").into()))).unwrap();
     }
-    let mut answers = Vec::new();
-    let mut cx = Cx { now: Now::default(), leader_epoch: 0, log: &world.log, answers: &mut answers };
+    let mut responses = Vec::new();
+    let mut cx = Cx { now: Now::default(), leader_epoch: 0, log: &world.log, responses: &mut responses };
     for (group, epoch) in [("g1", 2), ("g2", -1)] {
         let request = heartbeat("m", epoch).with_group_id(GroupId(group.into()));
         let client = crate::group::ClientContext::local("c");

@@ -37,7 +37,7 @@ impl SourceRules for Told {
 /// Topics that come and go.
 struct Changing {
     image: ArcSwap<MetadataImage>,
-    is_told: bool,
+    sends_assignment: bool,
 }
 
 impl TopicLookup for Changing {
@@ -50,7 +50,7 @@ impl TopicLookup for Changing {
     }
 
     fn rules(&self) -> Arc<dyn SourceRules> {
-        if self.is_told { Arc::new(Told) } else { Arc::new(LogRules) }
+        if self.sends_assignment { Arc::new(Told) } else { Arc::new(LogRules) }
     }
 }
 
@@ -66,8 +66,8 @@ struct Broker {
 
 impl Broker {
     /// A broker with the topics `t` and `u`.
-    fn new(is_told: bool, skew_ms: i64) -> Self {
-        let topics = Arc::new(Changing { image: ArcSwap::default(), is_told });
+    fn new(sends_assignment: bool, skew_ms: i64) -> Self {
+        let topics = Arc::new(Changing { image: ArcSwap::default(), sends_assignment });
         let mut world = World::new();
         world.shard.cluster = Arc::new(ClusterView::new(topics.clone()));
         let mut broker = Self { world, topics, skew_ms, untold: Vec::new() };
@@ -97,7 +97,7 @@ impl Broker {
     /// A broker that follows the log starts, and gets all metadata in one delta. It does not load the shard yet.
     fn restart(&mut self) {
         let image = MetadataImage::clone(&self.topics.metadata());
-        self.topics = Arc::new(Changing { image: ArcSwap::default(), is_told: false });
+        self.topics = Arc::new(Changing { image: ArcSwap::default(), sends_assignment: false });
         self.world.shard.cluster = Arc::new(ClusterView::new(self.topics.clone()));
         self.follow(&MetadataDelta::between(MetadataImage::empty(), image));
     }
@@ -160,7 +160,7 @@ impl Broker {
 }
 
 fn both_modes() -> [Broker; 2] {
-    [false, true].map(|is_told| Broker::new(is_told, 0).with_offsets())
+    [false, true].map(|sends_assignment| Broker::new(sends_assignment, 0).with_offsets())
 }
 
 #[test]
@@ -193,10 +193,10 @@ fn offsets_are_hidden_at_once_and_go_when_the_log_works() {
 
 #[test]
 fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
-    for is_told in [false, true] {
+    for sends_assignment in [false, true] {
         // With a retention time of its own, an offset has the oldest format in both modes.
         for retention_ms in [None, Some(60_000)] {
-            let mut broker = Broker::new(is_told, 0).with_offsets();
+            let mut broker = Broker::new(sends_assignment, 0).with_offsets();
             let request = CommitRequest { retention_ms, ..commit_of("t", 7) };
             broker.world.run(|shard, cx| shard.commit("g", request, Token(0), cx)).unwrap();
             broker.load();
@@ -204,7 +204,7 @@ fn a_new_coordinator_finds_a_replaced_topic_only_by_its_id() {
             broker.delete("t");
             broker.create("t");
             broker.load();
-            let left = [if is_told { 7 } else { -1 }, 6];
+            let left = [if sends_assignment { 7 } else { -1 }, 6];
             assert_eq!((broker.shown(), broker.stored()), (left, left));
             broker.world.commit("g", "t", 1).unwrap();
             broker.load();
@@ -231,8 +231,8 @@ fn only_the_source_can_confirm_that_a_missing_topic_is_deleted() {
 
 #[test]
 fn clocks_that_differ_cost_no_offset() {
-    for (is_told, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
-        let mut broker = Broker::new(is_told, skew_ms).with_offsets();
+    for (sends_assignment, skew_ms) in [(true, 60_000), (true, -60_000), (false, 60_000)] {
+        let mut broker = Broker::new(sends_assignment, skew_ms).with_offsets();
         broker.load();
         assert_eq!(broker.shown(), [5, 6]);
         broker.delete("t");

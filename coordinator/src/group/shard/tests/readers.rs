@@ -77,7 +77,7 @@ impl Client {
                 }
             }
             Phase::Joining(token) | Phase::Syncing(token) => {
-                let Some(answer) = world.answers.remove(&token) else { return };
+                let Some(answer) = world.responses.remove(&token) else { return };
                 self.phase = Phase::Idle;
                 match answer {
                     _ if !arrives => self.has_news = true,
@@ -321,7 +321,7 @@ impl Run {
     /// Another broker takes over. Requests that wait get no response.
     fn fail_over(&mut self) {
         self.world.shard = self.world.replayed();
-        self.world.answers.clear();
+        self.world.responses.clear();
         let end = self.world.log.high_watermark();
         self.world.run(|shard, cx| shard.loaded(end, end, cx));
         for client in &mut self.clients {

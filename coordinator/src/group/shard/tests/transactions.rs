@@ -71,7 +71,7 @@ fn a_marker_counts_when_it_is_committed_itself() {
     assert_eq!((world.fetched(false), world.fetched(true)), (Ok(-1), Err(ErrorCode::UNSTABLE_OFFSET_COMMIT)));
     // The response is late. The marker still counts when it is committed.
     world.pass(5_000);
-    assert!(world.answers.values().any(|answer| matches!(answer, ShardResponse::Done(Err(_)))));
+    assert!(world.responses.values().any(|answer| matches!(answer, ShardResponse::Done(Err(_)))));
     world.log.held_at.replace(None);
     world.run(|_, _| ());
     assert_eq!((world.fetched(false), world.fetched(true)), (Ok(5), Ok(5)));
