@@ -510,7 +510,7 @@ fn context(
     let auto_topics = AutoTopics::new(&config, settings.clone(), controller.clone(), metadata.clone());
     let producer_ids =
         ProducerIds::new(config.node_id, lifecycle.clone(), controller.clone(), replicas.used_producer_ids());
-    let peers = Peers::new(&config, "transactions", settings.clone(), metadata.clone());
+    let peers = Peers::new(config.asker(), "transactions", settings.clone(), metadata.clone());
     let verifier = TransactionVerifier::new(peers, settings.clone(), transactions.clone());
     let auto_topics = Arc::new(auto_topics);
     let (share_states, shares) =
@@ -560,7 +560,7 @@ fn shares(
     let log = Arc::new(InternalTopic::new(SHARE_STATE_TOPIC, replicas.clone(), &metadata.leniency));
     let now = settings.load();
     let states = ShareCoordinator::new(share_state_config(&now), log, metadata.clone());
-    let peers = || Peers::new(config, "share-states", settings.clone(), metadata.clone());
+    let peers = || Peers::new(config.asker(), "share-states", settings.clone(), metadata.clone());
     let around = share::Dependencies {
         dead_letter_queues: share::DeadLetterQueues::new(
             peers(),

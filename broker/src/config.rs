@@ -76,7 +76,20 @@ pub struct BrokerConfig {
     pub memory: Arc<MemoryBudget>,
 }
 
+/// This broker, as it asks others.
+#[derive(Clone)]
+pub(crate) struct Asker {
+    pub(crate) node_id: i32,
+    /// How it connects to them.
+    pub(crate) security: ClientSecurity,
+}
+
 impl BrokerConfig {
+    /// This broker, as it asks others.
+    pub(crate) fn asker(&self) -> Asker {
+        Asker { node_id: self.node_id, security: self.to_brokers.clone() }
+    }
+
     /// The names of the listeners.
     pub(crate) fn listener_names(&self) -> Vec<String> {
         self.listeners.iter().map(|listener| listener.name.clone()).collect()
@@ -273,7 +286,7 @@ fn log_config(topic: &TopicConfig, broker: &BrokerSettings) -> LogConfig {
 }
 
 /// The codec with this number. The check of the key ensures that the number is valid.
-fn codec(id: i32) -> Codec {
+pub(crate) fn codec(id: i32) -> Codec {
     u8::try_from(id).ok().and_then(Codec::from_id).unwrap_or_default()
 }
 

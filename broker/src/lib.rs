@@ -55,7 +55,7 @@ pub use cluster::controller_channel::{
     ControllerCall, ControllerChannel, ControllerResponse, ControllerUnavailable, Origin,
 };
 pub use cluster::lifecycle::RegistrationError;
-pub use config::certificates::{ListenerStores, StoreSources};
+pub use config::certificates::{KeystoreError, ListenerStores, StoreSources};
 pub use connection_state::ConnectionState;
 pub use coordinator::group;
 pub use hooks::faults::Faults;

@@ -34,9 +34,9 @@ use crate::replica::manager::ReplicaManager;
 
 const BROKER_REGISTRATION_VERSION: i16 = 4;
 /// The time between two lines of the log about a registration that does not succeed.
-const REPORT_PAUSE: Duration = Duration::from_secs(10);
+const REGISTRATION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// The shortest pause between two heartbeats, even if the connection to the controller ends again and again.
-const SPACING: Duration = Duration::from_millis(50);
+const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 /// The shortest pause between two regular heartbeats while the cluster waits for slow nodes. It is Kafka's default.
 const LENIENT_HEARTBEAT: Duration = Duration::from_secs(2);
 
@@ -208,7 +208,7 @@ impl Lifecycle {
     /// applied, or there is a new controller or connection. So no controller treats the broker as dead.
     async fn has_news<T>(&self, dir_failures: &mut watch::Receiver<T>) {
         let lost_touch = async {
-            tokio::time::sleep(SPACING).await;
+            tokio::time::sleep(MIN_HEARTBEAT_INTERVAL).await;
             self.channel.lost_touch().await;
         };
         tokio::select! {
@@ -271,7 +271,7 @@ pub(crate) fn heartbeat(
 /// Tells the operator again and again that the registration takes long. It never ends.
 pub(crate) async fn report_waiting(node_id: i32) -> std::convert::Infallible {
     loop {
-        tokio::time::sleep(REPORT_PAUSE).await;
+        tokio::time::sleep(REGISTRATION_LOG_INTERVAL).await;
         tracing::warn!(
             "Broker {node_id} is not registered yet. If the controllers are running, check their addresses, \
              and that both sides use the same protocol for them in listener.security.protocol.map"

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::clock::millis;
-use crate::config::{BrokerConfig, BrokerSettings};
+use crate::config::{Asker, BrokerSettings};
 use crate::metadata_cache::MetadataCache;
 
 /// The largest number of requests in progress for each broker.
@@ -49,14 +49,20 @@ impl Peer {
 impl Peers {
     /// `purpose` is the end of the client id.
     pub(crate) fn new(
-        config: &BrokerConfig,
+        me: Asker,
         purpose: &str,
         settings: Arc<ArcSwap<BrokerSettings>>,
         metadata: Arc<MetadataCache>,
     ) -> Self {
-        let client_id = format!("broker-{}-{purpose}", config.node_id);
-        let security = config.to_brokers.clone();
-        Self { node_id: config.node_id, client_id, security, settings, metadata, lanes: Mutex::default() }
+        let client_id = format!("broker-{}-{purpose}", me.node_id);
+        Self {
+            node_id: me.node_id,
+            client_id,
+            security: me.security,
+            settings,
+            metadata,
+            lanes: Mutex::default(),
+        }
     }
 
     /// Connects to a broker, or takes a connection that is idle. Waits while too many requests are in progress.

@@ -22,12 +22,12 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 /// How long a client waits for the check of new stores.
-const CHECK_TIME: Duration = Duration::from_secs(10);
+const VALIDATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// One check runs at a time. So a file system that hangs costs one thread, however often clients ask.
 static CHECKING: Semaphore = Semaphore::const_new(1);
 
 /// The keys whose values can change while a listener is open.
-const STORES: [&str; 10] = [
+const RELOADABLE_KEYS: [&str; 10] = [
     "ssl.key.password",
     "ssl.keystore.certificate.chain",
     "ssl.keystore.key",
@@ -73,6 +73,11 @@ impl fmt::Debug for StoreSources {
     }
 }
 
+/// Why a keystore or truststore cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct KeystoreError(String);
+
 impl ListenerStores {
     fn keys<'a>(&self, layers: &Layers<'a>) -> ListenerKeys<'a> {
         ListenerKeys::new(*layers, &self.name, self.protocol)
@@ -98,13 +103,13 @@ impl ListenerStores {
 
     fn is_changed(&self, now: &Layers<'_>, changed: &Layers<'_>) -> bool {
         let (old, new) = (self.keys(now), self.keys(changed));
-        STORES.iter().any(|key| old.get(key) != new.get(key))
+        RELOADABLE_KEYS.iter().any(|key| old.get(key) != new.get(key))
     }
 
     /// The right name of a key that is meant for a store of this listener, but has capitals and would not count.
     fn right_name(&self, layers: &Layers<'_>, name: &str) -> Option<String> {
         let keys = self.keys(layers);
-        STORES
+        RELOADABLE_KEYS
             .iter()
             .map(|key| keys.name_of(key))
             .find(|right| right != name && right.eq_ignore_ascii_case(name))
@@ -145,9 +150,9 @@ impl ListenerStores {
     ///
     /// # Errors
     /// The reason why the stores are unusable.
-    pub fn check_renewal(&self, fixed: &StaticConfig, joins_nodes: bool) -> Result<(), String> {
-        let settings = self.fitting(&with_own(fixed, &self.sources.lock().dynamic))?;
-        if joins_nodes { rehearse(&settings, &settings) } else { Ok(()) }
+    pub fn check_renewal(&self, fixed: &StaticConfig, joins_nodes: bool) -> Result<(), KeystoreError> {
+        let settings = self.fitting(&with_own(fixed, &self.sources.lock().dynamic)).map_err(KeystoreError)?;
+        if joins_nodes { rehearse(&settings, &settings).map_err(KeystoreError) } else { Ok(()) }
     }
 
     /// Reloads the stores with new values of the static `ssl.*` properties. Returns whether they are usable. This blocks on
@@ -200,8 +205,10 @@ pub(crate) async fn check(
         });
         checked.await.map_err(|error| error.to_string())?
     };
-    let late = |_| format!("The keystore and truststore could not be read within {} s", CHECK_TIME.as_secs());
-    tokio::time::timeout(CHECK_TIME, checked).await.map_err(late)?
+    let late = |_| {
+        format!("The keystore and truststore could not be read within {} s", VALIDATION_TIMEOUT.as_secs())
+    };
+    tokio::time::timeout(VALIDATION_TIMEOUT, checked).await.map_err(late)?
 }
 
 /// The listeners whose stores a change concerns. It is an error if a new key only seems to concern one.

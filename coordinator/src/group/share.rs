@@ -1,7 +1,7 @@
 //! One share group (KIP-932): the state machine behind ShareGroupHeartbeat.
 //!
 //! The members of a share group read partitions together. So a member takes a new assignment at once, and nobody has to give
-//! up a partition before. The leader of a partition decides who gets which record (`share` in the broker).
+//! up a partition before. The leader of a partition decides who gets which record (`broker::share`).
 //!
 //! The code is pure. An event does not change the group: it returns a [`Change`] with the records to write. When they are
 //! written, the caller passes them to [`ShareGroup::apply`], as it does with those that it finds in the log.

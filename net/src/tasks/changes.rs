@@ -1,6 +1,6 @@
-//! Tells a test that waits that a log, the metadata or a coordinator may have changed.
+//! Wakes the waiting calls of the control API when a log, the metadata or a coordinator may have changed.
 //!
-//! All brokers of a process share it, so a wait outlives the brokers that it began with. While nobody waits, news cost one load.
+//! All brokers of a process share it, so a wait outlives the brokers that it began with. Without a waiter, it costs one load.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
