@@ -11,7 +11,7 @@ use bytes::Bytes;
 use metadata::config::listeners::SecurityProtocol;
 use metadata::config::{Layers, StaticConfig, alter};
 use metadata::zookeeper::znode::{BrokerZnode, ConfigChange, ConfigZnode, ZnodeError};
-use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error};
+use zookeeper::client::{Client, CreateMode, Error, Operation, Servers};
 
 use crate::args::jopt::Options;
 use crate::connect::Properties;
@@ -19,17 +19,12 @@ use crate::java::exception::{Exception, Thrown};
 
 /// How long a tool waits for a ZooKeeper that may still be starting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often a change is tried while others change the same znode.
 const ATTEMPTS: usize = 100;
-const PERSISTENT: CreateOptions<'static> = CreateMode::Persistent.with_acls(Acls::anyone_all());
-const NUMBERED: CreateOptions<'static> = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
 
 /// A session with ZooKeeper.
 pub(crate) struct Znodes {
     client: Client,
-    /// The path at the end of the address, or nothing. The first change creates it.
-    root: String,
 }
 
 fn failed(path: &str, error: impl Display) -> Exception {
@@ -68,42 +63,24 @@ pub(crate) fn invalid_config(why: impl Display) -> Exception {
 }
 
 impl Znodes {
-    /// Connects to `HOST:PORT,…[/ROOT]`.
+    /// Connects to `HOST:PORT,…[/CHROOT]`. The first change creates the chroot.
     pub(crate) async fn connect(address: &str) -> Thrown<Self> {
-        let (servers, root) = address.split_at(address.find('/').unwrap_or(address.len()));
-        let mut last = "no answer".to_owned();
-        let attempts = async {
-            loop {
-                match Client::connector()
-                    .with_session_timeout(CONNECT_TIMEOUT)
-                    .with_fail_eagerly()
-                    .connect(servers)
-                    .await
-                {
-                    Ok(client) => return Ok(client),
-                    Err(error @ Error::BadArguments(_)) => return Err(failed(address, error)),
-                    Err(error) => last = error.to_string(),
-                }
-                tokio::time::sleep(RETRY_PAUSE).await;
+        match Client::open(Servers::new(address, CONNECT_TIMEOUT), None).await {
+            Ok(client) => Ok(Self { client }),
+            Err(error @ Error::NoHosts) => {
+                let message = format!(
+                    "Timed out waiting for a connection to ZooKeeper at {address}: {error}. A cluster in KRaft \
+                     mode has no ZooKeeper: use --bootstrap-server"
+                );
+                Err(Exception::new("kafka.zookeeper.ZooKeeperClientTimeoutException", message))
             }
-        };
-        let client = tokio::time::timeout(CONNECT_TIMEOUT, Box::pin(attempts)).await.map_err(|_| {
-            let message = format!(
-                "Timed out waiting for a connection to ZooKeeper at {servers}: {last}. A cluster in KRaft \
-                 mode has no ZooKeeper: use --bootstrap-server"
-            );
-            Exception::new("kafka.zookeeper.ZooKeeperClientTimeoutException", message)
-        })??;
-        Ok(Self { client, root: root.trim_end_matches('/').to_owned() })
-    }
-
-    fn full(&self, path: &str) -> String {
-        format!("{}{path}", self.root)
+            Err(error) => Err(failed(address, error)),
+        }
     }
 
     /// The data and the version of a znode, if it exists.
     async fn get(&self, path: &str) -> Thrown<Option<(Vec<u8>, i32)>> {
-        match self.client.get_data(&self.full(path)).await {
+        match self.client.get_data(path).await {
             Ok((data, stat)) => Ok(Some((data, stat.version))),
             Err(Error::NoNode) => Ok(None),
             Err(error) => Err(failed(path, error)),
@@ -121,27 +98,21 @@ impl Znodes {
 
     /// The sorted names below a znode. A missing one has none.
     pub(crate) async fn children(&self, path: &str) -> Thrown<Vec<String>> {
-        let mut names = match self.client.list_children(&self.full(path)).await {
+        let mut names = match self.client.get_children(path).await {
             Err(Error::NoNode) => Vec::new(),
-            names => names.map_err(|error| failed(path, error))?,
+            found => found.map_err(|error| failed(path, error))?.0,
         };
         names.sort_unstable();
         Ok(names)
     }
 
     async fn create_parent(&self, path: &str) -> Thrown<()> {
-        let full = self.full(path);
-        // The client's own `mkdir` does not create the first part of a path.
-        for (at, _) in full.match_indices('/').skip(1) {
-            let parent = &full[..at];
-            if self.client.check_stat(parent).await.map_err(|error| failed(parent, error))?.is_none() {
-                match self.client.create(parent, &[], &PERSISTENT).await {
-                    Ok(_) | Err(Error::NodeExists) => {}
-                    Err(error) => return Err(failed(parent, error)),
-                }
-            }
-        }
-        Ok(())
+        let parent = path
+            .rsplit_once('/')
+            .map(|(parent, _)| parent)
+            .filter(|parent| !parent.is_empty())
+            .unwrap_or("/");
+        self.client.create_all(parent).await.map_err(|error| failed(parent, error))
     }
 
     /// Creates the first znode, and writes the others with it. Returns false, and writes nothing, if the first one exists.
@@ -149,17 +120,16 @@ impl Znodes {
         for (path, _) in others.iter().chain([&first]) {
             self.create_parent(path).await?;
         }
-        let mut writer = self.client.new_multi_writer();
+        let mut multi = Vec::new();
         for (path, data) in others {
-            let added = match self.get(path).await? {
-                Some(_) => writer.add_set_data(&self.full(path), data, None),
-                None => writer.add_create(&self.full(path), data, &PERSISTENT),
-            };
-            added.map_err(|error| failed(path, error))?;
+            multi.push(match self.get(path).await? {
+                Some(_) => Operation::SetData(path, data, None),
+                None => Operation::Create(path, data, CreateMode::Persistent),
+            });
         }
         let (path, data) = first;
-        writer.add_create(&self.full(path), data, &PERSISTENT).map_err(|error| failed(path, error))?;
-        match writer.commit().await.map_err(Error::from) {
+        multi.push(Operation::Create(path, data, CreateMode::Persistent));
+        match self.client.multi(&multi).await.map_err(|failure| failure.error) {
             Ok(_) => Ok(true),
             Err(Error::NodeExists) => Ok(false),
             Err(error) => Err(failed(path, error)),
@@ -175,27 +145,27 @@ impl Znodes {
         notification: Option<(&str, Bytes)>,
         change: impl Fn(Option<T>) -> Thrown<Option<Bytes>>,
     ) -> Thrown<()> {
-        let (full, failed) = (self.full(path), |error: &dyn Display| failed(path, error));
+        let failed = |error: &dyn Display| failed(path, error);
         for _ in 0..ATTEMPTS {
             let old = self.get(path).await?;
             let decoded =
                 old.as_ref().map(|(data, _)| decode(data)).transpose().map_err(|error| failed(&error))?;
-            let mut writer = self.client.new_multi_writer();
-            let added = match (old, change(decoded)?) {
+            let new = change(decoded)?;
+            let operation = match (old, &new) {
                 (None, None) => return Ok(()),
                 (None, Some(data)) => {
                     self.create_parent(path).await?;
-                    writer.add_create(&full, &data, &PERSISTENT)
+                    Operation::Create(path, data, CreateMode::Persistent)
                 }
-                (Some((_, version)), Some(data)) => writer.add_set_data(&full, &data, Some(version)),
-                (Some((_, version)), None) => writer.add_delete(&full, Some(version)),
+                (Some((_, version)), Some(data)) => Operation::SetData(path, data, Some(version)),
+                (Some((_, version)), None) => Operation::Delete(path, Some(version)),
             };
-            added.map_err(|error| failed(&error))?;
+            let mut multi = vec![operation];
             if let Some((start, data)) = &notification {
                 self.create_parent(start).await?;
-                writer.add_create(&self.full(start), data, &NUMBERED).map_err(|error| failed(&error))?;
+                multi.push(Operation::Create(start, data, CreateMode::PersistentSequential));
             }
-            match writer.commit().await.map_err(Error::from) {
+            match self.client.multi(&multi).await.map_err(|failure| failure.error) {
                 Err(Error::BadVersion | Error::NodeExists | Error::NoNode) => {}
                 done => return done.map(drop).map_err(|error| failed(&error)),
             }

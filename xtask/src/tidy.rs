@@ -29,9 +29,9 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("client", &["protocol", "net"]),
     ("coordinator", &["protocol", "planted", "metadata", "storage", "net"]),
     ("broker", &["protocol", "planted", "security", "metadata", "raft", "storage", "net", "coordinator"]),
-    ("controller", &["protocol", "planted", "metadata", "raft", "storage", "net"]),
+    ("controller", &["protocol", "planted", "metadata", "raft", "storage", "net", "zookeeper"]),
     ("zookeeper", &["storage", "net"]),
-    ("tools", &["protocol", "text", "security", "metadata", "storage", "net", "client"]),
+    ("tools", &["protocol", "text", "security", "metadata", "storage", "net", "client", "zookeeper"]),
     ("page", &["protocol", "metadata", "net", "client"]),
     (
         "steering",

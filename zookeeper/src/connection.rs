@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use net::links::{Node, Way, until_cut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
+use crate::jute::take_frame;
 use crate::server::{Delivery, Input, is_command};
 use crate::watches::ConnectionId;
 
@@ -153,13 +154,7 @@ fn next_input(received: &mut BytesMut, is_first: bool, max_frame: usize) -> io::
         received.clear();
         return Ok(Some(Input::Command(start)));
     }
-    let length = usize::try_from(i32::from_be_bytes(start)).ok().filter(|length| *length <= max_frame);
-    let length = length.ok_or(io::ErrorKind::InvalidData)?;
-    if received.len() < 4 + length {
-        return Ok(None);
-    }
-    received.advance(4);
-    Ok(Some(Input::Frame(received.split_to(length).freeze())))
+    Ok(take_frame(received, max_frame).map_err(io::Error::other)?.map(Input::Frame))
 }
 
 /// Writes everything at once. Returns the number of answers.

@@ -1,7 +1,7 @@
 //! Jute, the encoding of ZooKeeper's requests, answers and files: big-endian numbers, and a length before strings,
 //! buffers and lists. The length -1 stands for null, which is not the same as empty.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes, BytesMut};
 
 /// The bytes end too early, or a length is impossible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -146,6 +146,18 @@ impl Writer {
     pub(crate) fn string(&mut self, value: &str) -> &mut Self {
         self.buffer(Some(value.as_bytes()))
     }
+}
+
+/// Takes the next frame out of the received bytes, without its length, if it is complete.
+pub(crate) fn take_frame(received: &mut BytesMut, max_length: usize) -> Result<Option<Bytes>, Malformed> {
+    let Some(start) = received.first_chunk::<4>() else { return Ok(None) };
+    let length = usize::try_from(i32::from_be_bytes(*start)).ok().filter(|length| *length <= max_length);
+    let length = length.ok_or(Malformed)?;
+    if received.len() < 4 + length {
+        return Ok(None);
+    }
+    received.advance(4);
+    Ok(Some(received.split_to(length).freeze()))
 }
 
 /// Adler-32, the checksum of ZooKeeper's files.

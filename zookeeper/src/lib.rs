@@ -1,10 +1,11 @@
-//! A ZooKeeper server in one process, for clusters that have no ensemble: Apache Kafka 3.9, its tools, kazoo, Curator
-//! and go-zookeeper take it for ZooKeeper 3.9.
+//! A standalone ZooKeeper server for clusters that have no ensemble, and a [`client`]. To Apache Kafka 3.9, its tools, kazoo,
+//! Curator and go-zookeeper, the server looks like ZooKeeper 3.9.
 //!
-//! `server::Server` is the server without sockets, files and clocks. [`Service`] runs it. Data is in ZooKeeper's own
-//! files, so a folder can move to a real server and back.
+//! `server::Server` is the server without sockets, files and clocks, and [`Service`] runs it. It uses ZooKeeper's file
+//! formats, so a data directory can move to Apache ZooKeeper and back.
 
 mod acl;
+pub mod client;
 mod code;
 mod config;
 mod connection;

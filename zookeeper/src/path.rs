@@ -18,6 +18,11 @@ pub(crate) fn upwards(path: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(path), |path| if *path == ROOT { None } else { parent(path) })
 }
 
+/// A path on the server, as a client with this chroot sees it.
+pub(crate) fn without_chroot<'a>(path: &'a str, chroot: &str) -> &'a str {
+    if path == chroot { ROOT } else { path.strip_prefix(chroot).unwrap_or(path) }
+}
+
 /// Whether a node may have this path. Requests that only read do not check this. They find no such node.
 pub(crate) fn is_valid(path: &str) -> bool {
     let is_valid_name = |name: &str| !matches!(name, "" | "." | "..") && !name.chars().any(is_forbidden);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::acl::Acl;
 use crate::code::Code;
-use crate::jute::{Malformed, Reader};
+use crate::jute::{Malformed, Reader, Writer};
 use crate::watches::WatchKind;
 
 /// What a client asks for first.
@@ -30,6 +30,16 @@ impl Connect {
         let (last_zxid, timeout, session) = (reader.long()?, reader.int()?, reader.long()?);
         let password = reader.buffer()?.unwrap_or_default();
         Ok(Self { last_zxid, timeout, session, password, has_read_only: !reader.rest().is_empty() })
+    }
+
+    /// The frame with its length.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut record = Writer::new();
+        record.int(0).long(self.last_zxid).int(self.timeout).long(self.session).buffer(Some(&self.password));
+        if self.has_read_only {
+            record.boolean(false);
+        }
+        Writer::new().buffer(Some(record.bytes())).bytes().to_vec()
     }
 }
 
@@ -145,24 +155,33 @@ pub(crate) enum Request {
     Unknown,
 }
 
-/// The opcode of `create`, which a multi uses too.
+// Opcodes, named as in ZooKeeper. The responses to `CREATE_2` and `GET_CHILDREN_2` add a Stat.
+pub(crate) const CLOSE_SESSION: i32 = -11;
 pub(crate) const CREATE: i32 = 1;
-/// The opcode of `delete`.
 pub(crate) const DELETE: i32 = 2;
-/// The opcode of `getData`.
+pub(crate) const EXISTS: i32 = 3;
 pub(crate) const GET_DATA: i32 = 4;
-/// The opcode of `setData`.
 pub(crate) const SET_DATA: i32 = 5;
-/// The opcode of `getChildren`.
 pub(crate) const GET_CHILDREN: i32 = 8;
-/// The opcode of `check`.
+pub(crate) const SYNC: i32 = 9;
+pub(crate) const PING: i32 = 11;
+pub(crate) const GET_CHILDREN_2: i32 = 12;
 pub(crate) const CHECK: i32 = 13;
-/// The opcode of `create2`, which answers with a Stat.
+pub(crate) const MULTI: i32 = 14;
 pub(crate) const CREATE_2: i32 = 15;
-/// The opcode of `createContainer`.
-const CREATE_CONTAINER: i32 = 19;
-/// The opcode of `createTTL`.
-const CREATE_TTL: i32 = 21;
+pub(crate) const REMOVE_WATCHES: i32 = 18;
+pub(crate) const CREATE_CONTAINER: i32 = 19;
+pub(crate) const CREATE_TTL: i32 = 21;
+pub(crate) const SET_WATCHES: i32 = 101;
+pub(crate) const SET_WATCHES_2: i32 = 105;
+pub(crate) const ADD_WATCH: i32 = 106;
+
+/// The xid of an event.
+pub(crate) const EVENT_XID: i32 = -1;
+/// Every response to a ping has this xid, whatever the client has sent.
+pub(crate) const PING_XID: i32 = -2;
+/// The watch type that stands for all types.
+pub(crate) const ANY_WATCH: i32 = 3;
 
 impl Request {
     /// Decodes what follows after the xid and the opcode.
@@ -172,25 +191,27 @@ impl Request {
     /// The record is cut short, or has a null or a number where ZooKeeper allows none.
     pub(crate) fn read(opcode: i32, reader: &mut Reader) -> Result<Self, Code> {
         Ok(match opcode {
-            11 => Self::Ping,
-            -11 => Self::CloseSession,
+            PING => Self::Ping,
+            CLOSE_SESSION => Self::CloseSession,
             CREATE | DELETE | SET_DATA | CREATE_2 | CREATE_CONTAINER | CREATE_TTL | 7 => {
                 Self::Write(Write::read(opcode, reader)?)
             }
-            14 => Self::Multi(multi(reader, Write::read_part)?),
-            3 => Self::read_node(Read::Exists, reader)?,
+            MULTI => Self::Multi(multi(reader, Write::read_part)?),
+            EXISTS => Self::read_node(Read::Exists, reader)?,
             GET_DATA => Self::read_node(Read::Data, reader)?,
             GET_CHILDREN => Self::read_node(Read::Children, reader)?,
-            12 => Self::read_node(Read::ChildrenAndStat, reader)?,
+            GET_CHILDREN_2 => Self::read_node(Read::ChildrenAndStat, reader)?,
             22 => Self::MultiRead(multi(reader, read_part)?),
             6 => Self::GetAcl(text(reader)?),
-            9 => Self::Sync(text(reader)?),
+            SYNC => Self::Sync(text(reader)?),
             100 => {
                 let _kind = reader.int()?;
                 Self::Auth(text(reader)?, reader.buffer()?.unwrap_or_default())
             }
-            101 | 105 => Self::SetWatches(SetWatches::read(opcode == 105, reader)?),
-            106 => Self::AddWatch(
+            SET_WATCHES | SET_WATCHES_2 => {
+                Self::SetWatches(SetWatches::read(opcode == SET_WATCHES_2, reader)?)
+            }
+            ADD_WATCH => Self::AddWatch(
                 text(reader)?,
                 match reader.int()? {
                     0 => WatchKind::Persistent,
@@ -199,7 +220,7 @@ impl Request {
                 },
             ),
             17 => Self::CheckWatches(text(reader)?, read_watch_kind(reader)?),
-            18 => Self::RemoveWatches(text(reader)?, read_watch_kind(reader)?),
+            REMOVE_WATCHES => Self::RemoveWatches(text(reader)?, read_watch_kind(reader)?),
             103 => Self::GetEphemerals(text(reader)?),
             104 => Self::CountDescendants(text(reader)?),
             107 => Self::WhoAmI,
@@ -283,7 +304,7 @@ fn read_watch_kind(reader: &mut Reader) -> Result<Option<WatchKind>, Code> {
     Ok(match reader.int()? {
         1 => Some(WatchKind::Children),
         2 => Some(WatchKind::Data),
-        3 => None,
+        ANY_WATCH => None,
         4 => Some(WatchKind::Persistent),
         5 => Some(WatchKind::Recursive),
         _ => return Err(Code::Marshalling),

@@ -22,7 +22,7 @@ use crate::acl::{self, Id};
 use crate::code::Code;
 use crate::database::Database;
 use crate::jute::{Reader, Writer};
-use crate::request::{Connect, Request};
+use crate::request::{Connect, MULTI, PING_XID, Request};
 use crate::rules::{Caller, Rules};
 use crate::sessions::{self, Deadlines};
 use crate::transaction::{Header, Transaction};
@@ -358,7 +358,7 @@ impl Server {
         let mut reader = Reader::new(frame);
         let (Ok(xid), Ok(opcode)) = (reader.int(), reader.int()) else { return self.close(id, out) };
         let answer = match Request::read(opcode, &mut reader) {
-            Ok(Request::Ping) => Answer { xid: answers::PING_XID, ..self.answered(xid) },
+            Ok(Request::Ping) => Answer { xid: PING_XID, ..self.answered(xid) },
             Ok(Request::CloseSession) => {
                 self.end_session(session, xid, now, out);
                 let answer = self.answered(xid);
@@ -393,7 +393,7 @@ impl Server {
             }
             Ok(request) => self.read(id, xid, request, out),
             // A multi that cannot be decoded has a zxid, other requests do not.
-            Err(code) if opcode == answers::MULTI => {
+            Err(code) if opcode == MULTI => {
                 let header = self.next_header(session, xid, now);
                 self.refuse_write(header, code, out)
             }

@@ -11,14 +11,14 @@ use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
 use crate::acl::{self, Acl};
-use crate::jute::Writer;
+use crate::jute::{Malformed, Reader, Writer};
 use crate::path;
 use crate::transaction::{Create, Lifetime};
 
 /// What clients hear of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
-pub(crate) enum EventKind {
+pub enum EventKind {
     /// A node was created.
     Created = 1,
     /// A node was deleted.
@@ -27,6 +27,13 @@ pub(crate) enum EventKind {
     DataChanged = 3,
     /// A node has one child more or less.
     ChildrenChanged = 4,
+}
+
+impl EventKind {
+    pub(crate) fn from_code(code: i32) -> Option<Self> {
+        let all = [Self::Created, Self::Deleted, Self::DataChanged, Self::ChildrenChanged];
+        all.into_iter().find(|kind| *kind as i32 == code)
+    }
 }
 
 /// A change of one node.
@@ -42,32 +49,49 @@ pub(crate) struct Event {
 
 /// What clients see of a node besides its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Stat {
+pub struct Stat {
     /// The zxid of the creation.
-    pub(crate) czxid: i64,
+    pub czxid: i64,
     /// The zxid of the last change of the data.
-    pub(crate) mzxid: i64,
+    pub mzxid: i64,
     /// The time of the creation.
-    pub(crate) ctime: i64,
+    pub ctime: i64,
     /// The time of the last change of the data.
-    pub(crate) mtime: i64,
+    pub mtime: i64,
     /// How often the data was changed.
-    pub(crate) version: i32,
+    pub version: i32,
     /// How often a child was created or deleted.
-    pub(crate) cversion: i32,
+    pub cversion: i32,
     /// How often the ACL was changed.
-    pub(crate) aversion: i32,
+    pub aversion: i32,
     /// The session of an ephemeral node, else 0.
-    pub(crate) ephemeral_owner: i64,
+    pub ephemeral_owner: i64,
     /// The length of the data.
-    pub(crate) data_length: i32,
+    pub data_length: i32,
     /// The number of children.
-    pub(crate) num_children: i32,
+    pub num_children: i32,
     /// The zxid of the last creation or deletion of a child.
-    pub(crate) pzxid: i64,
+    pub pzxid: i64,
 }
 
 impl Stat {
+    /// Reads all fields.
+    pub(crate) fn read(reader: &mut Reader) -> Result<Self, Malformed> {
+        Ok(Self {
+            czxid: reader.long()?,
+            mzxid: reader.long()?,
+            ctime: reader.long()?,
+            mtime: reader.long()?,
+            version: reader.int()?,
+            cversion: reader.int()?,
+            aversion: reader.int()?,
+            ephemeral_owner: reader.long()?,
+            data_length: reader.int()?,
+            num_children: reader.int()?,
+            pzxid: reader.long()?,
+        })
+    }
+
     /// Writes all fields.
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.long(self.czxid).long(self.mzxid).long(self.ctime).long(self.mtime);

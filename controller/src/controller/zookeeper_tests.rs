@@ -9,14 +9,12 @@ use metadata::zookeeper::znode::{
     Assignment, BrokerZnode, PartitionStateZnode, ReassignPartitionsZnode, TopicPartition, TopicZnode,
 };
 use protocol::messages::DeleteTopicsRequest;
-use zookeeper_client::{Acls, Client, CreateMode};
+use zookeeper::client::{Client, CreateMode};
 
 use super::tests::{Bench, ask, bench};
 use super::*;
 use crate::store::zookeeper::session::{Ensemble, Sessions};
 use crate::store::zookeeper::{Links, Settings, ZooKeeperStore};
-
-const PERSISTENT: zookeeper_client::CreateOptions<'_> = CreateMode::Persistent.with_acls(Acls::anyone_all());
 
 async fn server() -> Service {
     let keys = [("clientPortAddress", "127.0.0.1"), ("clientPort", "0"), ("tickTime", "100")];
@@ -36,8 +34,8 @@ async fn broker(address: &str, id: i32) -> Client {
         timestamp_ms: 0,
     };
     let client = Client::connect(address).await.unwrap();
-    let options = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
-    client.create(&BrokerZnode::path(id), &znode.encode(), &options).await.unwrap();
+    let mode = CreateMode::Ephemeral;
+    client.create(&BrokerZnode::path(id), &znode.encode(), mode).await.unwrap();
     client
 }
 
@@ -45,7 +43,7 @@ async fn broker(address: &str, id: i32) -> Client {
 async fn wait_until(client: &Client, path: &str, mut found: impl FnMut(Option<&[u8]>) -> bool) {
     let waiting = async {
         loop {
-            let (_, watcher) = client.check_and_watch_stat(path).await.unwrap();
+            let (_, watcher) = client.watch_exists(path).await.unwrap();
             let data = client.get_data(path).await.ok().map(|(data, _)| data);
             if found(data.as_deref()) {
                 return;
@@ -87,7 +85,7 @@ async fn the_controller_of_zookeeper_mode_acts_on_what_brokers_and_tools_write()
         let partitions =
             BTreeMap::from([(0, Assignment { replicas: vec![1, 2, 3], ..Assignment::default() })]);
         let topic = TopicZnode { topic_id: None, partitions };
-        tool.create(&TopicZnode::path("t"), &topic.encode(), &PERSISTENT).await.unwrap();
+        tool.create(&TopicZnode::path("t"), &topic.encode(), CreateMode::Persistent).await.unwrap();
         // Broker 3 does not exist.
         wait_for_leader(&tool, 1, 0, &[1, 2]).await;
         drop(first);
@@ -95,7 +93,7 @@ async fn the_controller_of_zookeeper_mode_acts_on_what_brokers_and_tools_write()
 
         let partition = TopicPartition { topic: "t".into(), partition: 0 };
         let order = ReassignPartitionsZnode(vec![(partition, vec![2])]).encode();
-        tool.create(ReassignPartitionsZnode::PATH, &order, &PERSISTENT).await.unwrap();
+        tool.create(ReassignPartitionsZnode::PATH, &order, CreateMode::Persistent).await.unwrap();
         wait_until(&tool, ReassignPartitionsZnode::PATH, |data| data.is_none()).await;
         wait_until(&tool, &TopicZnode::path("t"), |data| {
             let topic = data.map(|data| TopicZnode::decode(data).unwrap());
@@ -105,8 +103,8 @@ async fn the_controller_of_zookeeper_mode_acts_on_what_brokers_and_tools_write()
         })
         .await;
 
-        tool.create("/admin/delete_topics/t", b"", &PERSISTENT).await.unwrap();
-        tool.create("/admin/delete_topics/unknown", b"", &PERSISTENT).await.unwrap();
+        tool.create("/admin/delete_topics/t", b"", CreateMode::Persistent).await.unwrap();
+        tool.create("/admin/delete_topics/unknown", b"", CreateMode::Persistent).await.unwrap();
         wait_until(&tool, "/admin/delete_topics/unknown", |data| data.is_none()).await;
         while replicas.of(2).is_empty() {
             tokio::task::yield_now().await;

@@ -28,13 +28,13 @@ use protocol::records::Record;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
-use zookeeper_client::{Client, Error, SessionState};
+use zookeeper::client::{Client, CreateMode, Error, State};
 
 use self::configs::Settings;
 use self::registration::{Registered, check_predecessor, register, replace, watch_own};
 use crate::metrics::zookeeper_session::SessionHealth;
 use crate::store::zookeeper::session::writer::WriteError;
-use crate::store::zookeeper::session::{Ensemble, PAUSE, PERSISTENT, SEQUENTIAL, Sessions, close, create};
+use crate::store::zookeeper::session::{Ensemble, PAUSE, Sessions, close, create};
 
 pub use self::registration::RegistrationError;
 
@@ -92,7 +92,7 @@ impl ZkBroker {
         let client = connected.map_err(|_| Unreachable { connect: ensemble.connect, patience })?;
         let shared = Shared {
             sessions,
-            standing: Arc::new(SessionHealth::new(client.session_timeout())),
+            standing: Arc::new(SessionHealth::new(client.session().timeout)),
             client: watch::Sender::new(Some(client.clone())),
             ended: OnceLock::new(),
             registered: OnceLock::new(),
@@ -125,7 +125,7 @@ impl ZkBroker {
     pub async fn cluster_id(&self, proposal: &str) -> String {
         let first = &ClusterIdZnode(proposal.to_owned()).encode();
         let data = self.ask(|client| async move {
-            if client.check_stat(ClusterIdZnode::PATH).await?.is_none() {
+            if client.exists(ClusterIdZnode::PATH).await?.is_none() {
                 create(&client, "/cluster", b"").await?;
                 create(&client, ClusterIdZnode::PATH, first).await?;
             }
@@ -159,7 +159,7 @@ impl ZkBroker {
         for (end, _) in path.match_indices('/').skip(1) {
             create(&client, &path[..end], b"").await?;
         }
-        match client.create(path, data, &PERSISTENT).await {
+        match client.create(path, data, CreateMode::Persistent).await {
             Err(Error::NodeExists) => client.set_data(path, data, None).await.map(drop),
             created => created.map(drop),
         }
@@ -211,8 +211,10 @@ impl ZkBroker {
     /// Tells the controller that a log directory of this broker has failed.
     pub async fn log_dir_failed(&self, broker: i32) {
         let event = &LogDirEventZnode(broker).encode();
-        self.ask(|client| async move { client.create(LogDirEventZnode::PATH, event, &SEQUENTIAL).await })
-            .await;
+        self.ask(|client| async move {
+            client.create(LogDirEventZnode::PATH, event, CreateMode::PersistentSequential).await
+        })
+        .await;
     }
 
     /// Decides on a change that a broker may make itself, writes and observes it. Returns the response, and the offset of
@@ -275,17 +277,14 @@ impl ZkBroker {
     async fn keep_session(self, mut client: Client) {
         let Shared { sessions, standing, .. } = &*self.shared;
         loop {
-            let mut states = client.state_watcher();
-            loop {
-                let state = states.state();
-                standing.set_connected(state == SessionState::SyncConnected, Instant::now());
-                if state.is_terminated() {
-                    break;
-                }
-                states.changed().await;
-            }
+            let record_until_ended = |state: &State| {
+                standing.set_connected(*state == State::Connected, Instant::now());
+                state.has_ended()
+            };
+            // An error also means that the client has ended.
+            let _ = client.state().wait_for(record_until_ended).await;
             let next = sessions.connect(&mut Some(client.session().clone())).await;
-            if next.session_id() != client.session_id() {
+            if next.session().id != client.session().id {
                 standing.has_expired();
             }
             client = next;
@@ -328,7 +327,7 @@ impl ZkBroker {
 
     /// The folder may have gone with the znode. If the id of the cluster has gone too, nothing is written.
     async fn register_again(&self, client: &Client, own: &Registered) -> Result<i64, String> {
-        self.shared.sessions.restore_folders(client).await.map_err(|error| error.to_string())?;
+        self.shared.sessions.create_folders(client).await.map_err(|error| error.to_string())?;
         register(client, own, None).await.map_err(|error| error.to_string())
     }
 
@@ -347,7 +346,7 @@ impl ZkBroker {
         let mut clients = self.shared.client.subscribe();
         loop {
             let client = clients.borrow_and_update().clone();
-            if let Some(client) = client.filter(|client| !client.state().is_terminated()) {
+            if let Some(client) = client.filter(|client| !client.has_ended()) {
                 return client;
             }
             // The sender lives as long as `self`.

@@ -11,12 +11,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use metadata::zookeeper::migration::{Migrated, to_kraft};
 use metadata::zookeeper::znode::{ClusterIdZnode, ControllerZnode, ZnodeError};
 use metadata::zookeeper::{Tree, Znode};
-use zookeeper_client::{Client, Error};
+use zookeeper::client::{Client, CreateMode, Error, Servers};
 
 use crate::kraft::format::FIRST_EPOCH;
 use crate::store::zookeeper::session::reader::Reader;
 use crate::store::zookeeper::session::survey::Survey;
-use crate::store::zookeeper::session::{Ensemble, PERSISTENT, close};
+use crate::store::zookeeper::session::{Ensemble, close};
 
 /// Apache Kafka's own migration keeps its progress there.
 const KAFKAS_MIGRATION: &str = "/migration";
@@ -122,8 +122,8 @@ impl Visit {
     async fn new(ensemble: &Ensemble) -> Result<Self, MigrationError> {
         let Ensemble { connect, session_timeout } = ensemble.clone();
         let failed = |error| MigrationError::Client(connect.clone(), error);
-        let connector = Client::connector().with_session_timeout(session_timeout).with_fail_eagerly();
-        let client = connector.connect(&connect).await.map_err(failed)?;
+        let client =
+            Client::open_without_retries(Servers::new(&connect, session_timeout)).await.map_err(failed)?;
         match client.get_data(ClusterIdZnode::PATH).await {
             Ok((data, _)) => {
                 let ClusterIdZnode(cluster_id) = ClusterIdZnode::decode(&data).map_err(|error| {
@@ -168,9 +168,9 @@ impl Visit {
     }
 
     async fn children(&self, folder: &str) -> Result<Vec<String>, Error> {
-        match self.client.list_children(folder).await {
+        match self.client.get_children(folder).await {
             Err(Error::NoNode) => Ok(Vec::new()),
-            answer => answer,
+            response => Ok(response?.0),
         }
     }
 
@@ -189,7 +189,7 @@ impl Visit {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let timestamp_ms = i64::try_from(now.as_millis()).unwrap_or(0);
         let held = ControllerZnode { broker_id: node_id, timestamp_ms, kraft_epoch: FIRST_EPOCH };
-        match self.client.create(ControllerZnode::PATH, &held.encode(), &PERSISTENT).await {
+        match self.client.create(ControllerZnode::PATH, &held.encode(), CreateMode::Persistent).await {
             Ok(_) => Ok((timestamp_ms, true)),
             Err(Error::NodeExists) => Err(MigrationError::Running("that have just started".to_owned())),
             Err(error) => Err(self.failed(error)),
@@ -199,7 +199,7 @@ impl Visit {
     /// The `/controller` that another node has left when it migrated.
     async fn held(&self) -> Result<Option<ControllerZnode>, MigrationError> {
         let failed = |error| self.failed(error);
-        if self.client.check_stat(KAFKAS_MIGRATION).await.map_err(failed)?.is_some() {
+        if self.client.exists(KAFKAS_MIGRATION).await.map_err(failed)?.is_some() {
             return Err(MigrationError::Elsewhere);
         }
         let (data, stat) = match self.client.get_data(ControllerZnode::PATH).await {
@@ -226,7 +226,7 @@ impl Visit {
         }
         let path = converted(node_id);
         self.delete(&path).await?;
-        self.client.create(&path, own.as_bytes(), &PERSISTENT).await.map(drop).map_err(failed)
+        self.client.create(&path, own.as_bytes(), CreateMode::Persistent).await.map(drop).map_err(failed)
     }
 
     async fn give_back(&self, node_id: i32) -> Result<Vec<String>, MigrationError> {
@@ -265,7 +265,6 @@ mod tests {
     use ::zookeeper::{Config, Service};
     use metadata::zookeeper::znode::{Assignment, TopicZnode};
     use uuid::Uuid;
-    use zookeeper_client::{Acls, CreateMode};
 
     use super::*;
 
@@ -274,22 +273,18 @@ mod tests {
         let keys = [("clientPortAddress", "127.0.0.1"), ("clientPort", "0")];
         let keys = keys.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let server = Service::start(Config::new(BTreeMap::from(keys)).unwrap()).await.unwrap();
-        let tool = Client::connect(&server.address().to_string()).await.unwrap();
-        let tool = {
-            tool.mkdir("/kafka", &PERSISTENT).await.unwrap();
-            tool.chroot("/kafka").unwrap()
-        };
+        let connect = format!("{}/kafka", server.address());
+        let tool = Client::connect(&connect).await.unwrap();
         let partitions = BTreeMap::from([(0, Assignment { replicas: vec![1], ..Assignment::default() })]);
         let topic = TopicZnode { topic_id: Some(Uuid::from_u128(1 << 70)), partitions };
         for (path, data) in [
             (ClusterIdZnode::PATH, ClusterIdZnode("cluster".to_owned()).encode()),
             ("/brokers/topics/t", topic.encode()),
         ] {
-            tool.mkdir(path.rsplit_once('/').unwrap().0, &PERSISTENT).await.unwrap();
-            tool.create(path, &data, &PERSISTENT).await.unwrap();
+            tool.create_all(path.rsplit_once('/').unwrap().0).await.unwrap();
+            tool.create(path, &data, CreateMode::Persistent).await.unwrap();
         }
-        tool.mkdir(BROKERS, &PERSISTENT).await.unwrap();
-        let connect = format!("{}/kafka", server.address());
+        tool.create_all(BROKERS).await.unwrap();
         let ensemble = Ensemble { connect, session_timeout: Duration::from_secs(5) };
         (server, ensemble, tool)
     }
@@ -313,7 +308,7 @@ mod tests {
         assert!(!begin(&ensemble, 1).await.unwrap().is_first, "node 2 has the metadata already");
         for _ in 0..2 {
             undo(&ensemble, 2).await.unwrap();
-            assert_eq!(tool.check_stat(ControllerZnode::PATH).await.unwrap(), None);
+            assert_eq!(tool.exists(ControllerZnode::PATH).await.unwrap(), None);
         }
     }
 
@@ -321,27 +316,27 @@ mod tests {
     async fn a_cluster_that_works_stays_as_it_is() {
         let (server, ensemble, tool) = cluster().await;
         let refused = async || begin(&ensemble, 1).await.unwrap_err();
-        let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
-        tool.create("/brokers/ids/7", b"", &ephemeral).await.unwrap();
+        let ephemeral = CreateMode::Ephemeral;
+        tool.create("/brokers/ids/7", b"", ephemeral).await.unwrap();
         assert!(matches!(refused().await, MigrationError::Running(brokers) if brokers == "7"));
-        assert_eq!(tool.check_stat(ControllerZnode::PATH).await.unwrap(), None);
+        assert_eq!(tool.exists(ControllerZnode::PATH).await.unwrap(), None);
         tool.delete("/brokers/ids/7", None).await.unwrap();
 
         let controller = ControllerZnode { broker_id: 8, timestamp_ms: 1, kraft_epoch: -1 };
-        tool.create(ControllerZnode::PATH, &controller.encode(), &ephemeral).await.unwrap();
+        tool.create(ControllerZnode::PATH, &controller.encode(), ephemeral).await.unwrap();
         assert!(matches!(refused().await, MigrationError::Running(brokers) if brokers == "8"));
         undo(&ensemble, 1).await.unwrap();
         tool.delete(ControllerZnode::PATH, None).await.unwrap();
 
-        tool.create("/brokers/topics/bad", b"{", &PERSISTENT).await.unwrap();
+        tool.create("/brokers/topics/bad", b"{", CreateMode::Persistent).await.unwrap();
         assert!(matches!(refused().await, MigrationError::Unreadable(znodes) if znodes.len() == 1));
-        assert_eq!(tool.check_stat(ControllerZnode::PATH).await.unwrap(), None, "it was taken back");
-        tool.create(KAFKAS_MIGRATION, b"{}", &PERSISTENT).await.unwrap();
+        assert_eq!(tool.exists(ControllerZnode::PATH).await.unwrap(), None, "it was taken back");
+        tool.create(KAFKAS_MIGRATION, b"{}", CreateMode::Persistent).await.unwrap();
         assert!(matches!(refused().await, MigrationError::Elsewhere));
 
         let elsewhere = Ensemble { connect: format!("{}/other", server.address()), ..ensemble.clone() };
         assert!(matches!(begin(&elsewhere, 1).await, Err(MigrationError::NoCluster(_))));
         let root = Client::connect(&server.address().to_string()).await.unwrap();
-        assert_eq!(root.check_stat("/other").await.unwrap(), None);
+        assert_eq!(root.exists("/other").await.unwrap(), None);
     }
 }

@@ -1,6 +1,6 @@
 //! Parses a line of `zookeeper-shell`.
 
-use zookeeper_client::AddWatchMode;
+use zookeeper::client::AddWatchMode;
 
 /// What a command does.
 #[derive(Clone, Copy)]

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use tokio::task::yield_now;
 use tokio_util::task::AbortOnDropHandle;
-use zookeeper_client::{
-    Acls, AddWatchMode, Client, CreateMode, Error, EventType, OneshotWatcher, Stat, WatchedEvent,
-};
+use zookeeper::client::{AddWatchMode, Client, CreateMode, Error, Stat, WatchedEvent, Watcher};
 
 use super::command::{Action, Command};
 use crate::java::time;
@@ -45,20 +43,13 @@ impl Session {
 
     /// Whether the session has expired.
     pub(super) fn has_ended(&self) -> bool {
-        self.client.state().is_terminated()
+        self.client.has_ended()
     }
 
     /// Ends the session, which deletes its ephemeral znodes.
     pub(super) async fn close(self) {
-        let mut state = self.client.state_watcher();
-        drop(self);
-        let closed = async {
-            while !state.state().is_terminated() {
-                state.changed().await;
-            }
-        };
         // Otherwise the session expires on the server.
-        let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.client.close()).await;
     }
 
     /// Runs a command.
@@ -77,6 +68,11 @@ impl Session {
 
     async fn execute(&mut self, command: &Command<'_>) -> Result<(), Error> {
         let (path, watches) = (command.path, command.has('w'));
+        // A sequence number completes the path.
+        let is_prefix = matches!(command.action, Action::Create) && command.has('s');
+        if path != "/" && path.ends_with('/') && !is_prefix {
+            return Err(Error::BadArguments("path must not end with '/'"));
+        }
         let details = |stat: Stat| {
             if command.has('s') {
                 print_stat(&stat);
@@ -96,11 +92,11 @@ impl Session {
             }
             Action::Stat if watches => {
                 // A watch on a missing znode reports its creation.
-                let (stat, watcher) = self.client.check_and_watch_stat(path).await?;
+                let (stat, watcher) = self.client.watch_exists(path).await?;
                 self.watch_once(path, Watch::Data, watcher).await;
                 print_stat(&stat.ok_or(Error::NoNode)?);
             }
-            Action::Stat => print_stat(&self.client.check_stat(path).await?.ok_or(Error::NoNode)?),
+            Action::Stat => print_stat(&self.client.exists(path).await?.ok_or(Error::NoNode)?),
             Action::Create => self.create(command).await?,
             Action::Set => details(self.client.set_data(path, command.data.as_bytes(), None).await?),
             Action::Delete => self.client.delete(path, None).await?,
@@ -110,7 +106,11 @@ impl Session {
                 }
             }
             Action::AddWatch(mode) => self.watch_always(path, mode).await?,
-            Action::RemoveWatches => self.watches.retain(|(watched, _), _| watched != path),
+            Action::RemoveWatches => {
+                self.watches.retain(|(watched, _), _| watched != path);
+                // This fails if there was no watch. No more events are printed in any case.
+                let _ = self.client.remove_watches(path).await;
+            }
         }
         Ok(())
     }
@@ -122,10 +122,8 @@ impl Session {
             (true, false) => CreateMode::Ephemeral,
             (true, true) => CreateMode::EphemeralSequential,
         };
-        let options = mode.with_acls(Acls::anyone_all());
-        let (_, sequence) = self.client.create(command.path, command.data.as_bytes(), &options).await?;
-        let suffix = if command.has('s') { sequence.to_string() } else { String::new() };
-        screen::out(format!("Created {}{suffix}", command.path));
+        let created = self.client.create(command.path, command.data.as_bytes(), mode).await?;
+        screen::out(format!("Created {created}"));
         Ok(())
     }
 
@@ -133,14 +131,14 @@ impl Session {
         if !watches {
             return self.client.get_data(path).await;
         }
-        let (data, stat, watcher) = self.client.get_and_watch_data(path).await?;
+        let (data, stat, watcher) = self.client.watch_data(path).await?;
         self.watch_once(path, Watch::Data, watcher).await;
         Ok((data, stat))
     }
 
     async fn children(&mut self, path: &str, watches: bool) -> Result<(Vec<String>, Stat), Error> {
         let (mut names, stat) = if watches {
-            let (names, stat, watcher) = self.client.get_and_watch_children(path).await?;
+            let (names, stat, watcher) = self.client.watch_children(path).await?;
             self.watch_once(path, Watch::Children, watcher).await;
             (names, stat)
         } else {
@@ -161,18 +159,14 @@ impl Session {
         Ok(paths)
     }
 
-    async fn watch_once(&mut self, path: &str, kind: Watch, watcher: OneshotWatcher) {
-        self.watch(path, kind, async { print_event(&watcher.changed().await) }).await;
+    async fn watch_once(&mut self, path: &str, kind: Watch, watcher: Watcher) {
+        self.watch(path, kind, async { watcher.changed().await.iter().for_each(print_event) }).await;
     }
 
     async fn watch_always(&mut self, path: &str, mode: AddWatchMode) -> Result<(), Error> {
-        let mut watcher = self.client.watch(path, mode).await?;
+        let mut events = self.client.add_watch(path, mode).await?;
         let print = async move {
-            loop {
-                let event = watcher.changed().await;
-                if event.session_state.is_terminated() {
-                    return;
-                }
+            while let Some(event) = events.recv().await {
                 print_event(&event);
             }
         };
@@ -187,12 +181,8 @@ impl Session {
     }
 }
 
-fn print_event(WatchedEvent { event_type, path, .. }: &WatchedEvent) {
-    if *event_type != EventType::Session {
-        screen::out(format!(
-            "\nWATCHER::\n\nWatchedEvent state:SyncConnected type:{event_type:?} path:{path}"
-        ));
-    }
+fn print_event(WatchedEvent { kind, path }: &WatchedEvent) {
+    screen::out(format!("\nWATCHER::\n\nWatchedEvent state:SyncConnected type:Node{kind:?} path:{path}"));
 }
 
 fn print_stat(stat: &Stat) {

@@ -5,15 +5,10 @@ use bytes::Bytes;
 use super::Server;
 use crate::code::Code;
 use crate::jute::Writer;
+use crate::request::EVENT_XID;
 use crate::sessions;
 use crate::tree::EventKind;
 
-/// The opcode of a multi.
-pub(super) const MULTI: i32 = 14;
-/// Every response to a ping has this xid, whatever the client has sent.
-pub(super) const PING_XID: i32 = -2;
-/// The xid of an event.
-const EVENT_XID: i32 = -1;
 /// The state of a session in an event: the client is connected.
 const CONNECTED: i32 = 3;
 

@@ -19,7 +19,7 @@ use metadata::zookeeper::znode::BrokerZnode;
 use net::client::{ClientLimits, Connection};
 use protocol::versions::ApiKey;
 use tokio::sync::watch;
-use zookeeper_client::{Client, Error};
+use zookeeper::client::{Client, Error};
 
 use crate::liveness::probe::{Seen, look_at_all};
 use crate::store::zookeeper::session::{PAUSE, Sessions};
@@ -103,7 +103,7 @@ async fn listeners(client: &Client, broker: i32) -> Result<Vec<Endpoint>, Error>
             Err(Error::NoNode) => {}
             Err(error) => return Err(error),
         }
-        if let (None, watcher) = client.check_and_watch_stat(&path).await? {
+        if let (None, watcher) = client.watch_exists(&path).await? {
             // A session that has ended fails the next read.
             let _ = watcher.changed().await;
         }

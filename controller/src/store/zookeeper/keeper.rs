@@ -15,7 +15,7 @@ use std::time::Duration;
 use net::{LogPause, steady_ms};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use zookeeper_client::{Client, Error};
+use zookeeper::client::{Client, Error};
 
 use self::rules::{Command, Input, KeeperEvent, KeeperRules, Question, Reply};
 use super::controller_probe::{Candidate, until_dead};
@@ -75,9 +75,9 @@ impl Keeper {
     /// Asks what the rules want to know, until the client has ended.
     async fn use_client(&mut self, client: &Client, candidate: &Candidate, warned: &LogPause) {
         let mut reader = Reader::new(client.clone());
-        self.rules.step(Input::Connected(client.session_id().0), steady_ms());
+        self.rules.step(Input::Connected(client.session().id), steady_ms());
         loop {
-            let has_ended = client.state().is_terminated();
+            let has_ended = client.has_ended();
             self.step(if has_ended { Input::Disconnected } else { Input::Tick }, steady_ms());
             if let Some(reason) = self.rules.setback.take() {
                 if warned.is_over(tokio::time::Instant::now()) {
@@ -124,7 +124,7 @@ async fn ask(client: &Client, reader: &mut Reader, question: Question) -> Input 
     match reply {
         Ok(reply) => Input::Replied(reply),
         // The client sends the next question when it is connected.
-        Err(Error::ConnectionLoss | Error::Custom(_)) => Input::ConnectionLost,
+        Err(Error::ConnectionLoss) => Input::ConnectionLost,
         Err(error) => Input::Failed(error.to_string()),
     }
 }

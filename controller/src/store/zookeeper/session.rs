@@ -1,4 +1,4 @@
-//! The ZooKeeper client: a session that survives lost connections, reads and watches.
+//! Opens this node's ZooKeeper sessions, and checks that they reach the right cluster.
 //!
 //! The client gives a session up by itself when no server answers for longer than the session lasts. ZooKeeper decides:
 //! the sessions of an ensemble that was away live on. So the next client asks for the same session first.
@@ -9,10 +9,7 @@
 //! Both sessions of a node, the broker's and the controller candidate's, are opened here. A server is rejected if it is
 //! behind the highest zxid that this node has seen.
 
-mod handshake;
 pub(crate) mod reader;
-mod relay;
-mod servers;
 pub(crate) mod survey;
 #[cfg(test)]
 mod tests;
@@ -22,19 +19,11 @@ pub(crate) mod writer;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use metadata::zookeeper::znode::ClusterIdZnode;
 use net::LogPause;
 use tokio::time::Instant;
-use tokio_util::task::AbortOnDropHandle;
-use zookeeper_client::{Acls, Client, CreateMode, CreateOptions, Error, SessionInfo, StateWatcher};
-
-use self::relay::Relay;
-use self::servers::Servers;
-
-pub(crate) const PERSISTENT: CreateOptions<'static> = CreateMode::Persistent.with_acls(Acls::anyone_all());
-pub(crate) const SEQUENTIAL: CreateOptions<'static> =
-    CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
-pub(crate) const EPHEMERAL: CreateOptions<'static> = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
+use zookeeper::client::{Client, CreateMode, Error, Servers, Session};
 
 /// The folders that every broker creates at its start. `/latest_producer_id_block` is missing: Apache Kafka cannot read it
 /// while it is empty, and this client cannot write null.
@@ -76,8 +65,6 @@ pub struct Ensemble {
 pub(crate) struct Sessions {
     pub(crate) ensemble: Ensemble,
     servers: Arc<Servers>,
-    /// Empty, or a path.
-    chroot: String,
     cluster_id: Arc<OnceLock<String>>,
     warned: Arc<LogPause>,
 }
@@ -89,8 +76,6 @@ pub(crate) enum NoSession {
     Client(#[from] Error),
     #[error("{0} cannot be created: {1}")]
     Folder(String, Error),
-    #[error("cannot open a port on the loopback interface: {0}")]
-    Relay(#[from] std::io::Error),
     #[error(
         "it has {found}, but this broker belongs to the cluster {expected}. ZooKeeper has lost its data, or \
          is a different ensemble. The broker keeps serving its records, but the metadata cannot change \
@@ -101,11 +86,8 @@ pub(crate) enum NoSession {
 
 impl Sessions {
     pub(crate) fn new(ensemble: Ensemble) -> Self {
-        let connect = ensemble.connect.as_str();
-        let (servers, chroot) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
         Self {
-            servers: Arc::new(Servers::new(servers, ensemble.session_timeout)),
-            chroot: chroot.trim_end_matches('/').to_owned(),
+            servers: Servers::new(&ensemble.connect, ensemble.session_timeout),
             cluster_id: Arc::default(),
             warned: Arc::default(),
             ensemble,
@@ -118,14 +100,14 @@ impl Sessions {
     }
 
     /// Goes on with `session`, or begins a new one if that has expired. Tries for ever.
-    pub(crate) async fn connect(&self, session: &mut Option<SessionInfo>) -> Client {
+    pub(crate) async fn connect(&self, session: &mut Option<Session>) -> Client {
         loop {
-            match self.open(session.clone()).await {
+            match self.open(session.as_ref()).await {
                 Ok(client) => {
                     tracing::info!(
                         target: "kafka.zookeeper.ZooKeeperClient",
                         "[ZooKeeperClient Kafka server] Connected. Session 0x{:x}",
-                        client.session_id().0
+                        client.session().id
                     );
                     *session = Some(client.session().clone());
                     return client;
@@ -135,7 +117,7 @@ impl Sessions {
                     *session = None;
                 }
                 // The log has the name of each server that has failed.
-                Err(NoSession::Client(Error::NoHosts | Error::Timeout)) => tokio::time::sleep(PAUSE).await,
+                Err(NoSession::Client(Error::NoHosts)) => tokio::time::sleep(PAUSE).await,
                 Err(error) => {
                     if self.warned.is_over(Instant::now()) {
                         tracing::error!("ZooKeeper at {} cannot be used: {error}", self.ensemble.connect);
@@ -146,46 +128,31 @@ impl Sessions {
         }
     }
 
-    async fn open(&self, session: Option<SessionInfo>) -> Result<Client, NoSession> {
-        let relay = Relay::start(Arc::clone(&self.servers)).await?;
-        let is_new = session.is_none();
-        let mut connector =
-            Client::connector().with_session_timeout(self.ensemble.session_timeout).with_fail_eagerly();
-        if let Some(session) = session {
-            connector = connector.with_session(session);
+    async fn open(&self, session: Option<&Session>) -> Result<Client, NoSession> {
+        let client = Client::open(Arc::clone(&self.servers), session).await?;
+        if session.is_none() {
+            self.create_folders(&client).await?;
         }
-        let mut client = connector.connect(&relay.address().to_string()).await?;
-        let (relay, states) = (Arc::new(relay), client.state_watcher());
-        let kept = Arc::clone(&relay);
-        tokio::spawn(async move {
-            end_of(states).await;
-            drop(kept);
-        });
-        if is_new {
-            self.prepare(&client, &self.chroot).await?;
-        }
-        relay.confirm();
-        if !self.chroot.is_empty() {
-            let invalid = |_| Error::BadArguments(&"the chroot is not a valid path");
-            client = client.chroot(self.chroot.clone()).map_err(invalid)?;
-        }
+        client.share_zxids();
         Ok(client)
     }
 
-    /// Creates the folders again that were deleted during a session, if ZooKeeper still has the id of this cluster.
-    pub(crate) async fn restore_folders(&self, client: &Client) -> Result<(), NoSession> {
-        self.prepare(client, "").await
+    /// Creates what is missing of the chroot and the [`FOLDERS`], unless ZooKeeper lacks the id of this cluster.
+    pub(crate) async fn create_folders(&self, client: &Client) -> Result<(), NoSession> {
+        self.check_cluster(client).await?;
+        // One after the other, they would take more than 30 round trips.
+        let creations = try_join_all(FOLDERS.map(|path| self.create_folder(client, path)));
+        creations.await.map(drop)
     }
 
-    /// `chroot` is the path of the cluster as `client` sees it.
-    async fn prepare(&self, client: &Client, chroot: &str) -> Result<(), NoSession> {
-        self.check_cluster(client, chroot).await?;
-        create_folders(client, chroot).await
+    async fn create_folder(&self, client: &Client, path: &str) -> Result<(), NoSession> {
+        let failed = |error| NoSession::Folder(format!("{}{path}", self.servers.chroot()), error);
+        client.create_all(path).await.map_err(failed)
     }
 
-    async fn check_cluster(&self, client: &Client, chroot: &str) -> Result<(), NoSession> {
+    async fn check_cluster(&self, client: &Client) -> Result<(), NoSession> {
         let Some(expected) = self.cluster_id.get() else { return Ok(()) };
-        let found = match client.get_data(&format!("{chroot}{}", ClusterIdZnode::PATH)).await {
+        let found = match client.get_data(ClusterIdZnode::PATH).await {
             Ok((data, _)) => match ClusterIdZnode::decode(&data) {
                 Ok(ClusterIdZnode(id)) if id == *expected => return Ok(()),
                 Ok(ClusterIdZnode(id)) => format!("the cluster id {id}"),
@@ -198,46 +165,16 @@ impl Sessions {
     }
 }
 
-/// Creates what is missing of the chroot and the folders. ZooKeeper checks the permission to create a znode before it looks
-/// whether there is one, and `mkdir` goes up only as far as parents are missing.
-async fn create_folders(client: &Client, chroot: &str) -> Result<(), NoSession> {
-    // One after the other, they would take more than 30 round trips.
-    let creations = FOLDERS.map(|folder| {
-        AbortOnDropHandle::new(tokio::spawn(create_folder(client.clone(), format!("{chroot}{folder}"))))
-    });
-    for creation in creations {
-        // A task has no result only when the runtime ends.
-        creation.await.unwrap_or(Err(Error::ClientClosed.into()))?;
-    }
-    Ok(())
-}
-
-async fn create_folder(client: Client, path: String) -> Result<(), NoSession> {
-    if client.check_stat(&path).await?.is_none() {
-        client.mkdir(&path, &PERSISTENT).await.map_err(|error| NoSession::Folder(path, error))?;
-    }
-    Ok(())
-}
-
-/// Completes when a client has closed its session, or has given it up.
-async fn end_of(mut states: StateWatcher) {
-    while !states.state().is_terminated() {
-        states.changed().await;
-    }
-}
-
 /// Ends the session, so that its ephemeral znodes go at once.
 pub(crate) async fn close(client: Client) {
-    let states = client.state_watcher();
-    drop(client);
-    if tokio::time::timeout(CLOSE_TIMEOUT, end_of(states)).await.is_err() {
+    if tokio::time::timeout(CLOSE_TIMEOUT, client.close()).await.is_err() {
         tracing::warn!("ZooKeeper is not responding. The session will expire after its timeout");
     }
 }
 
 /// Creates a znode if it does not exist.
 pub(crate) async fn create(client: &Client, path: &str, data: &[u8]) -> Result<(), Error> {
-    match client.create(path, data, &PERSISTENT).await {
+    match client.create(path, data, CreateMode::Persistent).await {
         Ok(_) | Err(Error::NodeExists) => Ok(()),
         Err(error) => Err(error),
     }

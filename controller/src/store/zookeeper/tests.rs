@@ -8,7 +8,7 @@ use metadata::zookeeper::znode::{
     Assignment, ConfigChange, ConfigZnode, ControllerEpochZnode, ControllerZnode,
 };
 use protocol::records::TopicRecord;
-use zookeeper_client::{Acls, Client, CreateMode};
+use zookeeper::client::{Client, CreateMode};
 
 use super::*;
 use crate::store::conformance::{
@@ -129,12 +129,12 @@ async fn a_change_of_a_tool_is_observed() {
     let mut store = store(&server, 1);
     until_it_leads(&mut store).await;
     let tool = Client::connect(&connect(&server)).await.unwrap();
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
+    let mode = CreateMode::Persistent;
     let config = |value: &str| ConfigZnode(vec![("retention.ms".to_owned(), value.to_owned())]).encode();
-    tool.create("/config/topics/t", &config("1"), &options).await.unwrap();
+    tool.create("/config/topics/t", &config("1"), mode).await.unwrap();
     let partitions = BTreeMap::from([(0, Assignment { replicas: vec![1], ..Assignment::default() })]);
     let topic = TopicZnode { topic_id: None, partitions };
-    tool.create(&TopicZnode::path("t"), &topic.encode(), &options).await.unwrap();
+    tool.create(&TopicZnode::path("t"), &topic.encode(), mode).await.unwrap();
 
     let mut next = 0;
     let mut observed = async |store: &mut ZooKeeperStore| {
@@ -165,8 +165,8 @@ async fn a_change_of_a_tool_is_observed() {
 
     tool.set_data("/config/topics/t", &config("2"), None).await.unwrap();
     let change = ConfigChange { entity_path: "topics/t".to_owned() }.encode();
-    let options = CreateMode::PersistentSequential.with_acls(Acls::anyone_all());
-    tool.create(ConfigChange::PATH, &change, &options).await.unwrap();
+    let mode = CreateMode::PersistentSequential;
+    tool.create(ConfigChange::PATH, &change, mode).await.unwrap();
     assert!(is_config(&observed(&mut store).await, "2"));
 }
 
@@ -179,7 +179,7 @@ async fn a_controller_survives_a_long_absence_of_zookeeper() {
     assert!(append(&mut store, 1).await);
     let begin = async |server: &Service| {
         let tool = Client::connect(&connect(server)).await.unwrap();
-        tool.check_stat(ControllerZnode::PATH).await.unwrap().unwrap().czxid
+        tool.exists(ControllerZnode::PATH).await.unwrap().unwrap().czxid
     };
     let (port, before) = (first.address().port(), begin(&first).await);
     first.stop().await;
@@ -203,8 +203,8 @@ async fn a_controller_does_not_notice_a_short_absence_of_zookeeper() {
     first.stop().await;
     let second = server(&dir, port).await;
     let tool = Client::connect(&connect(&second)).await.unwrap();
-    let options = CreateMode::Persistent.with_acls(Acls::anyone_all());
-    tool.create(&TopicZnode::path("t"), &TopicZnode::default().encode(), &options).await.unwrap();
+    let mode = CreateMode::Persistent;
+    tool.create(&TopicZnode::path("t"), &TopicZnode::default().encode(), mode).await.unwrap();
     wait_for(&mut store, |event| match event {
         StoreEvent::Observed(_) => Some(()),
         StoreEvent::Fenced => panic!("nothing was in doubt"),

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use metadata::MetadataImage;
 use metadata::zookeeper::{Znode, diff};
 use parking_lot::Mutex;
-use zookeeper_client::{Client, Error};
+use zookeeper::client::{Client, Error};
 
 use super::{Observer, Znodes};
 use crate::store::zookeeper::session::reader::Reader;
@@ -42,7 +42,7 @@ impl Settings {
     /// Reads everything, and sets the watches on the notifications.
     pub(super) async fn begin(&self, client: Client) -> Result<Following, Error> {
         let _turn = self.turn.lock().await;
-        client.sync("/").await?;
+        client.sync().await?;
         let mut reader = Reader::new(client);
         let (tree, notifications) = reader.survey(Survey::of_settings()).await?;
         let known = std::mem::take(&mut *self.known.lock());
@@ -107,7 +107,7 @@ fn named(path: &str, notification: Option<&Znode>) -> Vec<String> {
 
 /// Syncs, and then reads znodes: the server of this session may lag behind that of the writer.
 pub(super) async fn read_newest(client: Client, paths: Vec<String>) -> Result<Znodes, Error> {
-    client.sync("/").await?;
+    client.sync().await?;
     read(client, paths).await
 }
 

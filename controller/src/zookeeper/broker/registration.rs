@@ -12,10 +12,9 @@ use std::time::Duration;
 use metadata::zookeeper::znode::BrokerZnode;
 use net::reach::Reach;
 use tokio::time::timeout;
-use zookeeper_client::{Client, Error, MultiWriteError, MultiWriteResult, MultiWriter, OneshotWatcher, Stat};
+use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, Watcher};
 
 use crate::liveness::probe::look_at_each;
-use crate::store::zookeeper::session::EPHEMERAL;
 
 /// How long the owner of a registration has to respond to a ping. Each start after a kill waits this long.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
@@ -88,7 +87,7 @@ async fn owner_answers(client: &Client, path: &str, data: &[u8], stat: &Stat) ->
             written => written?,
         };
     }
-    let (_, now, watcher) = client.get_and_watch_data(path).await?;
+    let (_, now, watcher) = client.watch_data(path).await?;
     if is_asked(&now) {
         // The next read decides, whether the watch fires or times out.
         let _ = timeout(ANSWER_TIMEOUT, watcher.changed()).await;
@@ -120,14 +119,14 @@ pub(super) async fn register(
     check_addresses(client, *id, znode).await?;
     let path = BrokerZnode::path(*id);
     loop {
-        if let Some(epoch) = create(client, &path, &znode.encode()).await? {
+        if let Some(epoch) = create(client, &path, &znode.encode(), None).await? {
             return Ok(epoch);
         }
-        let (data, stat, watcher) = match client.get_and_watch_data(&path).await {
+        let (data, stat, watcher) = match client.watch_data(&path).await {
             Err(Error::NoNode) => continue,
             found => found?,
         };
-        if stat.ephemeral_owner == client.session_id().0 {
+        if stat.ephemeral_owner == client.session().id {
             // The response to an earlier attempt was lost.
             return Ok(stat.czxid);
         }
@@ -140,20 +139,20 @@ pub(super) async fn register(
             continue;
         }
         tracing::warn!("Another process is registered as broker {id}. Waiting for its session to expire");
-        if timeout(2 * client.session_timeout(), watcher.changed()).await.is_err() && !has_ended {
+        if timeout(2 * client.session().timeout, watcher.changed()).await.is_err() && !has_ended {
             return Err(taken(*id, &data));
         }
     }
 }
 
 /// The epoch of the registration and a watch on it, if this session owns it. Also responds to a pending ping.
-pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, OneshotWatcher)>, Error> {
+pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, Watcher)>, Error> {
     let path = BrokerZnode::path(id);
-    let (data, stat, watcher) = match client.get_and_watch_data(&path).await {
+    let (data, stat, watcher) = match client.watch_data(&path).await {
         Err(Error::NoNode) => return Ok(None),
         found => found?,
     };
-    if stat.ephemeral_owner != client.session_id().0 {
+    if stat.ephemeral_owner != client.session().id {
         return Ok(None);
     }
     if is_asked(&stat) {
@@ -168,41 +167,33 @@ pub(super) async fn watch_own(client: &Client, id: i32) -> Result<Option<(i64, O
 /// Replaces the registration of this process in one step, and returns the new broker epoch.
 pub(super) async fn replace(client: &Client, own: &Registered) -> Result<i64, Error> {
     let path = BrokerZnode::path(own.id);
-    let stat = client.check_stat(&path).await?;
+    let stat = client.exists(&path).await?;
     // Without a registration of this session, there is a newer one, or there will be one soon.
-    let stat = stat.filter(|stat| stat.ephemeral_owner == client.session_id().0).ok_or(Error::NoNode)?;
-    let mut multi = client.new_multi_writer();
-    multi.add_delete(&path, Some(stat.version))?;
-    create_with(multi, &path, &own.znode.encode()).await?.ok_or(Error::NodeExists)
+    let stat = stat.filter(|stat| stat.ephemeral_owner == client.session().id).ok_or(Error::NoNode)?;
+    create(client, &path, &own.znode.encode(), Some(stat.version)).await?.ok_or(Error::NodeExists)
 }
 
-/// `None` if the znode exists.
-async fn create(client: &Client, path: &str, data: &[u8]) -> Result<Option<i64>, Error> {
-    create_with(client.new_multi_writer(), path, data).await
-}
-
-/// The second operation is there for its response: older servers do not return the czxid of a znode that a multi creates.
-async fn create_with(mut multi: MultiWriter<'_>, path: &str, data: &[u8]) -> Result<Option<i64>, Error> {
-    multi.add_create(path, b"", &EPHEMERAL)?;
-    multi.add_set_data(path, data, Some(0))?;
-    match multi.commit().await {
-        Ok(results) => {
-            let written = results.into_iter().find_map(|result| match result {
-                MultiWriteResult::SetData { stat } => Some(stat.czxid),
-                _ => None,
-            });
-            written.ok_or(Error::NoNode).map(Some)
-        }
-        Err(MultiWriteError::OperationFailed { source: Error::NodeExists, .. }) => Ok(None),
-        Err(MultiWriteError::OperationFailed { source, .. } | MultiWriteError::RequestFailed { source }) => {
-            Err(source)
-        }
+/// Creates the znode, in place of one with the version `replaced`. Returns its czxid, or `None` if the znode exists.
+async fn create(
+    client: &Client,
+    path: &str,
+    data: &[u8],
+    replaced: Option<i32>,
+) -> Result<Option<i64>, Error> {
+    let mut multi = Vec::from_iter(replaced.map(|version| Operation::Delete(path, Some(version))));
+    multi.push(Operation::Create(path, b"", CreateMode::Ephemeral));
+    // This is a separate operation because only its result has the czxid.
+    multi.push(Operation::SetData(path, data, Some(0)));
+    match client.multi(&multi).await {
+        Ok(stats) => Ok(Some(stats.first().ok_or(Error::Malformed)?.czxid)),
+        Err(MultiError { error: Error::NodeExists, .. }) => Ok(None),
+        Err(MultiError { error, .. }) => Err(error),
     }
 }
 
 /// No two brokers may have the same address.
 async fn check_addresses(client: &Client, id: i32, znode: &BrokerZnode) -> Result<(), RegistrationError> {
-    for name in client.list_children("/brokers/ids").await? {
+    for name in client.get_children("/brokers/ids").await?.0 {
         let Some(broker) = name.parse().ok().filter(|other| *other != id) else { continue };
         let other = match client.get_data(&BrokerZnode::path(broker)).await {
             Err(Error::NoNode) => continue,

@@ -18,7 +18,7 @@ use metadata::zookeeper::{Op, Znode, diff, ops};
 use metadata::{MetadataDelta, MetadataImage};
 use protocol::records::Record;
 use uuid::Uuid;
-use zookeeper_client::{Client, Error};
+use zookeeper::client::{Client, Error};
 
 use super::configs;
 use crate::decide::quota_entity;
@@ -81,7 +81,7 @@ pub(super) async fn change<T>(
     let mut delta = MetadataDelta::new(image);
     if let Err(error) = delta.replay_all(&records) {
         tracing::error!(%error, "A change by the controller conflicts with the current metadata");
-        return Err(Error::BadArguments(&"the change conflicts with the current metadata").into());
+        return Err(Error::BadArguments("the change conflicts with the current metadata").into());
     }
     let controller = ControllerZnode::PATH.to_owned();
     let version = client.get_data(&controller).await?.1.version;
@@ -137,7 +137,7 @@ mod tests {
     use ::zookeeper::{Config, Service};
     use metadata::zookeeper::znode::ConfigZnode;
     use protocol::records::ConfigRecord;
-    use zookeeper_client::{Acls, CreateMode};
+    use zookeeper::client::CreateMode;
 
     use super::*;
     use crate::store::zookeeper::session::Ensemble;
@@ -163,8 +163,8 @@ mod tests {
         let server = Service::start(Config::new(BTreeMap::from(keys)).unwrap()).await.unwrap();
         let connect = server.address().to_string();
         let tool = Client::connect(&connect).await.unwrap();
-        let ephemeral = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
-        tool.create(ControllerZnode::PATH, b"{}", &ephemeral).await.unwrap();
+        let ephemeral = CreateMode::Ephemeral;
+        tool.create(ControllerZnode::PATH, b"{}", ephemeral).await.unwrap();
         let member = async || {
             let ensemble = Ensemble { connect: connect.clone(), session_timeout: Duration::from_secs(5) };
             ZkBroker::connect(ensemble, Duration::from_secs(5)).await.unwrap()

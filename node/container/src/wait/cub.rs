@@ -237,11 +237,11 @@ fn protected_brokers(list: &str, config: &Path) -> Result<usize, String> {
 
 /// The number of children of a znode.
 fn children(servers: &str, path: &str, limit: Duration) -> Result<usize, String> {
-    let ask = async { zookeeper_client::Client::connect(servers).await?.list_children(path).await };
+    let ask = async { zookeeper::client::Client::connect(servers).await?.get_children(path).await };
     match block_on(async {
         tokio::time::timeout(limit.clamp(RETRY_BACKOFF * 10, ATTEMPT_TIMEOUT), ask).await
     }) {
-        Ok(Ok(Ok(names))) => Ok(names.len()),
+        Ok(Ok(Ok((names, _)))) => Ok(names.len()),
         Ok(Ok(Err(e))) => Err(format!("{servers}: {e}")),
         Ok(Err(_)) | Err(_) => Err(format!("{servers} does not respond")),
     }

@@ -12,7 +12,7 @@ use super::old_targets::successors;
 
 /// The target of the warning about an entry that is ignored. It is always shown.
 pub(super) const TARGET: &str = "minikafka.log";
-/// The node says itself how it stands with ZooKeeper. This client repeats it many times.
+/// The target of the ZooKeeper client's debug messages.
 const ZOOKEEPER_CLIENT: &str = "zookeeper_client";
 
 /// The loggers that are listed even without a level of their own. Kafka's tools change no logger that is not listed. So these
@@ -92,9 +92,6 @@ pub(super) fn parse(text: &str) -> (Targets, Vec<&str>) {
         }
     }
     let mut levels = Targets::new().with_default(default);
-    if default <= LevelFilter::INFO {
-        levels = levels.with_target(ZOOKEEPER_CLIENT, LevelFilter::ERROR);
-    }
     for (target, level) in &own {
         levels = levels.with_targets(successors(target).map(|successor| (successor, *level)));
     }

@@ -1,12 +1,11 @@
 //! Reads znodes, and sets the watches. Many requests are under way at once.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::pin::Pin;
 
+use futures_util::future::try_join_all;
 use metadata::zookeeper::{Tree, Znode};
 use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
-use zookeeper_client::{Client, Error, OneshotWatcher, Stat};
+use zookeeper::client::{Client, Error, Stat, Watcher};
 
 use super::survey::Survey;
 use super::watcher::{Found, Look, Notifications, Seen, Target, Watch};
@@ -22,8 +21,6 @@ pub(crate) struct Reader {
     watches: JoinSet<Target>,
     sets_watches: bool,
 }
-
-type Response<'a> = Pin<Box<dyn Future<Output = Result<(Seen, Option<OneshotWatcher>), Error>> + Send + 'a>>;
 
 impl Reader {
     pub(crate) fn new(client: Client) -> Self {
@@ -63,26 +60,13 @@ impl Reader {
 
     /// Carries out reads, in their order.
     pub(crate) async fn look(&mut self, looks: &[Look]) -> Result<Vec<Seen>, Error> {
-        let (client, mut all) = (self.client.clone(), Vec::with_capacity(looks.len()));
+        let mut all = Vec::with_capacity(looks.len());
         for chunk in looks.chunks(PIPELINE) {
-            let responses: Vec<_> = chunk.iter().map(|look| send(&client, look)).collect();
-            for (look, mut response) in chunk.iter().zip(responses) {
-                let (seen, watcher) = loop {
-                    match response.await {
-                        // Only a missing znode gets a watch on its existence: that fires after each new connection if it exists.
-                        Err(Error::NoNode) if look.watch == Watch::Always => {
-                            if let (None, watcher) = client.check_and_watch_stat(&look.path).await? {
-                                break (Seen::default(), Some(watcher));
-                            }
-                            response = send(&client, look);
-                        }
-                        Err(Error::NoNode) => break (Seen::default(), None),
-                        found => break found?,
-                    }
-                };
-                watcher
-                    .into_iter()
-                    .for_each(|watcher| self.arm(Target::new(&look.path, look.at_children), watcher));
+            let responses = try_join_all(chunk.iter().map(|look| read_or_watch_creation(&self.client, look)));
+            for (look, (seen, watcher)) in chunk.iter().zip(responses.await?) {
+                if let Some(watcher) = watcher {
+                    self.arm(Target::new(&look.path, look.at_children), watcher);
+                }
                 all.push(seen);
             }
         }
@@ -105,7 +89,7 @@ impl Reader {
         joined.into_iter().filter_map(|joined| self.disarm(joined)).collect()
     }
 
-    fn arm(&mut self, target: Target, watcher: OneshotWatcher) {
+    fn arm(&mut self, target: Target, watcher: Watcher) {
         let fired = target.clone();
         let task = self.watches.spawn(async move {
             watcher.changed().await;
@@ -124,26 +108,33 @@ impl Reader {
     }
 }
 
-/// Sends the request at once, and returns the response to wait for.
-fn send<'a>(client: &'a Client, look: &Look) -> Response<'a> {
-    fn map<'a, T: 'a>(
-        response: impl Future<Output = Result<T, Error>> + Send + 'a,
-        seen: fn(T) -> (Seen, Option<OneshotWatcher>),
-    ) -> Response<'a> {
-        Box::pin(async move { response.await.map(seen) })
+/// Reading a missing znode sets no watch, so [`Watch::Always`] needs a second request then.
+async fn read_or_watch_creation(client: &Client, look: &Look) -> Result<(Seen, Option<Watcher>), Error> {
+    loop {
+        match read_existing(client, look).await {
+            Err(Error::NoNode) if look.watch == Watch::Always => {
+                if let (None, watcher) = client.watch_exists(&look.path).await? {
+                    return Ok((Seen::default(), Some(watcher)));
+                }
+            }
+            Err(Error::NoNode) => return Ok((Seen::default(), None)),
+            found => return found,
+        }
     }
+}
+
+async fn read_existing(client: &Client, look: &Look) -> Result<(Seen, Option<Watcher>), Error> {
     let path = &look.path;
+    let children = |names| Seen { names, ..Seen::default() };
     match (look.at_children, look.watch) {
-        (false, Watch::No) => map(client.get_data(path), |(data, stat)| (znode(data, &stat), None)),
+        (false, Watch::No) => client.get_data(path).await.map(|(data, stat)| (znode(data, &stat), None)),
         (false, _) => {
-            map(client.get_and_watch_data(path), |(data, stat, watcher)| (znode(data, &stat), Some(watcher)))
+            client.watch_data(path).await.map(|(data, stat, watcher)| (znode(data, &stat), Some(watcher)))
         }
-        (true, Watch::No) => {
-            map(client.list_children(path), |names| (Seen { names, ..Seen::default() }, None))
+        (true, Watch::No) => client.get_children(path).await.map(|(names, _)| (children(names), None)),
+        (true, _) => {
+            client.watch_children(path).await.map(|(names, _, watcher)| (children(names), Some(watcher)))
         }
-        (true, _) => map(client.list_and_watch_children(path), |(names, watcher)| {
-            (Seen { names, ..Seen::default() }, Some(watcher))
-        }),
     }
 }
 

@@ -45,26 +45,9 @@ async fn no_client_gets_a_server_that_is_behind_what_an_earlier_one_has_seen() {
     let client = sessions.connect(&mut None).await;
     first.stop().await;
     let second = server(&behind, port).await;
-    end_of(client.state_watcher()).await;
+    client.state().wait_for(|state| state.has_ended()).await.unwrap();
     assert!(matches!(sessions.open(None).await, Err(NoSession::Client(Error::NoHosts))));
     second.stop().await;
     let _third = server(&dir, port).await;
     timeout(Duration::from_secs(20), sessions.connect(&mut None)).await.unwrap();
-}
-
-#[tokio::test]
-async fn a_relay_serves_no_other_session() {
-    let dir = tempfile::tempdir().unwrap();
-    let server = server(&dir, 0).await;
-    let servers = Servers::new(&server.address().to_string(), Duration::from_secs(9));
-    let relay = Relay::start(Arc::new(servers)).await.unwrap();
-    let address = relay.address().to_string();
-    let connector = || Client::connector().with_fail_eagerly().with_detached();
-    let first = connector().connect(&address).await.unwrap();
-    assert!(connector().connect(&address).await.is_err(), "while it is in use");
-    let session = first.session().clone();
-    close(first).await;
-    assert!(connector().connect(&address).await.is_err(), "between two connections");
-    let again = Client::connector().with_session(session.clone()).connect(&address).await.unwrap();
-    assert_eq!(again.session_id(), session.id());
 }

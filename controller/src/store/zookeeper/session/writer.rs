@@ -2,9 +2,7 @@
 
 use metadata::zookeeper::znode::ControllerZnode;
 use metadata::zookeeper::{Op, OpError, op};
-use zookeeper_client::{Client, Error, MultiWriteError};
-
-use super::{EPHEMERAL, PERSISTENT, SEQUENTIAL};
+use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation};
 
 /// Why a multi was not written.
 #[derive(Debug, thiserror::Error)]
@@ -40,21 +38,22 @@ pub(crate) async fn write_unless_changed(client: &Client, mut multi: Vec<Op>) ->
 }
 
 async fn send(client: &Client, multi: &[Op], ephemeral: &str) -> Result<Result<(), (usize, OpError)>, Error> {
-    let mut writer = client.new_multi_writer();
-    for op in multi {
-        match op {
-            Op::Check { path, version } => writer.add_check_version(path, *version)?,
-            Op::Create { path, data } if path == ephemeral => writer.add_create(path, data, &EPHEMERAL)?,
-            Op::Create { path, data } => writer.add_create(path, data, &PERSISTENT)?,
-            Op::CreateSequential { path, data } => writer.add_create(path, data, &SEQUENTIAL)?,
-            Op::Set { path, data, version } => writer.add_set_data(path, data, *version)?,
-            Op::Delete { path, version } => writer.add_delete(path, *version)?,
+    let operations = Vec::from_iter(multi.iter().map(|op| match op {
+        Op::Check { path, version } => Operation::Check(path, *version),
+        Op::Create { path, data } if path == ephemeral => {
+            Operation::Create(path, data, CreateMode::Ephemeral)
         }
-    }
-    match writer.commit().await {
+        Op::Create { path, data } => Operation::Create(path, data, CreateMode::Persistent),
+        Op::CreateSequential { path, data } => {
+            Operation::Create(path, data, CreateMode::PersistentSequential)
+        }
+        Op::Set { path, data, version } => Operation::SetData(path, data, *version),
+        Op::Delete { path, version } => Operation::Delete(path, *version),
+    }));
+    match client.multi(&operations).await {
         Ok(_) => Ok(Ok(())),
-        Err(MultiWriteError::RequestFailed { source }) => Err(source),
-        Err(MultiWriteError::OperationFailed { index, source }) => Ok(Err((index, op_error(source)?))),
+        Err(MultiError { index: Some(index), error }) => Ok(Err((index, op_error(error)?))),
+        Err(MultiError { index: None, error }) => Err(error),
     }
 }
 
