@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use metadata::MetadataImage;
-use metadata::config::ControllerConfig;
+use metadata::config::BrokerConfig;
 use metadata::quotas::{Quota, Sharers, TokenBucket, quota_of};
 use parking_lot::Mutex;
 use protocol::ErrorCode;
@@ -70,7 +70,7 @@ impl Allowance<'_> {
 }
 
 impl MutationQuotas {
-    pub(crate) fn new(config: &ControllerConfig) -> Self {
+    pub(crate) fn new(config: &BrokerConfig) -> Self {
         let window =
             Window::new(config.controller_quota_window_num, config.controller_quota_window_size_seconds);
         let default_partitions = usize::try_from(config.num_partitions).unwrap_or(1);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use metadata::authorizer::NodeAuthorizer;
 use metadata::config::listeners::Endpoint;
 use metadata::config::node::NodeConfig;
-use metadata::config::{ControllerConfig, Layers};
+use metadata::config::{BrokerConfig, Layers};
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::client::{ClientLimits, ClientSecurity};
 use net::{Clock, process, steady_ms};
@@ -100,7 +100,7 @@ pub enum StartError {
 /// # Errors
 /// See [`StartError`]. After an error nothing keeps running.
 pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
-    let (node, config) = (args.node, ControllerConfig::of(&Layers::of(&args.node.properties)));
+    let (node, config) = (args.node, BrokerConfig::of(&Layers::of(&args.node.properties)));
     let log = KraftLog::open(Path::new(&node.metadata_log_dir), log_config(&args, &config))?;
     let (bootstrap, mut entropy) = (first_records(node)?, entropy()?);
     let (leader, leader_receiver) = watch::channel(LeaderAndEpoch::default());
@@ -192,7 +192,7 @@ fn raft_peers(
 fn keep_registered(
     handle: &ControllerHandle,
     runtime: Handle,
-    config: &ControllerConfig,
+    config: &BrokerConfig,
     registration: Option<ControllerRegistrationRequest>,
     joins: AddRaftVoterRequest,
 ) {
@@ -261,7 +261,7 @@ impl Drop for OwnRuntime {
     }
 }
 
-fn log_config(args: &StartArgs<'_>, config: &ControllerConfig) -> KraftLogConfig {
+fn log_config(args: &StartArgs<'_>, config: &BrokerConfig) -> KraftLogConfig {
     KraftLogConfig {
         segment_bytes: u32::try_from(config.metadata_log_segment_bytes).unwrap_or(1 << 30),
         segment_ms: config.metadata_log_segment_ms,
@@ -281,7 +281,7 @@ fn millis(ms: i32) -> Duration {
 }
 
 /// The rules of KRaft mode, for a node that hosts no broker.
-pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &ControllerConfig) -> Rules {
+pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &BrokerConfig) -> Rules {
     Rules {
         node_id: node.node_id,
         cluster_id: cluster_id.to_owned(),
@@ -302,7 +302,7 @@ pub(crate) fn rules(node: &NodeConfig, cluster_id: &str, config: &ControllerConf
 
 /// NoOp records help observers to see how far they are behind. Kafka writes two per second by default. Here they are
 /// written only if the key is set, because otherwise they would be the only work of an idle node.
-pub(crate) fn periods(node: &NodeConfig, config: &ControllerConfig) -> Periods {
+pub(crate) fn periods(node: &NodeConfig, config: &BrokerConfig) -> Periods {
     let positive = |ms: i64| (ms > 0).then_some(ms);
     let idle = node.properties.original("metadata.max.idle.interval.ms");
     let rebalance =
@@ -317,7 +317,7 @@ pub(crate) fn periods(node: &NodeConfig, config: &ControllerConfig) -> Periods {
     }
 }
 
-fn raft_config(args: &StartArgs<'_>, config: &ControllerConfig, seed: u64) -> raft::Config {
+fn raft_config(args: &StartArgs<'_>, config: &BrokerConfig, seed: u64) -> raft::Config {
     let listener_name = args.node.controller_listener_names.first().cloned().unwrap_or_default();
     let listeners = args.listeners.iter().map(|listener| RaftEndpoint {
         name: listener.name.clone(),

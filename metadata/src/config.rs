@@ -10,7 +10,7 @@
 //! - `layers`: decides which layer wins, and lists the synonyms for DescribeConfigs.
 //! - `describe`, `response`: the entries of a DescribeConfigs response, and the whole response. `alter`:
 //!   the rules of AlterConfigs.
-//! - `typed`: the values as typed fields, for the code that uses them.
+//! - `field`: turns the rows of `keys` into the typed fields of [`BrokerConfig`] and [`TopicConfig`].
 //! - `share`: the settings of share groups as typed fields.
 //! - `listeners`, `quorum`, `connections`: addresses, voters, and limits for single addresses.
 //! - `node`: the rules between keys that are checked at the start. `zookeeper`: those of ZooKeeper mode.
@@ -24,6 +24,7 @@ pub mod authorizer;
 pub mod connections;
 mod def;
 pub mod describe;
+mod field;
 mod keys;
 mod layers;
 pub mod listener_keys;
@@ -33,7 +34,6 @@ pub mod quorum;
 pub mod response;
 mod share;
 mod text;
-mod typed;
 mod value;
 pub mod zookeeper;
 
@@ -41,14 +41,14 @@ pub mod zookeeper;
 mod tests;
 
 pub use def::{Check, ConfigDef, Effect, Fallback, Kind, Scope};
+pub use field::{CleanupPolicy, CompressionType, TimestampType};
 pub use keys::{
-    broker_key, broker_keys, changed_zookeeper_keys, client_metrics_key, client_metrics_keys,
-    dynamic_only_key, dynamic_only_keys, group_key, group_keys, topic_key, topic_keys, zookeeper_keys,
-    zookeeper_topic_keys,
+    BrokerConfig, TopicConfig, broker_key, broker_keys, changed_zookeeper_keys, client_metrics_key,
+    client_metrics_keys, dynamic_only_key, dynamic_only_keys, group_key, group_keys, topic_key, topic_keys,
+    zookeeper_keys, zookeeper_topic_keys,
 };
 pub use layers::{ConfigSource, ConfigSynonym, Layers, NoOverrides, Overrides, StaticConfig};
 pub use share::{ShareGroupConfig, ShareStart};
-pub use typed::{BrokerConfig, CleanupPolicy, CompressionType, ControllerConfig, TimestampType, TopicConfig};
 pub use value::{Value, parse, parse_dynamic};
 
 /// Why a configuration value, or a set of them, is refused.

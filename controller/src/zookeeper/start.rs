@@ -10,7 +10,7 @@ use std::time::Duration;
 use metadata::authorizer::NodeAuthorizer;
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
-use metadata::config::{ControllerConfig, Layers};
+use metadata::config::{BrokerConfig, Layers};
 use metadata::tokens::{TokenLogins, TokenSettings};
 use net::client::{ClientLimits, ClientSecurity};
 use net::{Clock, process, steady_ms};
@@ -111,7 +111,7 @@ impl Joining {
     /// A thread could not be started, or there are no random numbers.
     pub fn start(self, args: &ZooKeeperArgs<'_>) -> Result<(ControllerHandle, ZkBroker, Handle), StartError> {
         let Self { runtime, member } = self;
-        let config = ControllerConfig::of(&Layers::of(&args.node.properties));
+        let config = BrokerConfig::of(&Layers::of(&args.node.properties));
         let (commands, command_receiver) = mpsc::channel(COMMANDS_MAX);
         let (pings, pinged) = mpsc::channel(PINGS_MAX);
         let (stop, stop_receiver) = oneshot::channel();

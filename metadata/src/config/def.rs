@@ -273,6 +273,12 @@ impl ConfigDef {
         self
     }
 
+    /// Fails the build unless the key is marked as used, as every key with a typed field must be.
+    pub(super) const fn assert_honoured(self, message: &'static str) -> Self {
+        assert!(self.is_honoured(), "{}", message);
+        self
+    }
+
     pub(super) const fn internal(mut self) -> Self {
         self.internal = true;
         self

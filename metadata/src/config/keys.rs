@@ -1,17 +1,17 @@
-//! The tables of all keys, one file for each area, and the lookup by name.
+//! The tables of all keys, and the lookup by name.
 
-mod coordinators;
-mod log;
-mod replication;
+mod broker;
 mod resources;
 mod security;
-mod server;
 mod topic;
 mod zookeeper;
 
 use std::sync::LazyLock;
 
 use super::def::{ConfigDef, Effect};
+
+pub use self::broker::BrokerConfig;
+pub use self::topic::TopicConfig;
 
 /// The values of `compression.type`, in Kafka's order.
 const COMPRESSION_TYPES: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"];
@@ -31,68 +31,22 @@ const TOKENS_ON_DEMAND: &str = "this node refreshes tokens on demand";
 const BUFFERS: &str = "the coordinators keep no buffers between writes";
 const TIERED_STORAGE: &str = "tiered storage is not supported yet";
 
-const BROKER_TABLES: &[&[ConfigDef]] =
-    &[server::KEYS, log::KEYS, replication::KEYS, coordinators::KEYS, security::KEYS];
-
 const _: () = {
-    let mut table = 0;
-    while table < BROKER_TABLES.len() {
-        assert_told(BROKER_TABLES[table]);
-        table += 1;
-    }
-    assert_told(zookeeper::KEYS);
-    assert_told(zookeeper::CHANGED);
+    assert_documented(broker::KEYS);
+    assert_documented(security::KEYS);
+    assert_documented(zookeeper::KEYS);
+    assert_documented(zookeeper::CHANGED);
 };
 
-const fn assert_told(keys: &[ConfigDef]) {
+const fn assert_documented(keys: &[ConfigDef]) {
     let mut key = 0;
     while key < keys.len() {
-        let (Effect::Acts(told) | Effect::ActsAtStart(told) | Effect::Idle(told) | Effect::Lacking(told)) =
+        let (Effect::Acts(text) | Effect::ActsAtStart(text) | Effect::Idle(text) | Effect::Lacking(text)) =
             keys[key].effect;
-        let is_told = !told.is_empty() || !keys[key].is_dynamic();
-        assert!(is_told, "a key that can be changed at run time needs a text");
+        let is_documented = !text.is_empty() || !keys[key].is_dynamic();
+        assert!(is_documented, "a key that can be changed at run time needs a text");
         key += 1;
     }
-}
-
-/// Whether a key is marked as used. The compiler evaluates this, and refuses a typed field for any other key.
-pub(super) const fn is_honoured(name: &str) -> bool {
-    let tables = [
-        server::KEYS,
-        log::KEYS,
-        replication::KEYS,
-        replication::DYNAMIC_ONLY,
-        coordinators::KEYS,
-        security::KEYS,
-        topic::KEYS,
-    ];
-    let mut table = 0;
-    while table < tables.len() {
-        let mut key = 0;
-        while key < tables[table].len() {
-            if is_same(tables[table][key].name, name) && tables[table][key].is_honoured() {
-                return true;
-            }
-            key += 1;
-        }
-        table += 1;
-    }
-    false
-}
-
-const fn is_same(a: &str, b: &str) -> bool {
-    let (a, b) = (a.as_bytes(), b.as_bytes());
-    if a.len() != b.len() {
-        return false;
-    }
-    let mut at = 0;
-    while at < a.len() {
-        if a[at] != b[at] {
-            return false;
-        }
-        at += 1;
-    }
-    true
 }
 
 type Table = foldhash::HashMap<&'static str, &'static ConfigDef>;
@@ -118,12 +72,12 @@ static TOPIC_WITH_ZOOKEEPER: LazyLock<Vec<&'static ConfigDef>> = LazyLock::new(|
 
 /// All static broker keys with the internal ones, ordered by area.
 pub fn broker_keys() -> impl Iterator<Item = &'static ConfigDef> {
-    BROKER_TABLES.iter().flat_map(|table| table.iter())
+    broker::KEYS.iter().chain(security::KEYS)
 }
 
 /// The broker keys that can only be set dynamically (replication quotas).
 pub fn dynamic_only_keys() -> impl Iterator<Item = &'static ConfigDef> {
-    replication::DYNAMIC_ONLY.iter()
+    broker::DYNAMIC_ONLY.iter()
 }
 
 /// The broker keys that Apache Kafka 4 has no longer, sorted by name. They count only in ZooKeeper mode.
@@ -174,7 +128,7 @@ pub fn broker_key(name: &str) -> Option<&'static ConfigDef> {
 
 /// The broker key with exactly this name, among those that can only be set dynamically (replication quotas).
 pub fn dynamic_only_key(name: &str) -> Option<&'static ConfigDef> {
-    find(replication::DYNAMIC_ONLY, name)
+    find(broker::DYNAMIC_ONLY, name)
 }
 
 /// The broker key with exactly this name, among those that count only in ZooKeeper mode.

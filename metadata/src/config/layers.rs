@@ -10,7 +10,8 @@ use std::hash::{BuildHasher, Hash};
 use super::ConfigError;
 use super::def::ConfigDef;
 use super::keys::{
-    broker_key, broker_key_of, broker_keys, dynamic_only_key, topic_keys_of, zookeeper_key, zookeeper_keys,
+    BrokerConfig, TopicConfig, broker_key, broker_key_of, broker_keys, dynamic_only_key, topic_keys_of,
+    zookeeper_key, zookeeper_keys,
 };
 use super::text::trim;
 use super::value::{Value, parse, parse_dynamic};
@@ -433,4 +434,18 @@ pub(super) fn listener_base(name: &str) -> Option<&str> {
 fn definition(name: &str) -> Option<&'static ConfigDef> {
     let exact = broker_key(name).or_else(|| dynamic_only_key(name));
     exact.or_else(|| broker_key(listener_base(name)?))
+}
+
+impl TopicConfig {
+    /// The effective configuration of a topic, whose own settings are `overrides`.
+    pub fn of(overrides: &dyn Overrides, layers: &Layers<'_>) -> Self {
+        Self::read(|name| layers.topic_value(overrides, name))
+    }
+}
+
+impl BrokerConfig {
+    /// The effective configuration of a broker or controller.
+    pub fn of(layers: &Layers<'_>) -> Self {
+        Self::read(|name| layers.value(name))
+    }
 }

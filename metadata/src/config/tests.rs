@@ -245,12 +245,6 @@ fn tables_are_consistent() {
         assert_eq!(row, removed.remove(0));
     }
     assert!(removed.is_empty());
-    for key in BrokerConfig::KEYS.iter().chain(ControllerConfig::KEYS) {
-        assert!(broker_key(key).or_else(|| dynamic_only_key(key)).is_some(), "{key}");
-    }
-    for key in TopicConfig::KEYS {
-        assert!(topic_key(key).is_some(), "{key}");
-    }
 }
 
 #[test]
