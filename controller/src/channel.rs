@@ -19,9 +19,9 @@ use metadata::authorizer::Requester;
 use net::client::{Backoff, ClientError, ClientLimits, Connection};
 use protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use protocol::messages::{CreateTopicsResponse, DescribeQuorumRequest, EnvelopeRequest};
-use protocol::request::{RequestHeader, put_response_header};
+use protocol::request::{RequestHeader, parse_response_header, put_response_header};
 use protocol::versions::ApiKey;
-use protocol::{Decodable as _, ErrorCode, Request as _};
+use protocol::{Decodable as _, ErrorCode, Request, guard};
 use raft::Address;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, watch};
@@ -123,24 +123,6 @@ impl ActiveController {
     /// Makes a way from this node to the active controller. `runtime` does the work;
     /// `request_timeout` bounds one attempt.
     pub fn new(handle: ControllerHandle, runtime: Handle, request_timeout: Duration) -> Self {
-        Self::forwarding(Forwarding::Enveloped, handle, runtime, request_timeout)
-    }
-
-    /// The same in ZooKeeper mode, where the controller knows no Envelope.
-    pub(crate) fn without_envelopes(
-        handle: ControllerHandle,
-        runtime: Handle,
-        request_timeout: Duration,
-    ) -> Self {
-        Self::forwarding(Forwarding::Plain, handle, runtime, request_timeout)
-    }
-
-    fn forwarding(
-        forwarding: Forwarding,
-        handle: ControllerHandle,
-        runtime: Handle,
-        request_timeout: Duration,
-    ) -> Self {
         let limits = ClientLimits {
             client_id: handle.node_id().to_string(),
             connect_timeout: request_timeout.min(Duration::from_secs(5)),
@@ -150,7 +132,13 @@ impl ActiveController {
         };
         let limits = Arc::new(limits);
         let link = || Arc::new(Link { limits: limits.clone(), open: Mutex::new(None) });
+        let forwarding = Forwarding::Enveloped;
         Self { handle, runtime, own: link(), forwarded: link(), forwarding, told: Arc::default() }
+    }
+
+    /// For ZooKeeper mode, where the controller does not accept Envelope requests.
+    pub(crate) fn without_envelopes(self) -> Self {
+        Self { forwarding: Forwarding::Plain, ..self }
     }
 
     /// Completes when the active controller may not know that this node is alive: there is a new leader since the last
@@ -190,6 +178,22 @@ impl ActiveController {
         AbortOnDropHandle::new(self.spawn(Message::Own(request), timeout))
             .await
             .unwrap_or(Err(Unavailable::Refused))
+    }
+
+    /// Like [`ActiveController::call`], but encodes the request and decodes the response.
+    pub(crate) async fn request<Q: Request>(
+        &self,
+        version: i16,
+        request: &Q,
+        timeout: Duration,
+    ) -> Result<Q::Response, Unavailable> {
+        let mut frame = BytesMut::new();
+        RequestHeader::put(Q::KEY, version, 0, Some(&self.handle.node_id().to_string()), &mut frame);
+        request.encode(&mut frame, version).map_err(|_| Unavailable::UnsupportedVersion)?;
+        let response = self.call(frame.freeze(), timeout).await?.bytes;
+        let (_, start) =
+            parse_response_header(Q::KEY, version, &response).map_err(|_| Unavailable::Refused)?;
+        guard::decode_response::<Q>(version, response.slice(start..)).map_err(|_| Unavailable::Refused)
     }
 
     /// Forwards the request of a client. The response's `committed_offset` covers everything that

@@ -47,6 +47,10 @@ use crate::metrics::Metrics;
 use crate::publisher::Publisher;
 use crate::store::{CommittedBatch, KraftQuorum, MetadataStore, StoreEvent};
 
+/// Requests that can wait for the controller. When the queue is full, further requests wait at their connections.
+pub(crate) const COMMANDS_MAX: usize = 4_096;
+/// Health checks that can wait for the controller.
+pub(crate) const PINGS_MAX: usize = 4;
 /// The most requests that are decided before one flush.
 const GROUP_MAX: usize = 1_024;
 /// A timer that fires this late shows that the process was stopped for a while.
@@ -80,6 +84,17 @@ pub(crate) struct Periods {
     pub(crate) snapshot_bytes: u64,
 }
 
+#[cfg(any(test, feature = "simulation"))]
+impl Periods {
+    pub(crate) const NEVER: Self = Self {
+        rebalance_ms: None,
+        idle_ms: None,
+        quiet_ms: None,
+        snapshot_ms: None,
+        snapshot_bytes: u64::MAX,
+    };
+}
+
 /// Everything the loop needs.
 pub(crate) struct Setup {
     pub(crate) rules: Rules,
@@ -102,6 +117,40 @@ pub(crate) struct Setup {
     pub(crate) stop: oneshot::Receiver<()>,
     /// A steady clock in ms.
     pub(crate) clock: Clock,
+}
+
+/// The sending ends of the channels in a [`Setup`].
+pub(crate) struct Senders {
+    pub(crate) commands: mpsc::Sender<Command>,
+    pub(crate) pings: mpsc::Sender<oneshot::Sender<()>>,
+    pub(crate) stop: oneshot::Sender<()>,
+}
+
+impl Setup {
+    /// A setup with the system clock, and without the bootstrap records and registration that KRaft mode adds.
+    pub(crate) fn new(rules: Rules, periods: Periods, entropy: Entropy) -> (Self, Senders) {
+        let (command_sender, commands) = mpsc::channel(COMMANDS_MAX);
+        let (ping_sender, pings) = mpsc::channel(PINGS_MAX);
+        let (stop_sender, stop) = oneshot::channel();
+        let (brokers, departures) = BrokerConnections::new();
+        let setup = Self {
+            rules,
+            periods,
+            leniency: net::Leniency::default(),
+            entropy,
+            bootstrap: Vec::new(),
+            registration: ControllerRegistrationRequest::default(),
+            publisher: Arc::new(Publisher::new()),
+            metrics: Arc::default(),
+            commands,
+            brokers,
+            departures,
+            pings,
+            stop,
+            clock: Clock::System(net::steady_ms),
+        };
+        (setup, Senders { commands: command_sender, pings: ping_sender, stop: stop_sender })
+    }
 }
 
 /// Records that were appended and not committed yet, or a response that waits for earlier records.

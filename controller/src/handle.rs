@@ -6,7 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::authorizer::NodeAuthorizer;
-use metadata::config::StaticConfig;
+use metadata::config::node::NodeConfig;
+use metadata::config::{BrokerConfig, StaticConfig};
 use metadata::tokens::TokenLogins;
 use net::client::ClientSecurity;
 use parking_lot::Mutex;
@@ -17,7 +18,7 @@ use protocol::versions::ApiKey;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::api_error::ApiError;
-use crate::controller::{Command, refusal};
+use crate::controller::{Command, Senders, Setup, refusal};
 use crate::error_response::refuse;
 use crate::event::{DecidedResponse, Request, Response};
 use crate::liveness::probe::{BrokerConnection, BrokerConnections};
@@ -49,6 +50,20 @@ pub struct InvalidRequest {
     pub api_version: i16,
     /// What is wrong.
     pub reason: String,
+}
+
+/// Why the controller has failed: its store cannot continue, or the metadata is inconsistent.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ControllerError(String);
+
+/// Tells the handles how the controller has ended.
+pub(crate) struct EndReporter(watch::Sender<Option<Result<(), ControllerError>>>);
+
+impl EndReporter {
+    pub(crate) fn report(self, result: Result<(), String>) {
+        self.0.send_replace(Some(result.map_err(ControllerError)));
+    }
 }
 
 /// A request of the health check. A thread that is not stuck answers it.
@@ -85,7 +100,43 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) leader: watch::Receiver<LeaderAndEpoch>,
     pub(crate) stop: Mutex<Option<oneshot::Sender<()>>>,
-    pub(crate) ended: watch::Receiver<Option<Result<(), String>>>,
+    pub(crate) ended: watch::Receiver<Option<Result<(), ControllerError>>>,
+}
+
+impl Shared {
+    /// The state for a controller without a Raft node. KRaft mode adds that.
+    pub(crate) fn new(
+        node: &NodeConfig,
+        config: &BrokerConfig,
+        setup: &Setup,
+        senders: Senders,
+        security: ClientSecurity,
+        leader: watch::Receiver<LeaderAndEpoch>,
+    ) -> (Self, EndReporter) {
+        let (reporter, ended) = watch::channel(None);
+        let shared = Self {
+            node_id: node.node_id,
+            cluster_id: setup.rules.cluster_id.clone(),
+            properties: Arc::clone(&setup.rules.fixed),
+            listener_name: String::new(),
+            authorizer: node.authorizer.clone().map(NodeAuthorizer::new),
+            cluster_right_deletes_topics: false,
+            tokens: setup.rules.tokens.clone().map(TokenLogins::new),
+            mutations: MutationQuotas::new(config),
+            security,
+            commands: senders.commands,
+            brokers: Arc::clone(&setup.brokers),
+            leaving: Leaving::default(),
+            raft: mpsc::channel(1).0,
+            pings: vec![senders.pings],
+            publisher: Arc::clone(&setup.publisher),
+            metrics: Arc::clone(&setup.metrics),
+            leader,
+            stop: Mutex::new(Some(senders.stop)),
+            ended,
+        };
+        (shared, EndReporter(reporter))
+    }
 }
 
 /// A cheap handle to the controller of this node. The controller runs until [`ControllerHandle::stop`].
@@ -172,7 +223,7 @@ impl ControllerHandle {
     }
 
     /// How the controller ended; `None` while it runs. After an error the process should end too.
-    pub fn ended(&self) -> watch::Receiver<Option<Result<(), String>>> {
+    pub fn ended(&self) -> watch::Receiver<Option<Result<(), ControllerError>>> {
         self.shared.ended.clone()
     }
 
@@ -215,7 +266,7 @@ impl ControllerHandle {
     ///
     /// # Errors
     /// The controller had failed.
-    pub async fn stop(&self) -> Result<(), String> {
+    pub async fn stop(&self) -> Result<(), ControllerError> {
         if let Some(stop) = self.shared.stop.lock().take() {
             // The controller may have ended already.
             let _ = stop.send(());
@@ -223,7 +274,7 @@ impl ControllerHandle {
         let mut ended = self.shared.ended.clone();
         match ended.wait_for(Option::is_some).await {
             Ok(result) => result.clone().unwrap_or(Ok(())),
-            Err(_) => Err("the controller's thread panicked".to_owned()),
+            Err(_) => Err(ControllerError("the controller's thread panicked".to_owned())),
         }
     }
 }

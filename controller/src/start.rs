@@ -6,11 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::authorizer::NodeAuthorizer;
 use metadata::config::listeners::Endpoint;
 use metadata::config::node::NodeConfig;
 use metadata::config::{BrokerConfig, Layers};
-use metadata::tokens::{TokenLogins, TokenSettings};
+use metadata::tokens::TokenSettings;
 use net::client::{ClientLimits, ClientSecurity};
 use net::{Clock, process, steady_ms};
 use parking_lot::Mutex;
@@ -22,33 +21,24 @@ use protocol::records::Record;
 use raft::{Address, Endpoint as RaftEndpoint, ReplicaKey, Voter, VoterSet};
 use storage::dirs::ignores_case;
 use tokio::runtime::{Handle, Runtime};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use uuid::Uuid;
 
 use crate::channel::ActiveController;
-use crate::controller::{Periods, Setup, run};
+use crate::controller::{COMMANDS_MAX, PINGS_MAX, Periods, Setup, run};
 use crate::decide::Rules;
 use crate::entropy::Entropy;
-use crate::handle::{ControllerHandle, Leaving, Shared};
+use crate::handle::{ControllerHandle, EndReporter, Shared};
 use crate::kraft::bootstrap::{BootstrapError, read_bootstrap};
 use crate::kraft::format::bootstrap_records;
 use crate::kraft::raft_peers::RaftPeers;
 use crate::kraft::{auto_join, registration};
-use crate::liveness::probe::BrokerConnections;
-use crate::metrics::Metrics;
-use crate::mutation_quotas::MutationQuotas;
-use crate::publisher::Publisher;
 use crate::reset::ResetEpochs;
 use crate::store::LeaderAndEpoch;
 use crate::store::kraft::KraftStore;
 use crate::store::kraft::driver::drive;
 use crate::store::kraft::log::{KraftLog, KraftLogConfig, OpenError};
 use crate::store::kraft::quorum::{PeerAnswer, Quorum, QuorumArgs};
-
-/// Requests that can wait for the controller. When the queue is full, further requests wait at their connections.
-pub(crate) const COMMANDS_MAX: usize = 4_096;
-/// Health checks that can wait for the controller.
-pub(crate) const PINGS_MAX: usize = 4;
 
 /// The controller looks at a broker after this time without a sign of life. A live broker fetches the metadata
 /// at least every half second.
@@ -100,34 +90,21 @@ pub enum StartError {
 /// # Errors
 /// See [`StartError`]. After an error nothing keeps running.
 pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
-    let (node, config) = (args.node, BrokerConfig::of(&Layers::of(&args.node.properties)));
+    let node = args.node;
+    let config = BrokerConfig::of(&Layers::of(&node.properties));
     let log = KraftLog::open(Path::new(&node.metadata_log_dir), log_config(&args, &config))?;
-    let (bootstrap, mut entropy) = (first_records(node)?, entropy()?);
-    let (leader, leader_receiver) = watch::channel(LeaderAndEpoch::default());
-    let ((raft, raft_inbox), (commands, inbox)) = (mpsc::channel(COMMANDS_MAX), mpsc::channel(COMMANDS_MAX));
-    let [(raft_pings, raft_pinged), (pings, pinged)] = [(); 2].map(|()| mpsc::channel(PINGS_MAX));
-    let ((stop, stop_receiver), (ended, ended_receiver)) = (oneshot::channel(), watch::channel(None));
-    let (brokers, departures) = BrokerConnections::new();
-    let raft_config = raft_config(&args, &config, entropy.next_u64());
-    let (publisher, metrics) = (Arc::new(Publisher::new()), Arc::<Metrics>::default());
-    let (registration, joins) = (registration(&args, entropy.id()), auto_join::request(&raft_config));
     let rules = rules(node, args.cluster_id, &config).with_incarnation(args.broker_incarnation_id);
-    let setup = Setup {
-        rules: rules.with_floors(&args.reset_epochs),
-        leniency: args.leniency.clone(),
-        periods: periods(node, &config),
-        registration: registration.clone(),
-        entropy,
-        bootstrap,
-        publisher: Arc::clone(&publisher),
-        metrics: Arc::clone(&metrics),
-        commands: inbox,
-        brokers: Arc::clone(&brokers),
-        departures,
-        pings: pinged,
-        stop: stop_receiver,
-        clock: Clock::System(steady_ms),
-    };
+    let (mut setup, senders) =
+        Setup::new(rules.with_floors(&args.reset_epochs), periods(node, &config), entropy()?);
+    setup.leniency = args.leniency.clone();
+    setup.bootstrap = first_records(node)?;
+    setup.registration = registration(node.node_id, args.listeners, setup.entropy.id());
+
+    let raft_config = raft_config(&args, &config, setup.entropy.next_u64());
+    let joins = auto_join::request(&raft_config);
+    let (leader, leader_receiver) = watch::channel(LeaderAndEpoch::default());
+    let (raft, raft_inbox) = mpsc::channel(COMMANDS_MAX);
+    let (raft_pings, raft_pinged) = mpsc::channel(PINGS_MAX);
     let [raft_runtime, runtime] = [OwnRuntime::new()?, OwnRuntime::new()?];
     let (peers, answers) = raft_peers(&raft_config, args.security.clone(), raft_runtime.handle());
     let quorum = Quorum::start(QuorumArgs {
@@ -136,31 +113,19 @@ pub fn start(args: StartArgs<'_>) -> Result<ControllerHandle, StartError> {
         peers,
         leader,
         clock: Clock::System(steady_ms),
-        metrics: Arc::clone(&metrics),
+        metrics: Arc::clone(&setup.metrics),
     });
     let quorum = Arc::new(Mutex::new(quorum.map_err(StartError::Raft)?));
-    let handle = ControllerHandle::new(Shared {
-        node_id: node.node_id,
-        cluster_id: args.cluster_id.to_owned(),
-        properties: Arc::new(node.properties.clone()),
-        listener_name: node.controller_listener_names.first().cloned().unwrap_or_default(),
-        authorizer: node.authorizer.clone().map(NodeAuthorizer::new),
-        cluster_right_deletes_topics: true,
-        tokens: TokenSettings::of(&node.properties).map(TokenLogins::new),
-        mutations: MutationQuotas::new(&config),
-        security: args.security.clone(),
-        commands,
-        brokers,
-        leaving: Leaving::default(),
-        raft,
-        pings: vec![raft_pings, pings],
-        publisher,
-        metrics,
-        leader: leader_receiver,
-        stop: Mutex::new(Some(stop)),
-        ended: ended_receiver,
-    });
-    keep_registered(&handle, runtime.handle(), &config, node.is_controller.then_some(registration), joins);
+
+    let (mut shared, ended) = Shared::new(node, &config, &setup, senders, args.security, leader_receiver);
+    shared.listener_name = node.controller_listener_names.first().cloned().unwrap_or_default();
+    shared.cluster_right_deletes_topics = true;
+    shared.raft = raft;
+    shared.pings.push(raft_pings);
+    let handle = ControllerHandle::new(shared);
+    if node.is_controller {
+        keep_registered(&handle, runtime.handle(), &config, setup.registration.clone(), joins);
+    }
     let driven = drive(Arc::clone(&quorum), raft_inbox, answers, raft_pinged);
     let decide = move || {
         let result = runtime.run(run(setup, KraftStore::new(Arc::clone(&quorum))));
@@ -193,10 +158,9 @@ fn keep_registered(
     handle: &ControllerHandle,
     runtime: Handle,
     config: &BrokerConfig,
-    registration: Option<ControllerRegistrationRequest>,
+    registration: ControllerRegistrationRequest,
     joins: AddRaftVoterRequest,
 ) {
-    let Some(registration) = registration else { return };
     let request_timeout = millis(config.quorum_request_timeout_ms);
     let active = || ActiveController::new(handle.clone(), runtime.clone(), request_timeout);
     runtime.spawn(registration::run(handle.clone(), active(), registration));
@@ -215,7 +179,7 @@ fn first_records(node: &NodeConfig) -> Result<Vec<Record>, StartError> {
 fn run_aside(
     raft: impl FnOnce() + Send + 'static,
     controller: impl FnOnce() -> Result<(), String> + Send + 'static,
-    ended: watch::Sender<Option<Result<(), String>>>,
+    ended: EndReporter,
 ) -> std::io::Result<()> {
     let raft = process::thread("raft", raft)?;
     process::thread("controller", move || {
@@ -225,7 +189,7 @@ fn run_aside(
         if let Err(reason) = &result {
             tracing::error!(reason, "The controller failed");
         }
-        ended.send_replace(Some(result));
+        ended.report(result);
     })?;
     Ok(())
 }
@@ -354,9 +318,13 @@ fn raft_config(args: &StartArgs<'_>, config: &BrokerConfig, seed: u64) -> raft::
     }
 }
 
-fn registration(args: &StartArgs<'_>, incarnation_id: Uuid) -> ControllerRegistrationRequest {
+pub(crate) fn registration(
+    node_id: i32,
+    listeners: &[Endpoint],
+    incarnation_id: Uuid,
+) -> ControllerRegistrationRequest {
     let text = |text: &str| StrBytes::from_string(text.to_owned());
-    let listeners = args.listeners.iter().map(|listener| {
+    let listeners = listeners.iter().map(|listener| {
         Listener::default()
             .with_name(text(&listener.name))
             .with_host(text(&listener.host))
@@ -370,7 +338,7 @@ fn registration(args: &StartArgs<'_>, incarnation_id: Uuid) -> ControllerRegistr
             .with_max_supported_version(feature.max)
     });
     ControllerRegistrationRequest::default()
-        .with_controller_id(args.node.node_id)
+        .with_controller_id(node_id)
         .with_incarnation_id(incarnation_id)
         .with_listeners(listeners.collect())
         .with_features(features.collect())

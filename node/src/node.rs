@@ -262,7 +262,7 @@ async fn stop_controller(handle: &ControllerHandle, member: Option<&ZkBroker>) -
     if let Some(member) = member {
         member.close().await;
     }
-    handle.stop().await.map_err(NodeError::ControllerFailed)
+    handle.stop().await.map_err(|error| NodeError::ControllerFailed(error.to_string()))
 }
 
 /// Starts the Raft node, and the controller if the node has this role.
@@ -316,7 +316,7 @@ async fn start_broker(
     mut starting: Pin<Box<impl Future<Output = Result<Broker, broker::StartError>>>>,
     cancel: CancellationToken,
     stops: &mut StopSignal,
-    ended: &mut watch::Receiver<Option<Result<(), String>>>,
+    ended: &mut watch::Receiver<Option<Result<(), controller::ControllerError>>>,
 ) -> Result<ControlFlow<Result<Stop, NodeError>, Broker>, NodeError> {
     let stop = tokio::select! {
         started = &mut starting => return Ok(ControlFlow::Continue(started?)),
@@ -362,9 +362,9 @@ pub(crate) fn log_signal(stop: Stop) {
     );
 }
 
-fn controller_failure(ended: Option<&Option<Result<(), String>>>) -> NodeError {
+fn controller_failure(ended: Option<&Option<Result<(), controller::ControllerError>>>) -> NodeError {
     let reason = match ended {
-        Some(Some(Err(reason))) => reason.clone(),
+        Some(Some(Err(reason))) => reason.to_string(),
         _ => "it stopped unexpectedly".to_owned(),
     };
     NodeError::ControllerFailed(reason)

@@ -19,34 +19,14 @@ pub(super) struct Bench {
 }
 
 pub(super) fn bench() -> Bench {
-    let publisher = Arc::new(Publisher::new());
-    let (commands, command_receiver) = mpsc::channel(16);
-    let (stop, stop_receiver) = oneshot::channel();
-    let (brokers, departures) = BrokerConnections::new();
     let latest = MetadataVersion::LATEST_PRODUCTION;
     let fixed = StaticConfig::new(std::collections::BTreeMap::new()).unwrap();
-    let setup = Setup {
-        rules: Rules { fixed: Arc::new(fixed), ..Rules::default() },
-        leniency: net::Leniency::default(),
-        periods: Periods {
-            rebalance_ms: None,
-            idle_ms: Some(1),
-            quiet_ms: None,
-            snapshot_ms: None,
-            snapshot_bytes: u64::MAX,
-        },
-        entropy: Entropy::from_seed([1; 32]),
-        bootstrap: bootstrap_records(latest, &std::collections::BTreeMap::new(), []),
-        registration: ControllerRegistrationRequest::default().with_controller_id(1),
-        publisher: Arc::clone(&publisher),
-        metrics: Arc::default(),
-        commands: command_receiver,
-        brokers,
-        departures,
-        pings: mpsc::channel(1).1,
-        stop: stop_receiver,
-        clock: Clock::System(net::steady_ms),
-    };
+    let rules = Rules { fixed: Arc::new(fixed), ..Rules::default() };
+    let periods = Periods { idle_ms: Some(1), ..Periods::NEVER };
+    let (mut setup, Senders { commands, stop, .. }) = Setup::new(rules, periods, Entropy::from_seed([1; 32]));
+    setup.bootstrap = bootstrap_records(latest, &std::collections::BTreeMap::new(), []);
+    setup.registration.controller_id = 1;
+    let publisher = Arc::clone(&setup.publisher);
     Bench { setup, publisher, commands, stop }
 }
 

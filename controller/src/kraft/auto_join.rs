@@ -51,7 +51,7 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
     let topic = TopicData::default()
         .with_topic_name(TopicName(StrBytes::from_static_str("__cluster_metadata")))
         .with_partitions(vec![PartitionData::default()]);
-    let described = ask(active, id, 2, &DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
+    let described = ask(active, 2, &DescribeQuorumRequest::default().with_topics(vec![topic])).await?;
     succeeded(described.error_code)?;
     let quorum = described.topics.iter().flat_map(|topic| &topic.partitions).next().ok_or("no quorum")?;
     succeeded(quorum.error_code)?;
@@ -64,9 +64,9 @@ async fn join(active: &ActiveController, add: &AddRaftVoterRequest) -> Result<()
             .with_cluster_id(add.cluster_id.clone())
             .with_voter_id(id)
             .with_voter_directory_id(voter.replica_directory_id);
-        succeeded(ask(active, id, 0, &remove).await?.error_code)?;
+        succeeded(ask(active, 0, &remove).await?.error_code)?;
     }
-    let added = ask(active, id, 0, add).await?;
+    let added = ask(active, 0, add).await?;
     succeeded(added.error_code)
         .map_err(|name| added.error_message.map_or(name, |message| message.to_string()))?;
     tracing::info!("This controller has joined the voters");

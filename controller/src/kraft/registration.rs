@@ -4,10 +4,8 @@
 
 use std::time::Duration;
 
-use bytes::BytesMut;
 use protocol::messages::ControllerRegistrationRequest;
-use protocol::request::{RequestHeader, parse_response_header};
-use protocol::{ErrorCode, Request, guard};
+use protocol::{ErrorCode, Request};
 
 use crate::channel::ActiveController;
 use crate::handle::ControllerHandle;
@@ -54,23 +52,16 @@ pub(crate) async fn run(
 }
 
 async fn send(active: &ActiveController, request: &ControllerRegistrationRequest) -> Result<(), String> {
-    succeeded(ask(active, request.controller_id, 0, request).await?.error_code)
+    succeeded(ask(active, 0, request).await?.error_code)
 }
 
-/// Sends a request of the controller `node_id` to the active one.
+/// Sends a request of this controller to the active one.
 pub(crate) async fn ask<Q: Request>(
     active: &ActiveController,
-    node_id: i32,
     version: i16,
     request: &Q,
 ) -> Result<Q::Response, String> {
-    let mut frame = BytesMut::new();
-    RequestHeader::put(Q::KEY, version, 0, Some(&node_id.to_string()), &mut frame);
-    request.encode(&mut frame, version).map_err(|error| error.to_string())?;
-    let answer = active.call(frame.freeze(), TIMEOUT).await.map_err(|error| error.to_string())?;
-    let (_, start) =
-        parse_response_header(Q::KEY, version, &answer.bytes).map_err(|error| error.to_string())?;
-    guard::decode_response::<Q>(version, answer.bytes.slice(start..)).map_err(|error| error.to_string())
+    active.request(version, request, TIMEOUT).await.map_err(|error| error.to_string())
 }
 
 /// The name of the error, if there is one.

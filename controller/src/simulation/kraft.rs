@@ -9,28 +9,23 @@ use std::sync::Arc;
 
 use metadata::MetadataImage;
 use net::Clock;
-use protocol::StrBytes;
-use protocol::features::{FEATURES, MetadataVersion};
-use protocol::messages::ControllerRegistrationRequest;
-use protocol::messages::controller_registration_request::Feature;
+use protocol::features::MetadataVersion;
 use raft::message::{Request as RaftRequest, Response as RaftResponse};
 use raft::{Address, Input, Node, Peer, SendError};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
-use crate::controller::{Command, Controller, Periods, Setup};
+use super::requests::PendingRequests;
+use crate::controller::{Controller, Periods, Senders, Setup};
 use crate::decide::Rules;
 use crate::entropy::Entropy;
-use crate::event::{DecidedResponse, Request, Response};
+use crate::event::{Request, Response};
 use crate::kraft::format::bootstrap_records;
-use crate::liveness::probe::{BrokerConnection, BrokerConnections};
-use crate::metrics::Metrics;
+use crate::liveness::probe::BrokerConnection;
 use crate::publisher::{Publisher, Subscription};
+use crate::start::registration;
 use crate::store::kraft::quorum::{Peers, Quorum, QuorumArgs};
 use crate::store::kraft::{KraftStore, MetadataLog, RaftCommand};
 use crate::store::{LeaderAndEpoch, MetadataStore as _};
-
-/// Capacity of the queue of requests. The loop takes each at once, so at most one waits.
-const COMMANDS: usize = 16;
 
 /// The settings of a machine.
 #[derive(Debug)]
@@ -95,15 +90,14 @@ impl Peers for Outbox {
 /// One node of the quorum.
 pub struct Machine<L: MetadataLog> {
     controller: Controller<KraftStore<Quorum<L, Outbox>>>,
-    waiting: BTreeMap<u64, oneshot::Receiver<DecidedResponse>>,
+    waiting: PendingRequests,
     raft_waiting: BTreeMap<u64, oneshot::Receiver<RaftResponse>>,
     publisher: Arc<Publisher>,
     leader: watch::Receiver<LeaderAndEpoch>,
     clock: Clock,
     // The other ends of the loop's channels. They only have to stay open.
     _open: Vec<BrokerConnection>,
-    _commands: mpsc::Sender<Command>,
-    _stop: oneshot::Sender<()>,
+    _senders: Senders,
 }
 
 impl<L: MetadataLog> Machine<L> {
@@ -113,65 +107,40 @@ impl<L: MetadataLog> Machine<L> {
     /// The log cannot be used.
     pub fn start(args: MachineArgs, log: L, clock: Clock) -> Result<Self, String> {
         let (leader_sender, leader) = watch::channel(LeaderAndEpoch::default());
-        let (commands, command_receiver) = mpsc::channel(COMMANDS);
-        let (stop, stop_receiver) = oneshot::channel();
-        let (publisher, metrics) = (Arc::new(Publisher::new()), Arc::new(Metrics::default()));
-        let mut entropy = Entropy::from_seed(args.seed);
-        let (connections, departures) = BrokerConnections::new();
-        let open = args.brokers.iter().map(|broker| BrokerConnection::new(&connections, *broker)).collect();
-        let registration = ControllerRegistrationRequest::default()
-            .with_controller_id(args.rules.node_id)
-            .with_incarnation_id(entropy.id())
-            .with_features(features());
-        let setup = Setup {
-            rules: args.rules,
-            leniency: net::Leniency::default(),
-            periods: Periods {
-                rebalance_ms: args.rebalance_ms,
-                idle_ms: None,
-                quiet_ms: None,
-                snapshot_ms: None,
-                snapshot_bytes: args.snapshot_bytes,
-            },
-            entropy,
-            bootstrap: bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &args.features, []),
-            registration,
-            publisher: Arc::clone(&publisher),
-            metrics: Arc::clone(&metrics),
-            brokers: connections,
-            departures,
-            pings: mpsc::channel(1).1,
-            commands: command_receiver,
-            stop: stop_receiver,
-            clock: clock.clone(),
+        let periods = Periods {
+            rebalance_ms: args.rebalance_ms,
+            snapshot_bytes: args.snapshot_bytes,
+            ..Periods::NEVER
         };
+        let (mut setup, senders) = Setup::new(args.rules, periods, Entropy::from_seed(args.seed));
+        setup.bootstrap = bootstrap_records(MetadataVersion::LATEST_PRODUCTION, &args.features, []);
+        setup.registration = registration(setup.rules.node_id, &[], setup.entropy.id());
+        setup.clock = clock.clone();
+        let publisher = Arc::clone(&setup.publisher);
+        let open = args.brokers.iter().map(|broker| BrokerConnection::new(&setup.brokers, *broker)).collect();
         let quorum = Quorum::start(QuorumArgs {
             config: args.raft,
             log,
             peers: Outbox::default(),
             leader: leader_sender,
             clock: clock.clone(),
-            metrics,
+            metrics: Arc::clone(&setup.metrics),
         })?;
         let mut machine = Self {
             controller: Controller::new(setup, KraftStore::new(quorum)),
-            waiting: BTreeMap::new(),
+            waiting: PendingRequests::default(),
             raft_waiting: BTreeMap::new(),
             publisher,
             leader,
             clock,
             _open: open,
-            _commands: commands,
-            _stop: stop,
+            _senders: senders,
         };
         machine.settle()?;
         Ok(machine)
     }
 
     /// Passes a request of another node to the Raft node. [`Output::RaftReply`] is the response, at once or later.
-    ///
-    /// # Errors
-    /// The process has to end: its disk failed, or the log contradicts itself.
     pub fn raft_request(&mut self, id: u64, listener: &str, request: RaftRequest) -> Result<(), String> {
         let (reply, answer) = oneshot::channel();
         self.raft_waiting.insert(id, answer);
@@ -181,29 +150,18 @@ impl<L: MetadataLog> Machine<L> {
     }
 
     /// The response or the error for an [`Output::Send`].
-    ///
-    /// # Errors
-    /// See [`Machine::raft_request`].
     pub fn raft_answer(&mut self, id: u64, result: Result<RaftResponse, SendError>) -> Result<(), String> {
         self.controller.store.quorum_mut().step(Input::Response { id, result });
         self.settle()
     }
 
     /// Passes a request to the controller. [`Output::Reply`] is the response, at once or later.
-    ///
-    /// # Errors
-    /// See [`Machine::raft_request`].
     pub fn request(&mut self, id: u64, version: i16, request: Request) -> Result<(), String> {
-        let (reply, answer) = oneshot::channel();
-        self.waiting.insert(id, answer);
-        self.controller.on_commands(Command { version, request, reply })?;
+        self.controller.on_commands(self.waiting.add(id, version, request))?;
         self.settle()
     }
 
     /// Does all work that is due.
-    ///
-    /// # Errors
-    /// See [`Machine::raft_request`].
     pub fn tick(&mut self) -> Result<(), String> {
         if self.node().next_deadline().is_some_and(|at| at <= self.clock.now_ms()) {
             self.controller.store.quorum_mut().step(Input::Tick);
@@ -232,16 +190,7 @@ impl<L: MetadataLog> Machine<L> {
             Err(oneshot::error::TryRecvError::Empty) => true,
             Err(oneshot::error::TryRecvError::Closed) => false,
         });
-        self.waiting.retain(|id, answer| {
-            let response = match answer.try_recv() {
-                Ok(answered) if answered.is_refused => None,
-                Ok(answered) => Some(answered.response),
-                Err(oneshot::error::TryRecvError::Empty) => return true,
-                Err(oneshot::error::TryRecvError::Closed) => None,
-            };
-            outputs.push(Output::Reply { id: *id, response });
-            false
-        });
+        self.waiting.take_responses(|id, response| outputs.push(Output::Reply { id, response }));
         outputs
     }
 
@@ -284,14 +233,4 @@ impl<L: MetadataLog> Machine<L> {
         }
         Ok(())
     }
-}
-
-fn features() -> Vec<Feature> {
-    let feature = |known: &protocol::features::Feature| {
-        Feature::default()
-            .with_name(StrBytes::from_static_str(known.name))
-            .with_min_supported_version(known.min)
-            .with_max_supported_version(known.max)
-    };
-    FEATURES.iter().map(feature).collect()
 }

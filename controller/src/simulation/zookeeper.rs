@@ -11,16 +11,15 @@ use std::time::Duration;
 use metadata::MetadataImage;
 use metadata::zookeeper::control_requests::plan::ControlRequest;
 use net::Clock;
-use protocol::messages::ControllerRegistrationRequest;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
-use crate::controller::{Command, Controller, Periods, Setup};
+use super::requests::PendingRequests;
+use crate::controller::{Command, Controller, Periods, Senders, Setup};
 use crate::decide::Rules;
 use crate::entropy::Entropy;
-use crate::event::{DecidedResponse, Request, Response};
+use crate::event::{Request, Response};
 use crate::handle::Leaving;
-use crate::liveness::probe::{BrokerConnection, BrokerConnections};
-use crate::metrics::Metrics;
+use crate::liveness::probe::BrokerConnection;
 use crate::publisher::{Publisher, Subscription};
 use crate::store::MetadataStore as _;
 use crate::store::zookeeper::keeper::Keeper;
@@ -33,8 +32,6 @@ use crate::store::zookeeper::session::{Ensemble, Sessions};
 use crate::store::zookeeper::{Links, Settings, ZooKeeperStore};
 use crate::zookeeper::control_requests::queue::{ControlQueue, ControlResponse, Pair};
 
-/// Capacity of the queue of requests. The loop takes each at once, so at most one waits.
-const COMMANDS: usize = 16;
 /// The pause before a control request is repeated.
 const PAUSE_MS: i64 = 100;
 
@@ -106,46 +103,24 @@ pub struct Candidate {
     senders: BTreeMap<(i32, i64), Sender>,
     last_id: u64,
     leaving: Leaving,
-    waiting: BTreeMap<u64, oneshot::Receiver<DecidedResponse>>,
+    waiting: PendingRequests,
     publisher: Arc<Publisher>,
     clock: Clock,
     // The other ends of the loop's channels. They only have to stay open.
     _open: Vec<BrokerConnection>,
-    _commands: mpsc::Sender<Command>,
-    _stop: oneshot::Sender<()>,
+    _senders: Senders,
 }
 
 impl Candidate {
     /// Starts a candidate without a session, like a new process. `clock` gives its steady time.
     pub fn start(args: CandidateArgs, clock: Clock) -> Self {
-        let (commands, command_receiver) = mpsc::channel(COMMANDS);
-        let (stop, stop_receiver) = oneshot::channel();
-        let publisher = Arc::new(Publisher::new());
-        let (connections, departures) = BrokerConnections::new();
-        let open = args.brokers.iter().map(|broker| BrokerConnection::new(&connections, *broker)).collect();
         let node_id = args.rules.node_id;
-        let setup = Setup {
-            rules: args.rules.in_zookeeper_mode(),
-            leniency: net::Leniency::default(),
-            periods: Periods {
-                rebalance_ms: args.rebalance_ms,
-                idle_ms: None,
-                quiet_ms: None,
-                snapshot_ms: None,
-                snapshot_bytes: u64::MAX,
-            },
-            entropy: Entropy::from_seed(args.seed),
-            bootstrap: Vec::new(),
-            registration: ControllerRegistrationRequest::default(),
-            publisher: Arc::clone(&publisher),
-            metrics: Arc::new(Metrics::default()),
-            brokers: connections,
-            departures,
-            pings: mpsc::channel(1).1,
-            commands: command_receiver,
-            stop: stop_receiver,
-            clock: clock.clone(),
-        };
+        let periods = Periods { rebalance_ms: args.rebalance_ms, ..Periods::NEVER };
+        let (mut setup, senders) =
+            Setup::new(args.rules.in_zookeeper_mode(), periods, Entropy::from_seed(args.seed));
+        setup.clock = clock.clone();
+        let publisher = Arc::clone(&setup.publisher);
+        let open = args.brokers.iter().map(|broker| BrokerConnection::new(&setup.brokers, *broker)).collect();
         let ensemble = Ensemble { connect: String::new(), session_timeout: Duration::ZERO };
         let (settings, links) = Settings::new(Sessions::new(ensemble), node_id, watch::channel(0).1);
         let seed = args.seed.iter().fold(0, |seed: u64, byte| seed.rotate_left(8) ^ u64::from(*byte));
@@ -161,51 +136,35 @@ impl Candidate {
             senders: BTreeMap::new(),
             last_id: 0,
             leaving: Leaving::default(),
-            waiting: BTreeMap::new(),
+            waiting: PendingRequests::default(),
             publisher,
             clock,
             _open: open,
-            _commands: commands,
-            _stop: stop,
+            _senders: senders,
         }
     }
 
     /// The candidate has this session. After [`Candidate::disconnected`], it can be the same one.
-    ///
-    /// # Errors
-    /// The process has to end: the metadata contradicts itself.
     pub fn connected(&mut self, session: i64) -> Result<(), String> {
         self.step(Input::Connected(session))
     }
 
     /// The client has given up, or has heard that its session has expired. The open question gets no response.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn disconnected(&mut self) -> Result<(), String> {
         self.step(Input::Disconnected)
     }
 
     /// A watch has fired: the data or the children of this znode have changed.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn fired(&mut self, path: &str, at_children: bool) -> Result<(), String> {
         self.step(Input::Fired(Target::new(path, at_children)))
     }
 
     /// The response to the last [`Output::Ask`]. `None`: the connection has ended, and nobody knows the outcome.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn answered(&mut self, reply: Option<Reply>) -> Result<(), String> {
         self.step(reply.map_or(Input::ConnectionLost, Input::Replied))
     }
 
     /// The response to an [`Output::Tell`]. `None`: the connection has ended.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn heard(&mut self, id: u64, answer: Option<&ControlResponse>) -> Result<(), String> {
         let now = self.clock.now_ms();
         let Some(sender) = self.senders.values_mut().find(|sender| sender.sent == Some(id)) else {
@@ -230,25 +189,17 @@ impl Candidate {
     }
 
     /// Passes a request to the controller. [`Output::Reply`] is the response, at once or later.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn request(&mut self, id: u64, version: i16, request: Request) -> Result<(), String> {
         if let Request::BrokerHeartbeat(heartbeat) = &request
             && heartbeat.want_shut_down
         {
             self.leaving.lock().insert((heartbeat.broker_id.0, heartbeat.broker_epoch));
         }
-        let (reply, answer) = oneshot::channel();
-        self.waiting.insert(id, answer);
-        self.controller.on_commands(Command { version, request, reply })?;
+        self.controller.on_commands(self.waiting.add(id, version, request))?;
         self.settle()
     }
 
     /// Does all work that is due.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn tick(&mut self) -> Result<(), String> {
         self.keeper.step(Input::Tick, self.clock.now_ms());
         if self.controller.next_deadline().is_some_and(|at| at <= self.clock.now_ms()) {
@@ -278,16 +229,7 @@ impl Candidate {
                 outputs.push(Output::Tell { id: self.last_id, broker: *broker, request });
             }
         }
-        self.waiting.retain(|id, answer| {
-            let response = match answer.try_recv() {
-                Ok(answered) if answered.is_refused => None,
-                Ok(answered) => Some(answered.response),
-                Err(oneshot::error::TryRecvError::Empty) => return true,
-                Err(oneshot::error::TryRecvError::Closed) => None,
-            };
-            outputs.push(Output::Reply { id: *id, response });
-            false
-        });
+        self.waiting.take_responses(|id, response| outputs.push(Output::Reply { id, response }));
         outputs
     }
 
@@ -302,9 +244,6 @@ impl Candidate {
     }
 
     /// The process of the controller looks dead: this candidate deletes `/controller`.
-    ///
-    /// # Errors
-    /// See [`Candidate::connected`].
     pub fn outlive_controller(&mut self) -> Result<(), String> {
         self.step(Input::ControllerLooksDead)
     }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use metadata::MetadataImage;
 use metadata::authorizer::{Access, Checked, Requester, Resource};
 use metadata::directory::LOST;
@@ -34,12 +34,12 @@ use protocol::messages::{
     AlterClientQuotasRequest, AlterConfigsRequest, AlterUserScramCredentialsRequest,
     AssignReplicasToDirsRequest, AssignReplicasToDirsResponse, BrokerHeartbeatRequest,
     BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
-    ControlledShutdownRequest, ControlledShutdownResponse, CreateDelegationTokenRequest,
-    ExpireDelegationTokenRequest, IncrementalAlterConfigsRequest, RenewDelegationTokenRequest,
+    ControlledShutdownRequest, CreateDelegationTokenRequest, ExpireDelegationTokenRequest,
+    IncrementalAlterConfigsRequest, RenewDelegationTokenRequest,
 };
-use protocol::request::{RequestHeader, parse_response_header};
+use protocol::request::RequestHeader;
 use protocol::versions::ApiKey;
-use protocol::{Decodable, Encodable, ErrorCode, Request, guard};
+use protocol::{Decodable, Encodable, ErrorCode, Request};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -99,7 +99,8 @@ impl ZkChannel {
         runtime: Handle,
         request_timeout: Duration,
     ) -> Self {
-        let active = ActiveController::without_envelopes(handle.clone(), runtime.clone(), request_timeout);
+        let active =
+            ActiveController::new(handle.clone(), runtime.clone(), request_timeout).without_envelopes();
         Self {
             known,
             member,
@@ -472,20 +473,8 @@ impl ZkChannel {
     async fn may_shut_down(&self, heartbeat: &BrokerHeartbeatRequest, timeout: Duration) -> bool {
         let (broker_id, broker_epoch) = (heartbeat.broker_id.0, heartbeat.broker_epoch);
         let request = ControlledShutdownRequest { broker_id, broker_epoch };
-        let (key, version) = (ApiKey::CONTROLLED_SHUTDOWN, CONTROLLED_SHUTDOWN_VERSION);
-        let mut frame = BytesMut::new();
-        RequestHeader::put(key, version, 0, Some(&broker_id.to_string()), &mut frame);
-        if Encodable::encode(&request, &mut frame, version).is_err() {
-            return false;
-        }
-        let Ok(answer) = self.active.call(frame.freeze(), timeout).await else { return false };
-        let Ok((_, start)) = parse_response_header(key, version, &answer.bytes) else { return false };
-        let answer =
-            guard::decode_response::<ControlledShutdownRequest>(version, answer.bytes.slice(start..));
-        let is_released = |answer: ControlledShutdownResponse| {
-            answer.error_code == 0 && answer.remaining_partitions.is_empty()
-        };
-        answer.is_ok_and(is_released)
+        let response = self.active.request(CONTROLLED_SHUTDOWN_VERSION, &request, timeout).await;
+        response.is_ok_and(|response| response.error_code == 0 && response.remaining_partitions.is_empty())
     }
 }
 

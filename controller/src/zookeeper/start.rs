@@ -7,27 +7,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use metadata::authorizer::NodeAuthorizer;
 use metadata::config::node::NodeConfig;
 use metadata::config::zookeeper::ZooKeeperConfig;
 use metadata::config::{BrokerConfig, Layers};
-use metadata::tokens::{TokenLogins, TokenSettings};
 use net::client::{ClientLimits, ClientSecurity};
-use net::{Clock, process, steady_ms};
-use parking_lot::Mutex;
-use protocol::messages::ControllerRegistrationRequest;
+use net::process;
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::watch;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::controller::{Setup, run};
-use crate::handle::{ControllerHandle, Leaving, Shared};
-use crate::liveness::probe::BrokerConnections;
+use crate::handle::{ControllerHandle, Shared};
 use crate::metrics::Metrics;
-use crate::mutation_quotas::MutationQuotas;
-use crate::publisher::Publisher;
 use crate::reset::ResetEpochs;
-use crate::start::{COMMANDS_MAX, OwnRuntime, PINGS_MAX, StartError, entropy, periods, rules};
+use crate::start::{OwnRuntime, StartError, entropy, periods, rules};
 use crate::store::LeaderAndEpoch;
 use crate::store::zookeeper::session::Ensemble;
 use crate::store::zookeeper::{Settings, ZooKeeperStore};
@@ -112,32 +105,14 @@ impl Joining {
     pub fn start(self, args: &ZooKeeperArgs<'_>) -> Result<(ControllerHandle, ZkBroker, Handle), StartError> {
         let Self { runtime, member } = self;
         let config = BrokerConfig::of(&Layers::of(&args.node.properties));
-        let (commands, command_receiver) = mpsc::channel(COMMANDS_MAX);
-        let (pings, pinged) = mpsc::channel(PINGS_MAX);
-        let (stop, stop_receiver) = oneshot::channel();
-        let (ended, ended_receiver) = watch::channel(None);
-        let (connections, departures) = BrokerConnections::new();
-        let (publisher, metrics) =
-            (Arc::new(Publisher::new()), Arc::new(Metrics::with_session(member.standing())));
-        let (leaving, node_id) = (Leaving::default(), args.node.node_id);
-        let setup = Setup {
-            rules: rules(args.node, args.cluster_id, &config)
-                .in_zookeeper_mode()
-                .with_floors(&args.reset_epochs),
-            leniency: args.leniency.clone(),
-            periods: periods(args.node, &config),
-            registration: ControllerRegistrationRequest::default(),
-            entropy: entropy()?,
-            bootstrap: Vec::new(),
-            publisher: Arc::clone(&publisher),
-            metrics: Arc::clone(&metrics),
-            commands: command_receiver,
-            brokers: Arc::clone(&connections),
-            departures,
-            pings: pinged,
-            stop: stop_receiver,
-            clock: Clock::System(steady_ms),
-        };
+        let node = args.node;
+        let node_id = node.node_id;
+        let rules = rules(node, args.cluster_id, &config).in_zookeeper_mode().with_floors(&args.reset_epochs);
+        let (mut setup, senders) = Setup::new(rules, periods(node, &config), entropy()?);
+        setup.leniency = args.leniency.clone();
+        setup.metrics = Arc::new(Metrics::with_session(member.standing()));
+        let (shared, ended) =
+            Shared::new(node, &config, &setup, senders, args.security.clone(), args.leader.clone());
         let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());
         let (listener, limits) = (args.zookeeper.control_listener_name.clone(), Arc::new(limits(args)));
         let settings = settings.reaching(listener.clone(), Arc::clone(&limits));
@@ -146,62 +121,29 @@ impl Joining {
             listener,
             limits,
             own_applied_offset: member.told(),
-            publisher: Arc::clone(&publisher),
-            commands: commands.clone(),
-            connections: Arc::clone(&connections),
+            publisher: Arc::clone(&shared.publisher),
+            commands: shared.commands.clone(),
+            connections: Arc::clone(&shared.brokers),
             links,
-            leaving: Arc::clone(&leaving),
+            leaving: Arc::clone(&shared.leaving),
         };
-        let handle = ControllerHandle::new(Shared {
-            node_id,
-            cluster_id: args.cluster_id.to_owned(),
-            properties: Arc::new(args.node.properties.clone()),
-            listener_name: String::new(),
-            authorizer: args.node.authorizer.clone().map(NodeAuthorizer::new),
-            cluster_right_deletes_topics: false,
-            tokens: TokenSettings::of(&args.node.properties).map(TokenLogins::new),
-            mutations: MutationQuotas::new(&config),
-            security: args.security.clone(),
-            commands,
-            brokers: connections,
-            leaving,
-            // There is no Raft node.
-            raft: mpsc::channel(1).0,
-            pings: vec![pings],
-            publisher,
-            metrics,
-            leader: args.leader.clone(),
-            stop: Mutex::new(Some(stop)),
-            ended: ended_receiver,
-        });
         let control = runtime.handle();
-        run_on_own_thread(runtime, setup, (settings, member.epoch()), brokers, ended)?;
-        Ok((handle, member, control))
+        let broker_epoch = member.epoch();
+        let entropy = entropy()?;
+        let work = async move {
+            let _senders = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
+            setup.rules.reset_epochs.wait_for_all_brokers(broker_epoch).await;
+            run(setup, ZooKeeperStore::start(settings, entropy)).await
+        };
+        process::thread("controller", move || {
+            let result = runtime
+                .run(work)
+                .unwrap_or(Ok(()))
+                .inspect_err(|reason| tracing::error!(reason, "The controller failed"));
+            ended.report(result);
+        })?;
+        Ok((ControllerHandle::new(shared), member, control))
     }
-}
-
-/// Runs the loop and the control requests, and reports their end to `ended`.
-fn run_on_own_thread(
-    runtime: OwnRuntime,
-    setup: Setup,
-    (settings, broker_epoch): (Settings, watch::Receiver<i64>),
-    brokers: Brokers,
-    ended: watch::Sender<Option<Result<(), String>>>,
-) -> Result<(), StartError> {
-    let entropy = entropy()?;
-    let work = async move {
-        let _telling = AbortOnDropHandle::new(tokio::spawn(control_requests::run(brokers)));
-        setup.rules.reset_epochs.wait_for_all_brokers(broker_epoch).await;
-        run(setup, ZooKeeperStore::start(settings, entropy)).await
-    };
-    process::thread("controller", move || {
-        let result = runtime
-            .run(work)
-            .unwrap_or(Ok(()))
-            .inspect_err(|reason| tracing::error!(reason, "The controller failed"));
-        ended.send_replace(Some(result));
-    })?;
-    Ok(())
 }
 
 /// The limits of the connections to brokers.
