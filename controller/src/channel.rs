@@ -1,4 +1,4 @@
-//! The way to the active controller, in this process or behind a connection.
+//! The channel to the active controller, which is either in this process or on another node.
 //!
 //! ```text
 //!   request ─▶ who leads? ─┬─ this node ─▶ handle

@@ -41,7 +41,7 @@ use crate::decide::{Rules, UNCLEAN_ELECTION};
 use crate::entropy::Entropy;
 use crate::error_response::refuse;
 use crate::event::{DecidedResponse, Event, Request, Response};
-use crate::liveness::probe::{BrokerConnections, LivenessProbes, Look};
+use crate::liveness::probe::{BrokerConnections, LivenessProbes, Probe};
 use crate::liveness::{Liveness, LivenessUpdate};
 use crate::metrics::Metrics;
 use crate::publisher::Publisher;
@@ -54,7 +54,7 @@ pub(crate) const PINGS_MAX: usize = 4;
 /// The most requests that are decided before one flush.
 const GROUP_MAX: usize = 1_024;
 /// A timer that fires this late shows that the process was stopped for a while.
-const OVERSLEPT_MS: i64 = 500;
+const PROCESS_PAUSE_MIN_MS: i64 = 500;
 /// How often the controller looks for partitions without a leader that need an unclean election.
 const UNCLEAN_CHECK_MS: i64 = 300_000;
 
@@ -174,7 +174,7 @@ struct Active {
     /// See [`crate::decide::View::resume_at`].
     resume_at: Option<(uuid::Uuid, i32)>,
     held: Held,
-    looks: LivenessProbes,
+    probes: LivenessProbes,
     /// When the controller looks for silent brokers.
     quiet_at: Option<i64>,
     rebalance_at: Option<i64>,
@@ -215,7 +215,7 @@ enum Wake {
     /// The last connection of this broker has ended.
     Departure(i32),
     /// A look at a broker has ended.
-    Looked(Look),
+    Probed(Probe),
     Timer,
     NoMoreCommands,
 }
@@ -256,7 +256,7 @@ impl<S: MetadataStore> Controller<S> {
                 }
                 Some(reply) = self.setup.pings.recv() => Wake::Ping(reply),
                 Some(broker) = self.setup.departures.recv() => Wake::Departure(broker),
-                look = next_look(&mut self.active) => Wake::Looked(look),
+                probe = next_probe(&mut self.active) => Wake::Probed(probe),
                 () = wait_until(deadline, now_ms) => Wake::Timer,
             };
             self.note_sleep(deadline.map(|at| at.max(now_ms)));
@@ -273,8 +273,8 @@ impl<S: MetadataStore> Controller<S> {
                 Wake::Command(command) => self.on_commands(command)?,
                 // The health check may have stopped waiting.
                 Wake::Ping(reply) => drop(reply.send(())),
-                Wake::Departure(broker) => self.look_closer(|id| id == broker),
-                Wake::Looked(look) => self.on_looked(look)?,
+                Wake::Departure(broker) => self.start_probe(|id| id == broker),
+                Wake::Probed(probe) => self.on_probe_result(probe)?,
                 Wake::Timer => {}
                 Wake::NoMoreCommands => commands_open = false,
             }
@@ -294,7 +294,7 @@ impl<S: MetadataStore> Controller<S> {
     /// every session gets longer.
     fn note_sleep(&mut self, deadline: Option<i64>) {
         let late_ms = deadline.map_or(0, |at| self.now_ms() - at);
-        if let Some(active) = self.active.as_mut().filter(|_| late_ms > OVERSLEPT_MS) {
+        if let Some(active) = self.active.as_mut().filter(|_| late_ms > PROCESS_PAUSE_MIN_MS) {
             tracing::warn!(
                 late_ms,
                 "The process was paused: extending all broker sessions by the length of the pause"
@@ -415,7 +415,7 @@ impl<S: MetadataStore> Controller<S> {
             unfinished: VecDeque::new(),
             resume_at: None,
             held: Held::default(),
-            looks: LivenessProbes::default(),
+            probes: LivenessProbes::default(),
             quiet_at: self.setup.periods.quiet_ms.map(|period| now_ms + period),
             rebalance_at: self.setup.periods.rebalance_ms.map(|period| now_ms + period),
             unclean_at: now_ms + UNCLEAN_CHECK_MS,
@@ -426,7 +426,7 @@ impl<S: MetadataStore> Controller<S> {
         self.decide(&Event::Activated { bootstrap, in_transaction }, None)?;
         self.register_itself()?;
         // Some brokers may have died together with the last controller.
-        self.look_closer(|_| true);
+        self.start_probe(|_| true);
         // Requests that arrived during the start share the first flush, such as the registration of this node's broker.
         match self.setup.commands.try_recv() {
             Ok(command) => self.on_commands(command),
@@ -600,7 +600,7 @@ impl<S: MetadataStore> Controller<S> {
     pub(crate) fn on_timer(&mut self) -> Result<(), String> {
         self.release_held();
         self.excuse_the_connected();
-        self.look_at_the_silent();
+        self.probe_silent_brokers();
         let now_ms = self.now_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());
         match unfinished {
@@ -670,9 +670,9 @@ impl<S: MetadataStore> Controller<S> {
     }
 }
 
-async fn next_look(active: &mut Option<Active>) -> Look {
+async fn next_probe(active: &mut Option<Active>) -> Probe {
     match active {
-        Some(active) => active.looks.next().await,
+        Some(active) => active.probes.next().await,
         None => std::future::pending().await,
     }
 }

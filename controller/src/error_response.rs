@@ -1,4 +1,4 @@
-//! Answers with an error, for requests that get no decision. For example, the controller may not be the active one.
+//! Error responses for requests that get no decision, for example because this controller is not the active one.
 
 use std::collections::BTreeSet;
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use metadata::MetadataImage;
 
 /// How long a broker that looks dead has to send a heartbeat, in milliseconds.
-pub const SUSPECT_MS: i64 = 200;
+pub const SUSPECT_TIMEOUT_MS: i64 = 200;
 
 /// What the controller remembers about one broker between two heartbeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +37,7 @@ impl Contact {
     /// The last millisecond of the session.
     fn session_end(&self, session_timeout_ms: i64) -> i64 {
         let whole = self.last_contact_ms.saturating_add(session_timeout_ms);
-        self.suspected_at.map_or(whole, |at| whole.min(at + SUSPECT_MS))
+        self.suspected_at.map_or(whole, |at| whole.min(at + SUSPECT_TIMEOUT_MS))
     }
 }
 
@@ -59,7 +59,7 @@ pub enum LivenessUpdate {
     Register(i32),
     /// The broker is fenced because it was silent.
     Expire(i32),
-    /// The broker looks dead: it has [`SUSPECT_MS`] to send a heartbeat.
+    /// The broker looks dead: it has [`SUSPECT_TIMEOUT_MS`] to send a heartbeat.
     Suspect(i32),
 }
 

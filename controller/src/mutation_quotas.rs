@@ -1,7 +1,7 @@
 //! Limits how many partitions a client creates and deletes (`controller_mutation_rate`, KIP-599).
 //!
-//! A topic that comes while its client has used up its allowance gets THROTTLING_QUOTA_EXCEEDED. Older requests do not know
-//! this error: their topics are created, and the client must wait afterwards.
+//! While a client is over its quota, its topics get THROTTLING_QUOTA_EXCEEDED. Older request versions lack this error, so
+//! their topics are created, and the client is throttled afterwards.
 
 use std::collections::HashMap;
 
@@ -20,7 +20,7 @@ use crate::event::{Request, Response};
 const KEY: &str = "controller_mutation_rate";
 const REFUSED: i16 = ErrorCode::THROTTLING_QUOTA_EXCEEDED.code();
 /// Above this number of allowances, those that are full again are removed.
-const MANY: usize = 10_000;
+const PRUNE_THRESHOLD: usize = 10_000;
 
 /// The allowances of all clients that have this quota.
 #[derive(Debug, Default)]
@@ -94,7 +94,7 @@ impl MutationQuotas {
         };
         let Quota { limit, sharers } = quota_of(&image.quotas, KEY, user, client_id)?;
         let mut buckets = self.buckets.lock();
-        if buckets.len() >= MANY {
+        if buckets.len() >= PRUNE_THRESHOLD {
             buckets.retain(|_, bucket| !bucket.is_full());
         }
         let new = || TokenBucket::new(self.window, limit, now_ms);

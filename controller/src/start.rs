@@ -38,11 +38,11 @@ use crate::store::LeaderAndEpoch;
 use crate::store::kraft::KraftStore;
 use crate::store::kraft::driver::drive;
 use crate::store::kraft::log::{KraftLog, KraftLogConfig, OpenError};
-use crate::store::kraft::quorum::{PeerAnswer, Quorum, QuorumArgs};
+use crate::store::kraft::quorum::{PeerResponse, Quorum, QuorumArgs};
 
 /// The controller looks at a broker after this time without a sign of life. A live broker fetches the metadata
 /// at least every half second.
-const QUIET_MS: i64 = 1_000;
+const SILENCE_BEFORE_PROBE_MS: i64 = 1_000;
 
 /// The arguments of [`start`].
 #[derive(Debug)]
@@ -140,7 +140,7 @@ fn raft_peers(
     config: &raft::Config,
     security: ClientSecurity,
     runtime: Handle,
-) -> (RaftPeers, mpsc::Receiver<PeerAnswer>) {
+) -> (RaftPeers, mpsc::Receiver<PeerResponse>) {
     let request_timeout = Duration::from_millis(config.request_timeout_ms.unsigned_abs());
     let limits = ClientLimits {
         client_id: format!("raft-client-{}", config.node_id),
@@ -274,7 +274,7 @@ pub(crate) fn periods(node: &NodeConfig, config: &BrokerConfig) -> Periods {
     Periods {
         rebalance_ms: rebalance.map(|seconds| seconds.saturating_mul(1_000)),
         idle_ms: idle.and_then(|_| positive(config.metadata_max_idle_interval_ms.into())),
-        quiet_ms: Some(QUIET_MS),
+        quiet_ms: Some(SILENCE_BEFORE_PROBE_MS),
         snapshot_ms: positive(config.metadata_log_max_snapshot_interval_ms),
         snapshot_bytes: u64::try_from(config.metadata_log_max_record_bytes_between_snapshots)
             .unwrap_or(u64::MAX),

@@ -1,5 +1,5 @@
-//! DescribeAcls (key 29), and the filters that it shares with DeleteAcls. Also the responses of a node without an
-//! authorizer to the keys 29 to 31: security is disabled, in Kafka's words, because clients show them.
+//! DescribeAcls (key 29), and the filters that it shares with DeleteAcls. Also the SECURITY_DISABLED responses to the keys
+//! 29 to 31 on a node without an authorizer. They have Kafka's messages, because clients show them.
 
 use std::collections::BTreeMap;
 

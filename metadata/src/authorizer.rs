@@ -1,4 +1,4 @@
-//! Who may do what: the rules of Kafka's `StandardAuthorizer`.
+//! Authorization, with the rules of Kafka's `StandardAuthorizer`.
 //!
 //! 1. Super users may do everything.
 //! 2. An ACL counts if it names the resource, the principal (or `User:*`) and the host (or `*`, or a range with it).

@@ -1,9 +1,10 @@
-//! Delegation tokens (KIP-48): a client that has proved its name gets a token, and others log in with it as this client.
+//! Delegation tokens (KIP-48): an authenticated client creates a token, with which others can authenticate as that client.
 //!
-//! Everybody may know the id of a token. Its secret is the HMAC of the id with `delegation.token.secret.key`. Nobody stores
-//! it: every node computes it from the same key. As a password of SCRAM it is text in base64.
+//! A token's id is public. Its secret is the HMAC of the id with `delegation.token.secret.key`, which every node computes
+//! instead of storing it. The SCRAM password is the secret in base64.
 //!
-//! Invariants: who has logged in with a token may neither make tokens nor see them. Without the key there are none.
+//! Invariants: a client that authenticated with a token can neither create nor describe tokens. Without the key, tokens are
+//! disabled.
 
 use std::collections::HashMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The settings of a node: who it is, which other nodes it knows, and how long it waits.
+//! The configuration of a Raft node: its identity, peers and timeouts.
 
 use uuid::Uuid;
 

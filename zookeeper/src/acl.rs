@@ -1,4 +1,4 @@
-//! Access control: who a client is, and what the ACL of a node lets it do.
+//! Access control: client identities and znode ACLs.
 
 use std::net::IpAddr;
 use std::sync::Arc;

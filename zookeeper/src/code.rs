@@ -1,4 +1,4 @@
-//! The error codes of ZooKeeper's answers.
+//! The error codes that the server returns.
 
 /// Why a request was refused. Clients know these numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

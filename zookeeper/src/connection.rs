@@ -18,7 +18,7 @@ use crate::watches::ConnectionId;
 
 /// The most requests of a connection without a response. The connection reads no more until the client has taken some
 /// answers.
-const PIPELINE: usize = 64;
+const IN_FLIGHT_MAX: usize = 64;
 /// The longest time for one write to the socket.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The room for the next bytes of a client.
@@ -40,7 +40,7 @@ pub(crate) enum Message {
 }
 
 /// The ends of the connection inside of the process.
-pub(crate) struct Ends {
+pub(crate) struct Channels {
     /// To the server.
     pub(crate) inbox: mpsc::Sender<Message>,
     /// From the server. The connection ends when it has delivered everything and the server has dropped its end.
@@ -48,7 +48,7 @@ pub(crate) struct Ends {
     event_bytes: Arc<AtomicUsize>,
 }
 
-/// The server's end of what waits for a client. [`PIPELINE`] bounds the responses in it, and [`EVENT_BYTES`] the events.
+/// The server's end of what waits for a client. [`IN_FLIGHT_MAX`] bounds the responses in it, and [`EVENT_BYTES`] the events.
 #[derive(Debug)]
 pub(crate) struct Queue {
     deliveries: mpsc::UnboundedSender<Delivery>,
@@ -57,12 +57,12 @@ pub(crate) struct Queue {
 
 impl Queue {
     /// The queue of a new connection, and its other ends.
-    pub(crate) fn new(inbox: mpsc::Sender<Message>) -> (Self, Ends) {
+    pub(crate) fn new(inbox: mpsc::Sender<Message>) -> (Self, Channels) {
         let (sender, deliveries) = mpsc::unbounded_channel();
         let event_bytes = Arc::default();
         (
             Self { deliveries: sender, event_bytes: Arc::clone(&event_bytes) },
-            Ends { inbox, deliveries, event_bytes },
+            Channels { inbox, deliveries, event_bytes },
         )
     }
 
@@ -81,22 +81,22 @@ impl Queue {
 fn event_bytes(delivery: &Delivery) -> usize {
     match delivery {
         Delivery::Event(frame) => frame.len() + EVENT_OVERHEAD,
-        Delivery::Answer(_) | Delivery::Close => 0,
+        Delivery::Response(_) | Delivery::Close => 0,
     }
 }
 
 /// Serves a connection until one side ends it.
-pub(crate) async fn run(id: ConnectionId, mut stream: TcpStream, max_frame: usize, mut ends: Ends) {
+pub(crate) async fn run(id: ConnectionId, mut stream: TcpStream, max_frame: usize, mut channels: Channels) {
     // A lost connection needs no message: the session of the client lives on without it.
-    let _ = exchange(id, &mut stream, max_frame, &mut ends).await;
-    let _ = ends.inbox.send(Message::Received(id, Input::Closed, Instant::now())).await;
+    let _ = exchange(id, &mut stream, max_frame, &mut channels).await;
+    let _ = channels.inbox.send(Message::Received(id, Input::Closed, Instant::now())).await;
 }
 
 async fn exchange(
     id: ConnectionId,
     stream: &mut TcpStream,
     max_frame: usize,
-    ends: &mut Ends,
+    channels: &mut Channels,
 ) -> io::Result<()> {
     let mut received = BytesMut::new();
     let (mut unanswered, mut is_first, mut is_open) = (0, true, true);
@@ -110,16 +110,16 @@ async fn exchange(
             // A link to ZooKeeper is always cut in both directions.
             gate = Some(node.gate(Way::Requests(stream.local_addr()?.port())));
             // If the server has ended, the next message finds that out.
-            let _ = ends.inbox.send(Message::IsNode(id, node)).await;
+            let _ = channels.inbox.send(Message::IsNode(id, node)).await;
         }
         if let Some(gate) = &mut gate {
             gate.pass(stream).await?;
         }
-        while unanswered < PIPELINE
+        while unanswered < IN_FLIGHT_MAX
             && let Some(input) = next_input(&mut received, is_first, max_frame)?
         {
             (unanswered, is_first) = (unanswered + 1, false);
-            if ends.inbox.send(Message::Received(id, input, Instant::now())).await.is_err() {
+            if channels.inbox.send(Message::Received(id, input, Instant::now())).await.is_err() {
                 return Ok(());
             }
         }
@@ -131,14 +131,14 @@ async fn exchange(
         tokio::select! {
             biased;
             () = until_cut(gate.as_mut()) => {}
-            count = ends.deliveries.recv_many(&mut ready, PIPELINE) => {
+            count = channels.deliveries.recv_many(&mut ready, IN_FLIGHT_MAX) => {
                 if count == 0 {
                     return Ok(());
                 }
-                ends.event_bytes.fetch_sub(ready.iter().map(event_bytes).sum(), Ordering::Relaxed);
+                channels.event_bytes.fetch_sub(ready.iter().map(event_bytes).sum(), Ordering::Relaxed);
                 unanswered -= write(stream, &mut ready).await?.min(unanswered);
             }
-            read = stream.read_buf(&mut received), if is_open && unanswered < PIPELINE => is_open = read? > 0,
+            read = stream.read_buf(&mut received), if is_open && unanswered < IN_FLIGHT_MAX => is_open = read? > 0,
         }
     }
 }
@@ -159,11 +159,11 @@ fn next_input(received: &mut BytesMut, is_first: bool, max_frame: usize) -> io::
 
 /// Writes everything at once. Returns the number of answers.
 async fn write(stream: &mut TcpStream, ready: &mut Vec<Delivery>) -> io::Result<usize> {
-    let (mut answers, mut frames) = (0, Vec::with_capacity(ready.len()));
+    let (mut responses, mut frames) = (0, Vec::with_capacity(ready.len()));
     for delivery in ready.drain(..) {
         match delivery {
-            Delivery::Answer(frame) => {
-                answers += 1;
+            Delivery::Response(frame) => {
+                responses += 1;
                 frames.push(frame);
             }
             Delivery::Event(frame) => frames.push(frame),
@@ -172,7 +172,7 @@ async fn write(stream: &mut TcpStream, ready: &mut Vec<Delivery>) -> io::Result<
     }
     let bytes: Bytes = if frames.len() == 1 { frames.swap_remove(0) } else { frames.concat().into() };
     tokio::time::timeout(WRITE_TIMEOUT, stream.write_all(&bytes)).await??;
-    Ok(answers)
+    Ok(responses)
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The folders of a server: snapshots and the log, in ZooKeeper's own format. So a folder can move to a real server and
-//! back.
+//! The server's data directories. Snapshots and the transaction log have ZooKeeper's formats, so a directory can move to
+//! Apache ZooKeeper and back.
 //!
-//! The server syncs the log before any client hears of its transactions. So no client has a response for the interrupted
-//! write at the end of a log, and the next start cuts it off. Damage at any other place stops the start.
+//! The log is synced before any client sees its transactions. A torn write at its end was therefore never acknowledged, and
+//! is truncated at the next startup. Corruption anywhere else fails the startup.
 //!
 //! The folders, each new log and each snapshot are synced with their directories. A start that replays transactions writes a
 //! snapshot first, because a killed server may have left them unsynced.

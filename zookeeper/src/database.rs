@@ -1,5 +1,5 @@
-//! Everything that a server must not forget: the tree, the sessions with their time-outs, and the last zxid. It is the
-//! sum of all transactions.
+//! The server's durable state: the tree, the sessions with their timeouts, and the last zxid. It is the result of applying
+//! all transactions.
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Jute, the encoding of ZooKeeper's requests, answers and files: big-endian numbers, and a length before strings,
+//! Jute, the encoding of ZooKeeper's requests, responses and files: big-endian numbers, and a length before strings,
 //! buffers and lists. The length -1 stands for null, which is not the same as empty.
 
 use bytes::{Buf, Bytes, BytesMut};

@@ -45,7 +45,7 @@ impl Connect {
 
 /// The record in the response to a request that creates a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CreateAnswer {
+pub(crate) enum CreateResponse {
     /// The path.
     Path,
     /// The path and the Stat.
@@ -68,7 +68,7 @@ pub(crate) enum Write {
         /// The time to live; `None` if the request has no such field.
         ttl: Option<i64>,
         /// What the response has.
-        answer: CreateAnswer,
+        response: CreateResponse,
     },
     /// Delete a node of this version.
     Delete(Option<String>, i32),
@@ -255,7 +255,7 @@ impl Write {
                 acl: reader.vector(Acl::read)?,
                 flags: reader.int()?,
                 ttl: if opcode == CREATE_TTL { Some(reader.long()?) } else { None },
-                answer: if opcode == CREATE { CreateAnswer::Path } else { CreateAnswer::PathAndStat },
+                response: if opcode == CREATE { CreateResponse::Path } else { CreateResponse::PathAndStat },
             },
         })
     }

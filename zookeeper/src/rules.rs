@@ -1,4 +1,4 @@
-//! Decides about writes: whether a request may change the tree, and what the transaction is.
+//! Validates write requests, and turns them into transactions.
 
 use std::sync::Arc;
 

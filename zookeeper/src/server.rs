@@ -1,12 +1,12 @@
 //! The server without sockets, files and clocks. Its input is what clients send. Its output is what clients get, and
 //! the transactions that must be on the disk before that.
 //!
-//! All writes have one order. A client gets the event of a change before any answer that shows the change. It gets its
-//! answers in the order of its requests.
+//! Writes are totally ordered. A client receives the watch event for a change before any response that shows the change,
+//! and receives responses in the order of its requests.
 
-mod answers;
 mod commands;
 mod reads;
+mod responses;
 mod steered;
 #[cfg(test)]
 mod tests;
@@ -29,11 +29,11 @@ use crate::transaction::{Header, Transaction};
 use crate::tree::Event;
 use crate::watches::{ConnectionId, Watches};
 
-use answers::Answer;
 pub(crate) use commands::is_command;
+use responses::Response;
 
 /// How long a connection may live without a session, in milliseconds.
-const SESSIONLESS: i64 = 10_000;
+const HANDSHAKE_TIMEOUT_MS: i64 = 10_000;
 
 /// The part of the configuration that the server itself uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,7 +82,7 @@ pub(crate) enum Input {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Delivery {
     /// The response to a request, with its length.
-    Answer(Bytes),
+    Response(Bytes),
     /// The event of a watch, with its length.
     Event(Bytes),
     /// The connection ends after everything before this.
@@ -188,7 +188,7 @@ impl Server {
                 if self.connections.contains_key(&id) {
                     self.count_received(id);
                     let text = self.command(word, now);
-                    self.deliver(id, Delivery::Answer(text.into()), out);
+                    self.deliver(id, Delivery::Response(text.into()), out);
                     self.close(id, out);
                 }
             }
@@ -231,7 +231,8 @@ impl Server {
                 self.close(id, out);
             }
         }
-        let is_silent = |c: &Connection| c.session == 0 && now.steady - c.since.steady >= SESSIONLESS;
+        let is_silent =
+            |c: &Connection| c.session == 0 && now.steady - c.since.steady >= HANDSHAKE_TIMEOUT_MS;
         let silent: Vec<ConnectionId> = self
             .connections
             .iter()
@@ -248,8 +249,12 @@ impl Server {
                 self.commit(header, Transaction::Delete(path), out);
             }
         }
-        let of_connections =
-            self.connections.values().filter(|c| c.session == 0).map(|c| c.since.steady + SESSIONLESS).min();
+        let of_connections = self
+            .connections
+            .values()
+            .filter(|c| c.session == 0)
+            .map(|c| c.since.steady + HANDSHAKE_TIMEOUT_MS)
+            .min();
         let others = [self.deadlines.next(), of_connections];
         self.next_tick = others.into_iter().flatten().fold(self.next_container_check, i64::min);
     }
@@ -270,7 +275,7 @@ impl Server {
             id,
             Connection { address, ids, session: 0, node: None, since: now, received: 0, sent: 0 },
         );
-        self.next_tick = self.next_tick.min(now.steady + SESSIONLESS);
+        self.next_tick = self.next_tick.min(now.steady + HANDSHAKE_TIMEOUT_MS);
     }
 
     fn forget(&mut self, id: ConnectionId) {
@@ -339,8 +344,8 @@ impl Server {
                 self.owners.extend(connection.node.clone().map(|node| (session, node)));
             }
         }
-        let answer = answers::connected(session, timeout, connect.has_read_only);
-        self.deliver(id, Delivery::Answer(answer), out);
+        let response = responses::connected(session, timeout, connect.has_read_only);
+        self.deliver(id, Delivery::Response(response), out);
         if session.is_none() {
             self.close(id, out);
         }
@@ -357,19 +362,19 @@ impl Server {
     fn request(&mut self, id: ConnectionId, session: i64, frame: Bytes, now: Now, out: &mut Output) {
         let mut reader = Reader::new(frame);
         let (Ok(xid), Ok(opcode)) = (reader.int(), reader.int()) else { return self.close(id, out) };
-        let answer = match Request::read(opcode, &mut reader) {
-            Ok(Request::Ping) => Answer { xid: PING_XID, ..self.answered(xid) },
+        let response = match Request::read(opcode, &mut reader) {
+            Ok(Request::Ping) => Response { xid: PING_XID, ..self.answered(xid) },
             Ok(Request::CloseSession) => {
                 self.end_session(session, xid, now, out);
-                let answer = self.answered(xid);
-                self.deliver(id, Delivery::Answer(answer.encode()), out);
+                let response = self.answered(xid);
+                self.deliver(id, Delivery::Response(response.encode()), out);
                 return self.close(id, out);
             }
             Ok(Request::Auth(scheme, credentials)) => match self.authenticate(id, &scheme, &credentials) {
-                Ok(()) => Answer { zxid: 0, ..self.answered(xid) },
+                Ok(()) => Response { zxid: 0, ..self.answered(xid) },
                 Err(code) => {
-                    let answer = Answer { zxid: 0, ..self.refused(xid, code) };
-                    self.deliver(id, Delivery::Answer(answer.encode()), out);
+                    let response = Response { zxid: 0, ..self.refused(xid, code) };
+                    self.deliver(id, Delivery::Response(response.encode()), out);
                     return self.close(id, out);
                 }
             },
@@ -377,11 +382,11 @@ impl Server {
             Ok(Request::Sasl) => {
                 let mut record = Writer::new();
                 record.buffer(None);
-                Answer { zxid: 0, ..self.answered_with(xid, record) }
+                Response { zxid: 0, ..self.answered_with(xid, record) }
             }
             Ok(Request::Unknown) => {
-                let answer = Answer { zxid: -1, ..self.refused(xid, Code::Unimplemented) };
-                self.deliver(id, Delivery::Answer(answer.encode()), out);
+                let response = Response { zxid: -1, ..self.refused(xid, Code::Unimplemented) };
+                self.deliver(id, Delivery::Response(response.encode()), out);
                 return self.close(id, out);
             }
             Ok(Request::Forbidden) => return self.close(id, out),
@@ -399,7 +404,7 @@ impl Server {
             }
             Err(code) => self.refused(xid, code),
         };
-        self.deliver(id, Delivery::Answer(answer.encode()), out);
+        self.deliver(id, Delivery::Response(response.encode()), out);
     }
 
     fn authenticate(&mut self, id: ConnectionId, scheme: &str, credentials: &[u8]) -> Result<(), Code> {
@@ -453,7 +458,7 @@ impl Server {
         for event in events {
             for id in self.watches.fire(event) {
                 if self.caller(id).check(&event.acl, acl::READ).is_ok() {
-                    self.deliver(id, Delivery::Event(answers::event(zxid, event.kind, &event.path)), out);
+                    self.deliver(id, Delivery::Event(responses::event(zxid, event.kind, &event.path)), out);
                 }
             }
         }

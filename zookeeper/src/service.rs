@@ -1,4 +1,4 @@
-//! Runs a server with its port, clock and folders. One task owns the [`Server`]. In each round it handles all waiting
+//! Runs a server with its port, clock and directories. One task owns the [`Server`]. In each round it handles all waiting
 //! requests, syncs the log once for all of them, and then sends the responses.
 
 mod control;
@@ -19,7 +19,7 @@ use tokio::time::sleep_until;
 use tokio_util::sync::CancellationToken;
 
 pub use self::control::Control;
-use self::control::{Done, Order};
+use self::control::{ControlCommand, Done};
 use crate::config::Config;
 use crate::connection::{self, Message, Queue};
 use crate::data_dir::{DataDir, DataError, write_snapshot};
@@ -29,7 +29,7 @@ use crate::transaction::{Header, Transaction};
 use crate::watches::ConnectionId;
 
 /// Requests that wait for the server. More stay in the sockets.
-const INBOX: usize = 1024;
+const REQUEST_QUEUE_SIZE: usize = 1024;
 /// The zxids of servers in memory count from this time: the begin of 2026, in milliseconds since 1970.
 const FIRST_ZXID: i64 = 1_767_225_600_000;
 /// The bits of such a zxid that count transactions. The time has the other 41 bits, which last for 69 years.
@@ -94,12 +94,12 @@ impl Service {
         let ip = if address.ip().is_unspecified() { [0, 0, 0, 0].into() } else { address.ip() };
         tracing::info!("binding to port {host}/{ip}:{}", address.port());
         let tasks = Tasks::new();
-        let (inbox, messages) = mpsc::channel(INBOX);
+        let (inbox, messages) = mpsc::channel(REQUEST_QUEUE_SIZE);
         let server = Server::new(config.settings, database, clock.now());
         let (max_frame, last_id) = (config.max_frame, Arc::default());
-        let entrance = Entrance { address, max_frame, last_id, inbox, tasks: tasks.clone() };
+        let acceptor = Acceptor { address, max_frame, last_id, inbox, tasks: tasks.clone() };
         let core =
-            Core { server, data, clock, queues: HashMap::new(), port: entrance.open(listener), entrance };
+            Core { server, data, clock, queues: HashMap::new(), port: acceptor.open(listener), acceptor };
         let (control, orders) = mpsc::channel(1);
         let server = tasks.spawn(core.run(messages, orders, tasks.cancelled()));
         Ok(Self { address, tasks, control: Control(control), server })
@@ -139,7 +139,7 @@ fn in_memory(wall_ms: i64) -> Database {
 
 /// What it takes to accept connections.
 #[derive(Clone)]
-struct Entrance {
+struct Acceptor {
     address: SocketAddr,
     max_frame: usize,
     /// The id of the last connection.
@@ -148,7 +148,7 @@ struct Entrance {
     tasks: Tasks,
 }
 
-impl Entrance {
+impl Acceptor {
     fn open(&self, listener: Listener) -> Port {
         Port::Open(self.tasks.spawn(accept(listener, self.clone())))
     }
@@ -160,7 +160,7 @@ enum Port {
     Closed { _reserved: net::Reserved },
 }
 
-async fn accept(listener: Listener, Entrance { max_frame, last_id, inbox, tasks, .. }: Entrance) {
+async fn accept(listener: Listener, Acceptor { max_frame, last_id, inbox, tasks, .. }: Acceptor) {
     let cancelled = tasks.cancelled();
     loop {
         let (stream, peer) = tokio::select! {
@@ -171,7 +171,7 @@ async fn accept(listener: Listener, Entrance { max_frame, last_id, inbox, tasks,
         // A response must not wait for the next one.
         let _ = stream.set_nodelay(true);
         let id = ConnectionId(last_id.fetch_add(1, Ordering::Relaxed) + 1);
-        let (queue, ends) = Queue::new(inbox.clone());
+        let (queue, channels) = Queue::new(inbox.clone());
         if inbox.send(Message::Opened(id, peer, queue)).await.is_err() {
             return;
         }
@@ -179,7 +179,7 @@ async fn accept(listener: Listener, Entrance { max_frame, last_id, inbox, tasks,
         tasks.spawn(contained(async move {
             tokio::select! {
                 () = cancelled.cancelled() => {}
-                () = connection::run(id, stream, max_frame, ends) => {}
+                () = connection::run(id, stream, max_frame, channels) => {}
             }
         }));
     }
@@ -192,14 +192,14 @@ struct Core {
     clock: Clock,
     queues: HashMap<ConnectionId, Queue>,
     port: Port,
-    entrance: Entrance,
+    acceptor: Acceptor,
 }
 
 impl Core {
     async fn run(
         mut self,
         mut messages: mpsc::Receiver<Message>,
-        mut orders: mpsc::Receiver<(Order, Done)>,
+        mut orders: mpsc::Receiver<(ControlCommand, Done)>,
         cancelled: CancellationToken,
     ) -> Result<(), DataError> {
         let mut batch = Vec::new();
@@ -211,7 +211,7 @@ impl Core {
                 () = cancelled.cancelled() => return Ok(()),
                 Some((order, done)) = orders.recv() => obeyed = Some((done, self.obey(order, &mut out).await)),
                 // What a client has sent in time counts before its session can expire.
-                _ = messages.recv_many(&mut batch, INBOX) => {}
+                _ = messages.recv_many(&mut batch, REQUEST_QUEUE_SIZE) => {}
                 () = sleep_until(next_tick.into()), if self.is_up() => {}
             }
             let now = self.clock.now();
@@ -273,7 +273,7 @@ impl Core {
         if let Some(settings) = data.begin_snapshot() {
             let database = self.server.database().clone();
             // A stop waits for it: the next server on these files must not see them deleted.
-            self.entrance.tasks.spawn_blocking(move || {
+            self.acceptor.tasks.spawn_blocking(move || {
                 if let Err(e) = write_snapshot(&settings, &database) {
                     tracing::warn!("Cannot write a snapshot, so the transaction log is kept: {e}");
                 }

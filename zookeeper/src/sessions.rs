@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 /// If the server looks at its sessions later than planned by this many milliseconds, the machine or its disk stood
 /// still. Then the silence of the clients proves nothing.
-const STANDSTILL: i64 = 500;
+const PROCESS_PAUSE_MIN_MS: i64 = 500;
 
 /// The deadline of each session. Times are in milliseconds of a clock that never jumps.
 #[derive(Debug, Default)]
@@ -52,7 +52,7 @@ impl Deadlines {
             return Vec::new();
         }
         let late = now - self.next;
-        if late > STANDSTILL {
+        if late > PROCESS_PAUSE_MIN_MS {
             tracing::warn!("The server was paused for {late} ms. Resetting all session timeouts.");
             self.sessions.values_mut().for_each(|deadline| deadline.at = now + deadline.timeout);
         }

@@ -1,6 +1,6 @@
 //! The snapshot file: the whole database in ZooKeeper's format.
 //!
-//! `ZKSN`, version 2, database -1; the sessions with their time-outs; the ACLs, each with a number; the nodes, parents
+//! `ZKSN`, version 2, database -1; the sessions with their timeouts; the ACLs, each with a number; the nodes, parents
 //! first, up to the path `/`; the Adler-32 of all that, and `/` again. The root has an empty path.
 
 use std::collections::HashMap;
@@ -18,7 +18,7 @@ use crate::tree::{Moment, Node, Tree};
 const MAGIC: &[u8; 4] = b"ZKSN";
 const VERSION: i32 = 2;
 /// The number of the ACL that lets everybody do everything. It is not in the list of ACLs.
-const OPEN: i64 = -1;
+const OPEN_ACL_ID: i64 = -1;
 /// What follows the nodes, and what follows the checksum.
 const END: &str = "/";
 
@@ -30,7 +30,7 @@ pub(crate) fn encode(database: &Database) -> Vec<u8> {
         writer.long(*session).int(*timeout);
     }
     let open: Arc<[Acl]> = [Acl::world(acl::ALL)].into();
-    let mut numbers = HashMap::from([(open, OPEN)]);
+    let mut numbers = HashMap::from([(open, OPEN_ACL_ID)]);
     let mut acls = Vec::new();
     for (_, node) in database.tree.nodes() {
         let next = acls.len() as i64 + 1;
@@ -46,7 +46,7 @@ pub(crate) fn encode(database: &Database) -> Vec<u8> {
     }
     for (path, node) in database.tree.nodes() {
         writer.string(if path == path::ROOT { "" } else { path }).buffer(node.data.as_deref());
-        writer.long(numbers.get(&node.acl).copied().unwrap_or(OPEN));
+        writer.long(numbers.get(&node.acl).copied().unwrap_or(OPEN_ACL_ID));
         writer.long(node.czxid).long(node.mzxid).long(node.ctime).long(node.mtime);
         writer.int(node.version).int(node.creates).int(node.aversion);
         writer.long(node.lifetime.owner()).long(node.pzxid);
@@ -76,7 +76,7 @@ pub(crate) fn decode(file: Bytes, last_zxid: i64) -> Result<Database, Malformed>
         Ok::<_, Malformed>((reader.long()?, reader.vector(Acl::read)?.unwrap_or_default().into()))
     };
     let mut acls: HashMap<i64, Arc<[Acl]>> = reader.vector(acl)?.unwrap_or_default().into_iter().collect();
-    acls.insert(OPEN, [Acl::world(acl::ALL)].into());
+    acls.insert(OPEN_ACL_ID, [Acl::world(acl::ALL)].into());
     loop {
         let path = reader.string()?.ok_or(Malformed)?;
         if path == END {

@@ -1,5 +1,4 @@
-//! What clients need for each element of a request. Elements that are not allowed are taken out of the request, and get
-//! their error in the response.
+//! Authorizes each resource of a request. Unauthorized ones are removed from the request, and get an error in the response.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::LazyLock;

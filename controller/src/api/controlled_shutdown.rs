@@ -1,7 +1,7 @@
 //! ControlledShutdown: a broker in ZooKeeper mode asks the controller to take its leaderships away before it stops.
 //!
-//! For the decision core it is the heartbeat that a broker in KRaft mode sends then. The response comes when the broker may
-//! stop, or after [`PROPAGATION_TIMEOUT`] with the partitions that it still leads.
+//! The decision core sees it as a KRaft heartbeat with `WantShutDown`. The response is sent when the broker may stop, or
+//! after [`PROPAGATION_TIMEOUT`] with the partitions that it still leads.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ use crate::handle::{ControllerHandle, EncodedResponse, InvalidRequest};
 
 /// How long the controller waits until the other brokers know the new leaders.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The pause between two looks.
-const PAUSE: Duration = Duration::from_millis(5);
+/// How often the heartbeat is repeated. Its result depends on the progress and liveness of all other brokers.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(5);
 
 pub(super) async fn answer(
     controller: &ControllerHandle,
@@ -59,7 +59,7 @@ pub(super) async fn answer(
             let remaining_partitions = led_by(controller, broker);
             return encode(header, &ControlledShutdownResponse { error_code: 0, remaining_partitions });
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(HEARTBEAT_INTERVAL).await;
     }
 }
 

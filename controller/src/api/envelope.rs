@@ -1,8 +1,8 @@
 //! Envelope (key 58), version 0: a request that a broker forwards for a client (KIP-590).
 //!
 //! - The sender needs ClusterAction. What the inner request needs is asked of the client's principal and address.
-//! - The inner request is answered like a direct one. The encoded inner answer, header and body, is the
-//!   data of the outer answer.
+//! - The inner request is answered like a direct one. The encoded inner response, header and body, is the
+//!   data of the outer response.
 //! - An inner NOT_CONTROLLER becomes the error of the envelope, without data, so that the broker looks for the leader.
 //! - An inner request that cannot be read gets UNSUPPORTED_VERSION. The broker then closes the client's connection.
 

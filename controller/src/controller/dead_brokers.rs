@@ -1,10 +1,10 @@
-//! Chooses the brokers that the loop looks at, and acts on the results ([`crate::liveness::probe`]).
+//! Chooses the brokers to probe, and acts on the results ([`crate::liveness::probe`]).
 
 use net::Leniency;
 
 use super::Controller;
 use crate::event::{Event, Request};
-use crate::liveness::probe::{Look, Seen};
+use crate::liveness::probe::{Probe, ProbeResult};
 use crate::store::MetadataStore;
 
 /// How much longer a response waits until all brokers know what it says.
@@ -24,18 +24,18 @@ impl<S: MetadataStore> Controller<S> {
 
     /// Looks at the unfenced brokers that `is_meant` selects and that have no connection to this controller. This
     /// node's own broker is left out: it lives as long as the controller.
-    pub(super) fn look_closer(&mut self, is_meant: impl Fn(i32) -> bool) {
+    pub(super) fn start_probe(&mut self, is_meant: impl Fn(i32) -> bool) {
         let now_ms = self.now_ms();
         let (own, connections) = (self.setup.rules.node_id, &self.setup.brokers);
         let Some(active) = &mut self.active else { return };
         let brokers = active.tip.image().cluster.brokers.values();
         let missing = |id: i32| id != own && is_meant(id) && !connections.has(id);
-        brokers.filter(|b| !b.fenced && missing(b.id)).for_each(|broker| active.looks.look(broker, now_ms));
+        brokers.filter(|b| !b.fenced && missing(b.id)).for_each(|broker| active.probes.probe(broker, now_ms));
     }
 
     /// Looks at the brokers that have been silent for `quiet_ms`. A live broker fetches the
     /// metadata at least twice a second.
-    pub(super) fn look_at_the_silent(&mut self) {
+    pub(super) fn probe_silent_brokers(&mut self) {
         let now_ms = self.now_ms();
         let (own, quiet_ms) = (self.setup.rules.node_id, self.setup.periods.quiet_ms);
         let (Some(active), Some(quiet_ms)) = (&mut self.active, quiet_ms) else { return };
@@ -46,24 +46,24 @@ impl<S: MetadataStore> Controller<S> {
         let mut next = now_ms + quiet_ms;
         for broker in active.tip.image().cluster.brokers.values().filter(|b| !b.fenced && b.id != own) {
             let contact = active.liveness.last_contact(broker.id).max(heard_at(broker.id));
-            let due = contact.max(active.looks.found_at(broker.id)).saturating_add(quiet_ms);
+            let due = contact.max(active.probes.found_at(broker.id)).saturating_add(quiet_ms);
             if due > now_ms {
                 next = next.min(due);
-            } else if !active.looks.is_looking(broker.id) {
-                active.looks.look(broker, now_ms);
+            } else if !active.probes.is_probing(broker.id) {
+                active.probes.probe(broker, now_ms);
             }
         }
         active.quiet_at = Some(next);
     }
 
-    pub(super) fn on_looked(&mut self, look: Look) -> Result<(), String> {
-        let Look { broker, epoch, since_ms, seen, is_void } = look;
+    pub(super) fn on_probe_result(&mut self, probe: Probe) -> Result<(), String> {
+        let Probe { broker, epoch, since_ms, seen, is_void } = probe;
         match seen {
-            Seen::There if is_void => self.look_closer(|id| id == broker),
-            Seen::There => {}
-            Seen::Silent if self.setup.leniency.waits_for_slow_nodes() => {}
-            Seen::Gone => return self.suspect(broker, epoch),
-            Seen::Silent => {
+            ProbeResult::Alive if is_void => self.start_probe(|id| id == broker),
+            ProbeResult::Alive => {}
+            ProbeResult::Silent if self.setup.leniency.waits_for_slow_nodes() => {}
+            ProbeResult::Gone => return self.suspect(broker, epoch),
+            ProbeResult::Silent => {
                 let Some(active) = &self.active else { return Ok(()) };
                 let heard_at = active.liveness.last_contact(broker).max(self.heard_at(broker));
                 if heard_at <= since_ms {

@@ -1,15 +1,15 @@
-//! Answers that wait until every live broker knows what they say.
+//! Delays a response until every live broker has the metadata that it reports.
 //!
-//! A client that was told of a new topic may ask any broker for it. A broker tells in its Fetch of the metadata log up
-//! to which offset it knows the log to be committed, and in its heartbeats up to which offset it has applied the log.
-//! The brokers of minikafka send a heartbeat right after they applied such a change.
+//! A client that has created a topic may ask any broker for it. A broker reports its high watermark of the metadata log in
+//! Fetch requests, and its applied offset in heartbeats. minikafka brokers send a heartbeat right after applying such a
+//! change.
 //!
-//! Every wait has an end:
+//! Every wait is bounded:
 //!
-//! - A broker that does not hear of the records, because it is dead or cut off, delays a response for [`HEAR_MS`].
+//! - A broker that does not fetch the records, because it is dead or cut off, delays a response for [`FETCH_TIMEOUT_MS`].
 //! - A broker that knows the records and has not applied them, because it creates many logs or its disk is slow, delays
-//!   a response for [`APPLY_MS`]. Later answers wait only until this broker knows the records. Brokers of Apache Kafka
-//!   are like this: they send a heartbeat every two seconds. In ZooKeeper mode every broker reports at once, so answers wait
+//!   a response for [`APPLY_TIMEOUT_MS`]. Later responses wait only until this broker knows the records. Brokers of Apache Kafka
+//!   are like this: they send a heartbeat every two seconds. In ZooKeeper mode every broker reports at once, so responses wait
 //!   for it again when it has caught up.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -20,9 +20,9 @@ use crate::event::{DecidedResponse, Response};
 
 /// How long a response waits for brokers that do not fetch the metadata. They sync their log first, which a busy disk can
 /// stretch beyond 100 ms.
-const HEAR_MS: i64 = 500;
+const FETCH_TIMEOUT_MS: i64 = 500;
 /// How long a response waits for brokers that know its records but have not applied them.
-const APPLY_MS: i64 = 2_000;
+const APPLY_TIMEOUT_MS: i64 = 2_000;
 
 /// How far a broker is with the records of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,14 +36,14 @@ pub(crate) enum Progress {
 }
 
 /// A response that waits.
-struct HeldAnswer {
+struct HeldResponse {
     last_offset: i64,
     since_ms: i64,
     reply: oneshot::Sender<DecidedResponse>,
     response: Response,
 }
 
-impl HeldAnswer {
+impl HeldResponse {
     fn send(self) {
         let Self { last_offset, reply, response, .. } = self;
         // The caller may have stopped waiting.
@@ -54,7 +54,7 @@ impl HeldAnswer {
 /// The held answers, in the order of their records.
 #[derive(Default)]
 pub(crate) struct Held {
-    answers: VecDeque<HeldAnswer>,
+    answers: VecDeque<HeldResponse>,
     /// The last record that added or removed partitions. Brokers do not hurry to report that they have applied others.
     last_change: i64,
     /// Brokers that once did not apply in time, with the offset that they were late with. Answers wait only until
@@ -85,7 +85,7 @@ impl Held {
         response: Response,
     ) {
         let last_offset = last_offset.min(self.last_change);
-        self.answers.push_back(HeldAnswer { last_offset, since_ms: now_ms, reply, response });
+        self.answers.push_back(HeldResponse { last_offset, since_ms: now_ms, reply, response });
     }
 
     /// Sends the responses that need not wait any more. `progress` tells how far a live broker is with
@@ -102,8 +102,8 @@ impl Held {
             let mut is_due = true;
             for broker in live {
                 match progress(*broker, answer.last_offset) {
-                    Progress::Unheard if waited_ms < HEAR_MS => is_due = false,
-                    Progress::Known if waited_ms < APPLY_MS && !self.late.contains_key(broker) => {
+                    Progress::Unheard if waited_ms < FETCH_TIMEOUT_MS => is_due = false,
+                    Progress::Known if waited_ms < APPLY_TIMEOUT_MS && !self.late.contains_key(broker) => {
                         is_due = false
                     }
                     Progress::Known => {
@@ -115,7 +115,7 @@ impl Held {
             if !is_due {
                 return;
             }
-            self.answers.pop_front().into_iter().for_each(HeldAnswer::send);
+            self.answers.pop_front().into_iter().for_each(HeldResponse::send);
         }
     }
 
@@ -126,14 +126,15 @@ impl Held {
 
     /// Sends all answers, because this controller is no longer the active one. Their records are committed.
     pub(crate) fn release_all(&mut self) {
-        self.answers.drain(..).for_each(HeldAnswer::send);
+        self.answers.drain(..).for_each(HeldResponse::send);
     }
 
     /// When to call [`Held::release`] again, at the latest.
     pub(crate) fn next_deadline(&self, now_ms: i64) -> Option<i64> {
         let since_ms = self.answers.front()?.since_ms;
-        let patience = if now_ms < since_ms + HEAR_MS { HEAR_MS } else { APPLY_MS };
-        Some(since_ms + patience)
+        let timeout_ms =
+            if now_ms < since_ms + FETCH_TIMEOUT_MS { FETCH_TIMEOUT_MS } else { APPLY_TIMEOUT_MS };
+        Some(since_ms + timeout_ms)
     }
 
     /// Whether no response waits.
@@ -163,10 +164,10 @@ mod tests {
     fn every_wait_has_an_end() {
         let mut held = Held::default();
         assert!(goes(&mut held, 0, Progress::Applied));
-        assert!(!goes(&mut held, HEAR_MS - 1, Progress::Unheard));
-        assert!(goes(&mut held, HEAR_MS, Progress::Unheard));
-        assert!(!goes(&mut held, APPLY_MS - 1, Progress::Known));
-        assert!(goes(&mut held, APPLY_MS, Progress::Known));
+        assert!(!goes(&mut held, FETCH_TIMEOUT_MS - 1, Progress::Unheard));
+        assert!(goes(&mut held, FETCH_TIMEOUT_MS, Progress::Unheard));
+        assert!(!goes(&mut held, APPLY_TIMEOUT_MS - 1, Progress::Known));
+        assert!(goes(&mut held, APPLY_TIMEOUT_MS, Progress::Known));
         assert!(goes(&mut held, 0, Progress::Known), "it was late once");
         held.release(0, &[1], |_, _| Progress::Applied);
         assert!(!goes(&mut held, 0, Progress::Known), "it was away since");
@@ -175,7 +176,7 @@ mod tests {
     #[test]
     fn a_late_broker_that_has_caught_up_is_awaited_again() {
         let mut held = Held::default();
-        assert!(goes(&mut held, APPLY_MS, Progress::Known));
+        assert!(goes(&mut held, APPLY_TIMEOUT_MS, Progress::Known));
         held.forget_lateness(|_| 6);
         assert!(goes(&mut held, 0, Progress::Known), "it is still behind");
         held.forget_lateness(|_| 7);

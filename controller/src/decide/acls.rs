@@ -1,4 +1,4 @@
-//! CreateAcls and DeleteAcls: who may do what (KIP-801).
+//! CreateAcls and DeleteAcls (KIP-801).
 
 use std::collections::{BTreeSet, HashSet};
 

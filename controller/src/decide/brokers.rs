@@ -17,7 +17,7 @@ use protocol::{ErrorCode, StrBytes};
 use uuid::Uuid;
 
 use super::View;
-use super::partition_change::{PartitionChange, Turnover};
+use super::partition_change::{PartitionChange, Transition};
 use super::steps::{Changes, leader_and_isr_updates};
 use super::topic_rules::TopicRules;
 use crate::api_error::{ApiError, code_and_message};
@@ -53,8 +53,8 @@ pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -
     let change = |(topic, id): &(Uuid, i32)| {
         let rules = TopicRules::of(view, view.image.topics.by_id(*topic)?);
         let partition = rules.topic.partition(*id)?;
-        let turnover = Turnover { unclean: Some(broker), ..Turnover::default() };
-        let mut change = PartitionChange::new(view, &rules, *id, partition).with_turnover(turnover);
+        let transition = Transition { unclean: Some(broker), ..Transition::default() };
+        let mut change = PartitionChange::new(view, &rules, *id, partition).with_transition(transition);
         change.election = rules.election();
         change.build()
     };
@@ -163,11 +163,11 @@ fn shutdown_changes(view: View<'_>, broker: i32, clean: bool) -> Changes {
     }
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker);
     if clean || !view.image.features.metadata_version().is_elr_supported() {
-        let turnover = Turnover { leaving: Some(broker), ..Turnover::default() };
-        return leader_and_isr_updates(view, turnover, in_isr);
+        let transition = Transition { leaving: Some(broker), ..Transition::default() };
+        return leader_and_isr_updates(view, transition, in_isr);
     }
-    let turnover = Turnover { unclean: Some(broker), ..Turnover::default() };
-    leader_and_isr_updates(view, turnover, |partition| in_isr(partition) || partition.elr.contains(&broker))
+    let transition = Transition { unclean: Some(broker), ..Transition::default() };
+    leader_and_isr_updates(view, transition, |partition| in_isr(partition) || partition.elr.contains(&broker))
 }
 
 fn end_point(listener: &protocol::messages::broker_registration_request::Listener) -> BrokerEndpoint {
@@ -262,9 +262,9 @@ pub(super) fn unregister(view: View<'_>, version: i16, request: &UnregisterBroke
         let response = UnregisterBrokerResponse::default().with_error_code(code).with_error_message(message);
         return Decision::reply(response);
     };
-    let turnover = Turnover { leaving: Some(broker), ..Turnover::default() };
+    let transition = Transition { leaving: Some(broker), ..Transition::default() };
     let Changes { mut records, is_last } =
-        leader_and_isr_updates(view, turnover, |partition| partition.may_elect(broker));
+        leader_and_isr_updates(view, transition, |partition| partition.may_elect(broker));
     if !is_last {
         return Decision::step(records, Event::Request { version, request: request.clone().into() });
     }

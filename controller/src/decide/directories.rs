@@ -13,7 +13,7 @@ use protocol::records::Record;
 use uuid::Uuid;
 
 use super::View;
-use super::partition_change::{PartitionChange, Turnover};
+use super::partition_change::{PartitionChange, Transition};
 use super::topic_rules::TopicRules;
 use crate::event::Decision;
 
@@ -58,7 +58,7 @@ pub(super) fn report(
         }
         let mut change = PartitionChange::new(view, &rules, *id, partition).with_directory(broker, directory);
         if directory == LOST {
-            change = change.with_turnover(Turnover { leaving: Some(broker), ..Turnover::default() });
+            change = change.with_transition(Transition { leaving: Some(broker), ..Transition::default() });
         }
         change.election = rules.election();
         change.build()
@@ -87,13 +87,13 @@ fn assign_topic(
         let mut change = PartitionChange::new(view, rules, id, partition).with_directory(broker, directory);
         if directory == LOST {
             // The replica itself says that it lacks committed records.
-            change = change.with_turnover(Turnover { unclean: Some(broker), ..Turnover::default() });
+            change = change.with_transition(Transition { unclean: Some(broker), ..Transition::default() });
             change.election = rules.election();
         } else if !online {
-            change = change.with_turnover(Turnover { leaving: Some(broker), ..Turnover::default() });
+            change = change.with_transition(Transition { leaving: Some(broker), ..Transition::default() });
             change.election = rules.election();
         } else if is_begun_anew(partition, registration) {
-            change = change.with_turnover(Turnover { unclean: Some(broker), ..Turnover::default() });
+            change = change.with_transition(Transition { unclean: Some(broker), ..Transition::default() });
         }
         records.extend(change.build());
         ErrorCode::NONE

@@ -1,4 +1,4 @@
-//! ElectLeaders, and the elections that happen by themselves.
+//! ElectLeaders, and automatic leader elections.
 
 use metadata::directory::{UNASSIGNED, is_reserved};
 use metadata::partition::{NO_LEADER, PartitionRegistration};

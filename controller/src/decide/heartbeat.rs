@@ -17,7 +17,7 @@ use protocol::records::{BrokerRegistrationChangeRecord, FenceBrokerRecord, Recor
 use uuid::Uuid;
 
 use super::View;
-use super::partition_change::Turnover;
+use super::partition_change::Transition;
 use super::steps::{Changes, leader_and_isr_updates};
 use crate::event::{Decision, Event};
 use crate::liveness::LivenessUpdate;
@@ -137,8 +137,8 @@ fn leads_anything(view: View<'_>, broker: i32) -> bool {
 /// Takes the broker out of every ISR, then fences it.
 fn fence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     let (id, epoch) = (broker.id, broker.epoch);
-    let turnover = Turnover { leaving: Some(id), ..Turnover::default() };
-    let mut changes = leader_and_isr_updates(view, turnover, |partition| partition.isr.contains(&id));
+    let transition = Transition { leaving: Some(id), ..Transition::default() };
+    let mut changes = leader_and_isr_updates(view, transition, |partition| partition.isr.contains(&id));
     if planted::is(planted::Bug::FencedStaysInIsr) {
         changes = Changes::default();
     }
@@ -172,16 +172,16 @@ fn unfence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     } else {
         Record::UnfenceBroker(UnfenceBrokerRecord { id, epoch })
     };
-    let turnover = Turnover { arriving: Some(id), ..Turnover::default() };
-    let mut changes = leader_and_isr_updates(view, turnover, |partition| partition.leader == NO_LEADER);
+    let transition = Transition { arriving: Some(id), ..Transition::default() };
+    let mut changes = leader_and_isr_updates(view, transition, |partition| partition.leader == NO_LEADER);
     changes.records.insert(0, unfenced);
     changes
 }
 
 fn enter_controlled_shutdown(view: View<'_>, broker: &BrokerRegistration) -> Changes {
-    let turnover = Turnover { leaving: Some(broker.id), ..Turnover::default() };
+    let transition = Transition { leaving: Some(broker.id), ..Transition::default() };
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker.id);
-    let mut changes = leader_and_isr_updates(view, turnover, in_isr);
+    let mut changes = leader_and_isr_updates(view, transition, in_isr);
     let can_say = view.image.features.metadata_version().is_in_controlled_shutdown_supported();
     if can_say && !broker.in_controlled_shutdown {
         let entered = Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
@@ -201,8 +201,8 @@ fn take_directories_offline(view: View<'_>, broker: &BrokerRegistration, offline
     if newly_offline.is_empty() {
         return Changes::default();
     }
-    let turnover = Turnover { leaving: Some(broker.id), ..Turnover::default() };
-    let mut changes = leader_and_isr_updates(view, turnover, |partition| {
+    let transition = Transition { leaving: Some(broker.id), ..Transition::default() };
+    let mut changes = leader_and_isr_updates(view, transition, |partition| {
         partition.directory(broker.id).is_some_and(|id| newly_offline.contains(&id))
     });
     if changes.is_last {

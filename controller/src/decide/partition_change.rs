@@ -16,7 +16,7 @@ use super::topic_rules::{Election, TopicRules};
 
 /// Brokers whose state is about to change with the same records.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Turnover {
+pub(super) struct Transition {
     /// Leaves every ISR and leads nothing.
     pub(super) leaving: Option<i32>,
     /// Counts as active already.
@@ -32,7 +32,7 @@ pub(super) struct PartitionChange<'a> {
     partition: &'a PartitionRegistration,
     topic_id: Uuid,
     partition_id: i32,
-    turnover: Turnover,
+    transition: Transition,
     min_isr: usize,
     elr_enabled: bool,
     pub(super) election: Election,
@@ -62,7 +62,7 @@ impl<'a> PartitionChange<'a> {
             partition,
             topic_id: rules.topic.id,
             partition_id,
-            turnover: Turnover::default(),
+            transition: Transition::default(),
             min_isr,
             elr_enabled: rules.values.is_elr_enabled,
             election: Election::Online,
@@ -78,9 +78,9 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// Takes into account the brokers that come or go with the same records.
-    pub(super) fn with_turnover(mut self, turnover: Turnover) -> Self {
-        self.turnover = turnover;
-        self.isr.retain(|id| Some(*id) != turnover.leaving && Some(*id) != turnover.unclean);
+    pub(super) fn with_transition(mut self, transition: Transition) -> Self {
+        self.transition = transition;
+        self.isr.retain(|id| Some(*id) != transition.leaving && Some(*id) != transition.unclean);
         self
     }
 
@@ -135,13 +135,13 @@ impl<'a> PartitionChange<'a> {
 
     /// True if `broker` is or becomes active and its directory is online.
     fn is_acceptable(&self, broker: i32) -> bool {
-        let turnover = self.turnover;
-        if turnover.leaving == Some(broker) || turnover.unclean == Some(broker) {
+        let transition = self.transition;
+        if transition.leaving == Some(broker) || transition.unclean == Some(broker) {
             return false;
         }
         let cluster = &self.view.image.cluster;
         let Some(registration) = cluster.broker(broker) else { return false };
-        let active = turnover.arriving == Some(broker) || registration.is_active();
+        let active = transition.arriving == Some(broker) || registration.is_active();
         let active = active || planted::is(planted::Bug::FencedLeader);
         let directory = self.known_directory(broker);
         active && directory.is_none_or(|directory| registration.has_online_directory(directory))
@@ -192,7 +192,7 @@ impl<'a> PartitionChange<'a> {
         }
         let old = std::mem::take(&mut self.elr);
         for id in old.into_iter().chain(self.partition.isr.iter().copied()) {
-            if !self.isr.contains(&id) && self.turnover.unclean != Some(id) && !self.elr.contains(&id) {
+            if !self.isr.contains(&id) && self.transition.unclean != Some(id) && !self.elr.contains(&id) {
                 self.elr.push(id);
             }
         }

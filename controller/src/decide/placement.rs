@@ -1,7 +1,7 @@
 //! Where the replicas of new partitions go (Kafka's `StripedReplicaPlacer`).
 //!
-//! Leaders go round the racks, and within each rack round its brokers, from a random start; followers go to the
-//! other racks first. Unfenced brokers are taken before fenced ones.
+//! Leaders are assigned round-robin across racks and within each rack, from a random start. Followers go to the other racks
+//! first. Unfenced brokers are preferred to fenced ones.
 
 use std::collections::BTreeMap;
 

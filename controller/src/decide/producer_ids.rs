@@ -7,7 +7,7 @@ use super::View;
 use crate::event::Decision;
 
 /// How many ids a broker gets at once.
-const BLOCK: i64 = 1_000;
+const BLOCK_SIZE: i64 = 1_000;
 
 pub(super) fn allocate(view: View<'_>, request: &AllocateProducerIdsRequest) -> Decision {
     let response = AllocateProducerIdsResponse::default();
@@ -15,7 +15,7 @@ pub(super) fn allocate(view: View<'_>, request: &AllocateProducerIdsRequest) -> 
         return Decision::reply(response.with_error_code(error.code()));
     }
     let start = view.image.next_producer_id;
-    let Some(next_producer_id) = start.checked_add(BLOCK) else {
+    let Some(next_producer_id) = start.checked_add(BLOCK_SIZE) else {
         return Decision::reply(response.with_error_code(protocol::ErrorCode::UNKNOWN_SERVER_ERROR.code()));
     };
     let record = ProducerIdsRecord {
@@ -23,6 +23,6 @@ pub(super) fn allocate(view: View<'_>, request: &AllocateProducerIdsRequest) -> 
         broker_epoch: request.broker_epoch,
         next_producer_id,
     };
-    let response = response.with_producer_id_start(ProducerId(start)).with_producer_id_len(BLOCK as i32);
+    let response = response.with_producer_id_start(ProducerId(start)).with_producer_id_len(BLOCK_SIZE as i32);
     Decision::atomic(vec![Record::ProducerIds(record)], response)
 }

@@ -1,4 +1,4 @@
-//! AlterUserScramCredentials: users whose password a client proves with SCRAM (KIP-554).
+//! AlterUserScramCredentials (KIP-554).
 
 use std::collections::{BTreeMap, btree_map::Entry};
 

@@ -1,4 +1,4 @@
-//! The leader and the ISR that a test wants: an ordinary change of one partition.
+//! Sets a partition's leader and ISR for the control API, as an ordinary partition change.
 //!
 //! Invariant: unless the test asks for an unclean election, no replica joins the ISR here, and the leader comes from it. So no
 //! committed record is lost.

@@ -1,7 +1,7 @@
 //! One step of a change that may concern all partitions.
 //!
-//! A step goes on where the last one has stopped, and goes round to the first partition. So the steps together visit each
-//! partition about twice, and the last one has seen all partitions of one image: nothing that changed between steps is missed.
+//! Each step resumes where the last one stopped, and wraps around to the first partition. Together, the steps visit each
+//! partition about twice, and the last one sees all partitions of one image, so changes between steps are not missed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use protocol::records::Record;
 use uuid::Uuid;
 
 use super::View;
-use super::partition_change::{PartitionChange, Turnover};
+use super::partition_change::{PartitionChange, Transition};
 use super::topic_rules::{Resolver, TopicRules};
 
 /// The most states whose changes a step remembers.
@@ -32,15 +32,15 @@ impl Default for Changes {
     }
 }
 
-/// One step of the changes that `turnover` causes in the partitions that `concerned` selects.
+/// One step of the changes that `transition` causes in the partitions that `concerned` selects.
 pub(super) fn leader_and_isr_updates(
     view: View<'_>,
-    turnover: Turnover,
+    transition: Transition,
     concerned: impl Fn(&PartitionRegistration) -> bool,
 ) -> Changes {
     step(view, view.rules.partitions_per_step, concerned, |rules, mut change| {
         change.election = rules.election();
-        Some(change.with_turnover(turnover))
+        Some(change.with_transition(transition))
     })
 }
 

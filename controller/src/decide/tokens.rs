@@ -1,5 +1,4 @@
-//! Delegation tokens (KIP-48, KIP-373): their creation, renewal and end. [`metadata::tokens`] has their secrets, and says who
-//! may do what.
+//! Creates, renews and expires delegation tokens (KIP-48, KIP-373). [`metadata::tokens`] has their secrets and permissions.
 
 use metadata::tokens::{TokenSettings, created, may_renew, owner};
 use protocol::messages::{

@@ -1,4 +1,4 @@
-//! Names that metrics or file systems would not tell apart.
+//! Detects topic names that would collide in metrics or on the file system.
 
 use metadata::image::TopicsImage;
 

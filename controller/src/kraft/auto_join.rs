@@ -14,7 +14,7 @@ use crate::channel::ActiveController;
 use crate::kraft::registration::{ask, succeeded};
 
 /// The first and the longest pause between two attempts. The leader refuses a controller that has not caught up.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+const RETRY_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
 
 /// The request that adds the node with this configuration.
 pub(crate) fn request(config: &raft::Config) -> AddRaftVoterRequest {
@@ -35,14 +35,14 @@ pub(crate) fn request(config: &raft::Config) -> AddRaftVoterRequest {
 
 /// Runs until this controller is a voter.
 pub(crate) async fn run(active: ActiveController, add: AddRaftVoterRequest) {
-    let (mut pause, mut last) = (PAUSES.0, String::new());
+    let (mut pause, mut last) = (RETRY_BACKOFF_RANGE.0, String::new());
     while let Err(why) = join(&active, &add).await {
         if why != last {
             tracing::info!("This controller has not joined the voters yet: {why}");
             last = why;
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
+        pause = (pause * 2).min(RETRY_BACKOFF_RANGE.1);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds out whether another release has written metadata that this one cannot read, before any file is changed.
 //!
-//! What is unknown is not damaged. So this module reports only intact bytes with an unknown meaning. Damage and errors
-//! of the disk end the check without a result: they are handled when the log is opened.
+//! An unknown format is not corruption, so this module reports only intact data that it does not understand. Corruption and
+//! IO errors end the check without a result, and are handled when the log is opened.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

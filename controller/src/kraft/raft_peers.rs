@@ -5,7 +5,7 @@
 //! ```
 //!
 //! A new request replaces one that is still waiting for its response, because the Raft node has given up on the older
-//! one. The connection is then opened anew, since it would give the older answer first. The Raft node decides what it
+//! one. The connection is then opened anew, since it would give the older response first. The Raft node decides what it
 //! sends again; this module only waits between attempts to connect.
 
 use std::collections::HashMap;
@@ -23,17 +23,17 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::api::{begin_quorum_epoch, end_quorum_epoch, fetch, fetch_snapshot, raft_voters, vote};
-use crate::store::kraft::quorum::{PeerAnswer, Peers};
+use crate::store::kraft::quorum::{PeerResponse, Peers};
 
 /// Pauses between attempts to connect. Longer pauses would only extend the time without a leader.
 const RECONNECT_MIN: Duration = Duration::from_millis(20);
 const RECONNECT_MAX: Duration = Duration::from_millis(200);
 /// A peer hears of a new leader within this time.
-const APART: Duration = Duration::from_secs(5);
+const OTHER_QUORUM_WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The time between two lines about another quorum.
-const APART_REPEAT: Duration = Duration::from_secs(60);
+const OTHER_QUORUM_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Capacity of the queue of answers. In practice one answer for each peer waits for the Raft node.
-const ANSWERS: usize = 64;
+const RESPONSE_QUEUE_SIZE: usize = 64;
 
 /// A request for a peer.
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ pub(crate) struct RaftPeers {
     limits: Arc<ClientLimits>,
     listener: Arc<str>,
     slots: HashMap<Peer, watch::Sender<Option<Outgoing>>>,
-    answers: mpsc::Sender<PeerAnswer>,
+    answers: mpsc::Sender<PeerResponse>,
     /// Runs the tasks of the connections.
     runtime: Handle,
 }
@@ -61,8 +61,8 @@ impl RaftPeers {
         limits: ClientLimits,
         listener: &str,
         runtime: Handle,
-    ) -> (Self, mpsc::Receiver<PeerAnswer>) {
-        let (answers, answered) = mpsc::channel(ANSWERS);
+    ) -> (Self, mpsc::Receiver<PeerResponse>) {
+        let (answers, answered) = mpsc::channel(RESPONSE_QUEUE_SIZE);
         let (limits, listener) = (Arc::new(limits), listener.into());
         (Self { limits, listener, slots: HashMap::new(), answers, runtime }, answered)
     }
@@ -85,7 +85,7 @@ impl Peers for RaftPeers {
 async fn serve(
     mut link: Link,
     mut requests: watch::Receiver<Option<Outgoing>>,
-    answers: mpsc::Sender<PeerAnswer>,
+    answers: mpsc::Sender<PeerResponse>,
 ) {
     while requests.changed().await.is_ok() {
         let Some(outgoing) = requests.borrow_and_update().clone() else { continue };
@@ -118,23 +118,23 @@ struct Link {
     not_before: Option<Instant>,
     /// The top-level error of the last response to a vote or a fetch.
     refusal: ErrorCode,
-    apart: Apart,
+    apart: OtherQuorumWarning,
 }
 
 /// Decides when the log says that a peer is in another quorum.
 #[derive(Default)]
-struct Apart {
+struct OtherQuorumWarning {
     /// The time for the next line, as long as all answers of the peer show another quorum.
     due: Option<Instant>,
 }
 
-impl Apart {
+impl OtherQuorumWarning {
     /// Notes whether a response shows another quorum. Returns whether it is time to say so.
     fn note(&mut self, is_apart: bool, now: Instant) -> bool {
-        self.due = is_apart.then(|| self.due.unwrap_or(now + APART));
+        self.due = is_apart.then(|| self.due.unwrap_or(now + OTHER_QUORUM_WARNING_DELAY));
         let is_due = self.due.is_some_and(|due| now >= due);
         if is_due {
-            self.due = Some(now + APART_REPEAT);
+            self.due = Some(now + OTHER_QUORUM_WARNING_INTERVAL);
         }
         is_due
     }
@@ -152,7 +152,7 @@ impl Link {
             backoff,
             not_before: None,
             refusal: ErrorCode::NONE,
-            apart: Apart::default(),
+            apart: OtherQuorumWarning::default(),
         }
     }
 
@@ -312,7 +312,7 @@ mod tests {
 
     /// The seconds with a line, if the peer answers once a second, and only the response at `fitting` fits this quorum.
     fn lines(fitting: Option<u64>) -> Vec<u64> {
-        let (mut apart, start) = (Apart::default(), Instant::now());
+        let (mut apart, start) = (OtherQuorumWarning::default(), Instant::now());
         (0..150)
             .filter(|second| apart.note(Some(*second) != fitting, start + Duration::from_secs(*second)))
             .collect()

@@ -11,7 +11,7 @@ use crate::channel::ActiveController;
 use crate::handle::ControllerHandle;
 
 /// The longest time for one registration.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pauses between attempts.
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_secs(120);
@@ -61,7 +61,7 @@ pub(crate) async fn ask<Q: Request>(
     version: i16,
     request: &Q,
 ) -> Result<Q::Response, String> {
-    active.request(version, request, TIMEOUT).await.map_err(|error| error.to_string())
+    active.request(version, request, REQUEST_TIMEOUT).await.map_err(|error| error.to_string())
 }
 
 /// The name of the error, if there is one.

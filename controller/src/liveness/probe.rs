@@ -84,9 +84,9 @@ impl Drop for BrokerConnection {
 
 /// The result of probing a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Seen {
+pub(crate) enum ProbeResult {
     /// It responds, or the result is unclear.
-    There,
+    Alive,
     /// No response came in time.
     Silent,
     /// Nothing listens at any of its addresses.
@@ -95,13 +95,13 @@ pub(crate) enum Seen {
 
 /// A finished probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Look {
+pub(crate) struct Probe {
     pub(crate) broker: i32,
     /// Broker epoch of the registration with the addresses.
     pub(crate) epoch: i64,
     /// When the probe began.
     pub(crate) since_ms: i64,
-    pub(crate) seen: Seen,
+    pub(crate) seen: ProbeResult,
     /// A new hint arrived during this probe, so its result is stale.
     pub(crate) is_void: bool,
 }
@@ -109,7 +109,7 @@ pub(crate) struct Look {
 /// The probes that are running, at most one for each broker.
 #[derive(Debug, Default)]
 pub(crate) struct LivenessProbes {
-    running: JoinSet<Look>,
+    running: JoinSet<Probe>,
     /// The brokers with a running probe; true if another probe must follow.
     under_way: BTreeMap<i32, bool>,
     /// Start of the last probe that found the broker alive.
@@ -118,7 +118,7 @@ pub(crate) struct LivenessProbes {
 
 impl LivenessProbes {
     /// Starts to probe a broker. If a probe is running, its result is marked as stale. Needs a tokio runtime.
-    pub(crate) fn look(&mut self, registered: &BrokerRegistration, now_ms: i64) {
+    pub(crate) fn probe(&mut self, registered: &BrokerRegistration, now_ms: i64) {
         let broker = registered.id;
         if let Some(again) = self.under_way.get_mut(&broker) {
             *again = true;
@@ -128,20 +128,20 @@ impl LivenessProbes {
         let epoch = registered.epoch;
         let listeners = registered.listeners.clone();
         self.running.spawn(async move {
-            let seen = look_at_all(&listeners).await;
-            Look { broker, epoch, since_ms: now_ms, seen, is_void: false }
+            let seen = probe_all(&listeners).await;
+            Probe { broker, epoch, since_ms: now_ms, seen, is_void: false }
         });
     }
 
     /// The next probe that has ended. Waits forever if none is running. The caller may drop the future without loss.
-    pub(crate) async fn next(&mut self) -> Look {
+    pub(crate) async fn next(&mut self) -> Probe {
         match self.running.join_next().await {
-            Some(Ok(look)) => {
-                let is_void = self.under_way.remove(&look.broker).unwrap_or(false);
-                if look.seen == Seen::There {
-                    self.found_at.insert(look.broker, look.since_ms);
+            Some(Ok(probe)) => {
+                let is_void = self.under_way.remove(&probe.broker).unwrap_or(false);
+                if probe.seen == ProbeResult::Alive {
+                    self.found_at.insert(probe.broker, probe.since_ms);
                 }
-                Look { is_void, ..look }
+                Probe { is_void, ..probe }
             }
             // The panic of a probe was reported already; the broker keeps its session.
             Some(Err(_)) | None => std::future::pending().await,
@@ -154,32 +154,32 @@ impl LivenessProbes {
     }
 
     /// Whether a probe of the broker is running.
-    pub(crate) fn is_looking(&self, broker: i32) -> bool {
+    pub(crate) fn is_probing(&self, broker: i32) -> bool {
         self.under_way.contains_key(&broker)
     }
 }
 
 /// Probes each listener of a broker, with TLS where it expects that: plain text would count as a failed authentication.
-pub(crate) fn look_at_each(listeners: &[Endpoint]) -> JoinSet<Reach> {
+pub(crate) fn probe_each(listeners: &[Endpoint]) -> JoinSet<Reach> {
     let with_tls = [SecurityProtocol::Ssl, SecurityProtocol::SaslSsl].map(SecurityProtocol::code);
-    let looks = listeners.iter().cloned().map(|Endpoint { host, port, security_protocol, .. }| async move {
+    let probes = listeners.iter().cloned().map(|Endpoint { host, port, security_protocol, .. }| async move {
         match with_tls.contains(&security_protocol) {
             true => look_at_tls(&host, port, PROBE_TIMEOUT).await,
             false => look_at(&host, port, PROBE_TIMEOUT).await,
         }
     });
-    looks.collect()
+    probes.collect()
 }
 
 /// Probes all listeners of a broker at once. One response is enough: the broker is alive.
-pub(crate) async fn look_at_all(listeners: &[Endpoint]) -> Seen {
-    let mut looks = look_at_each(listeners);
-    let mut seen = if looks.is_empty() { Seen::There } else { Seen::Gone };
-    while let Some(reach) = looks.join_next().await {
+pub(crate) async fn probe_all(listeners: &[Endpoint]) -> ProbeResult {
+    let mut probes = probe_each(listeners);
+    let mut seen = if probes.is_empty() { ProbeResult::Alive } else { ProbeResult::Gone };
+    while let Some(reach) = probes.join_next().await {
         match reach {
             Ok(Reach::Refused) => {}
-            Ok(Reach::Silent) => seen = Seen::Silent,
-            Ok(Reach::Answering | Reach::Unknown) | Err(_) => return Seen::There,
+            Ok(Reach::Silent) => seen = ProbeResult::Silent,
+            Ok(Reach::Answering | Reach::Unknown) | Err(_) => return ProbeResult::Alive,
         }
     }
     seen
@@ -237,19 +237,19 @@ mod tests {
         let two = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let ports = [&one, &two].map(|listener| listener.local_addr().unwrap().port());
         drop(one);
-        let mut looks = LivenessProbes::default();
+        let mut probes = LivenessProbes::default();
         let broker = registered(3, &ports);
-        looks.look(&broker, 5);
-        looks.look(&broker, 6);
-        let (found, ()) = tokio::join!(looks.next(), answer_once(&two));
-        let expected = Look { broker: 3, epoch: 7, since_ms: 5, seen: Seen::There, is_void: true };
+        probes.probe(&broker, 5);
+        probes.probe(&broker, 6);
+        let (found, ()) = tokio::join!(probes.next(), answer_once(&two));
+        let expected = Probe { broker: 3, epoch: 7, since_ms: 5, seen: ProbeResult::Alive, is_void: true };
         assert_eq!(found, expected, "the second look was noted");
-        assert_eq!(looks.found_at(3), 5);
-        looks.look(&broker, 7);
-        assert_eq!(looks.next().await.seen, Seen::Silent, "it hangs");
+        assert_eq!(probes.found_at(3), 5);
+        probes.probe(&broker, 7);
+        assert_eq!(probes.next().await.seen, ProbeResult::Silent, "it hangs");
         drop(two);
-        looks.look(&broker, 8);
-        assert_eq!(looks.next().await.seen, Seen::Gone);
-        assert_eq!(look_at_all(&[]).await, Seen::There, "nothing is known of it");
+        probes.probe(&broker, 8);
+        assert_eq!(probes.next().await.seen, ProbeResult::Gone);
+        assert_eq!(probe_all(&[]).await, ProbeResult::Alive, "nothing is known of it");
     }
 }

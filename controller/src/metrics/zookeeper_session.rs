@@ -1,4 +1,4 @@
-//! How a broker stands with ZooKeeper, for its health check and its metrics.
+//! The state of a broker's ZooKeeper session, for its health check and metrics.
 
 use std::time::Duration;
 
@@ -72,17 +72,17 @@ mod tests {
 
     #[test]
     fn a_registration_outlasts_its_connection_for_one_session() {
-        let (standing, start) = (SessionHealth::new(Duration::from_secs(18)), Instant::now());
+        let (health, start) = (SessionHealth::new(Duration::from_secs(18)), Instant::now());
         let at = |second| start + Duration::from_secs(second);
-        standing.set_connected(true, at(0));
-        standing.set_registered(true);
-        standing.set_connected(false, at(10));
-        standing.set_connected(false, at(20));
-        assert_eq!([27, 28].map(|second| standing.at(at(second)).is_registered), [true, false]);
-        standing.set_connected(true, at(30));
-        assert!(standing.at(at(30)).is_registered, "ZooKeeper was away, and has kept the session");
-        standing.has_expired();
+        health.set_connected(true, at(0));
+        health.set_registered(true);
+        health.set_connected(false, at(10));
+        health.set_connected(false, at(20));
+        assert_eq!([27, 28].map(|second| health.at(at(second)).is_registered), [true, false]);
+        health.set_connected(true, at(30));
+        assert!(health.at(at(30)).is_registered, "ZooKeeper was away, and has kept the session");
+        health.has_expired();
         let counts = SessionSnapshot { connects: 2, disconnects: 1, expirations: 1, ..Default::default() };
-        assert_eq!(standing.at(at(31)), SessionSnapshot { is_connected: true, ..counts });
+        assert_eq!(health.at(at(31)), SessionSnapshot { is_connected: true, ..counts });
     }
 }

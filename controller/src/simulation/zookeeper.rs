@@ -24,16 +24,16 @@ use crate::publisher::{Publisher, Subscription};
 use crate::store::MetadataStore as _;
 use crate::store::zookeeper::keeper::Keeper;
 use crate::store::zookeeper::keeper::rules::Input;
-pub use crate::store::zookeeper::keeper::rules::{Question, Reply};
+pub use crate::store::zookeeper::keeper::rules::{KeeperRequest, Reply};
 pub use crate::store::zookeeper::session::FOLDERS;
 use crate::store::zookeeper::session::watcher::Target;
-pub use crate::store::zookeeper::session::watcher::{Look, Seen, Watch};
+pub use crate::store::zookeeper::session::watcher::{ReadResult, Watch, ZnodeRead};
 use crate::store::zookeeper::session::{Ensemble, Sessions};
 use crate::store::zookeeper::{Links, Settings, ZooKeeperStore};
-use crate::zookeeper::control_requests::queue::{ControlQueue, ControlResponse, Pair};
+use crate::zookeeper::control_requests::queue::{ControlQueue, ControlResponse, ControlRoute};
 
 /// The pause before a control request is repeated.
-const PAUSE_MS: i64 = 100;
+const RETRY_BACKOFF_MS: i64 = 100;
 
 /// The settings of a candidate.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ pub struct CandidateArgs {
 #[expect(clippy::large_enum_variant, reason = "each one is moved once or twice, and none is kept")]
 pub enum Output {
     /// Ask ZooKeeper. The caller passes the response to [`Candidate::answered`].
-    Ask(Question),
+    Ask(KeeperRequest),
     /// Send a control request. The caller passes the response to [`Candidate::heard`] with the same id.
     Tell {
         /// Id of the request.
@@ -174,13 +174,13 @@ impl Candidate {
         match answer {
             None => {
                 sender.queue.is_lost();
-                sender.due = now + PAUSE_MS;
+                sender.due = now + RETRY_BACKOFF_MS;
             }
             Some(answer) => match sender.queue.take(answer) {
                 Ok(report) => {
                     // The store lives as long as this.
                     report.into_iter().for_each(|report| drop(self.links.reports.send(report)));
-                    sender.due = if answer.is_accepted() { now } else { now + PAUSE_MS };
+                    sender.due = if answer.is_accepted() { now } else { now + RETRY_BACKOFF_MS };
                 }
                 Err(_) => sender.is_replaced = true,
             },
@@ -289,7 +289,7 @@ impl Candidate {
             self.leaving.lock().retain(is_registered);
             self.senders.retain(|registration, _| is_registered(registration));
             for broker in brokers.values() {
-                let pair = Pair {
+                let pair = ControlRoute {
                     controller_id: self.node_id,
                     controller_epoch: epoch,
                     listener: self.listener.clone(),
@@ -312,7 +312,7 @@ impl Candidate {
                 let Some(delta) = next_of(&mut sender.committed, epoch) else { break };
                 sender.queue.begin(&delta);
             }
-            let sign = sender.queue.sign_of_life();
+            let sign = sender.queue.heartbeat();
             if sender.reported != sign.current_metadata_offset && !self.leaving.lock().contains(registration)
             {
                 sender.reported = sign.current_metadata_offset;

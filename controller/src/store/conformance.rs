@@ -1,4 +1,4 @@
-//! The rules that every store of metadata keeps. Each store runs the same tests.
+//! The conformance tests that every metadata store must pass.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! The store of KRaft mode: connects the controller's loop to this node's Raft node.
 //!
 //! ```text
-//!   Raft thread: requests, answers, timers ─▶ Quorum (Raft node, log, election state) ─▶ news
+//!   Raft thread: requests, responses, timers ─▶ Quorum (Raft node, log, election state) ─▶ news
 //!                                                ▲  one lock, held for one step          │
 //!   controller's thread: decide, replay ─────────┴── append, flush ◀── read, decode ◀────┘
 //! ```

@@ -12,8 +12,8 @@
 //! - If ZooKeeper refuses a write, or its outcome is unknown, this node is no longer the active controller. It can be
 //!   elected again, and then reads everything again.
 //!
-//! What is to be read is read in one go, and only once, however often somebody asks for it in the meantime. A tool can change
-//! thousands of znodes at once, and decisions wait behind the reads.
+//! Pending reads are batched and deduplicated, because a tool can change thousands of znodes at once, and decisions wait
+//! behind the reads.
 //!
 //! ZooKeeper has no offsets. The store counts the records of this process. A new election counts as one record.
 //!
@@ -36,7 +36,7 @@ use std::sync::Arc;
 use metadata::MetadataImage;
 use metadata::image::Provenance;
 use metadata::loader::Loader;
-use metadata::zookeeper::znode::{Place, TopicZnode};
+use metadata::zookeeper::znode::{TopicZnode, ZnodeKind};
 use metadata::zookeeper::{Op, Znode, diff, load, op};
 use net::client::ClientLimits;
 use net::steady_ms;
@@ -52,7 +52,7 @@ use self::keeper::Keeper;
 use self::keeper::rules::{Command, Elected, KeeperEvent};
 use self::multis::MultiBuilder;
 use self::session::Sessions;
-use self::session::watcher::{Age, Found, NOTIFICATIONS, Notifications, Target, is_overwritten};
+use self::session::watcher::{Found, NOTIFICATIONS, NotificationAges, Notifications, Target, is_overwritten};
 use super::{AppendError, CommittedBatch, MetadataStore, StoreEvent};
 use crate::entropy::Entropy;
 use crate::event::Event;
@@ -123,7 +123,7 @@ pub struct ZooKeeperStore {
     /// Writes the multis while this node leads.
     multi_builder: Option<MultiBuilder>,
     notifications: Notifications,
-    age: Age,
+    age: NotificationAges,
     /// Writes that ZooKeeper has not confirmed, in their order.
     unfinished: VecDeque<Write>,
     /// Commands that wait for the next flush.
@@ -154,7 +154,7 @@ pub struct ZooKeeperStore {
 
 /// What follows from znodes that were read together.
 #[derive(Default)]
-struct Consequences {
+struct ReadEffects {
     observed: Vec<CommittedBatch>,
     /// These write the ids that old topics have got.
     ids: Vec<Op>,
@@ -200,7 +200,7 @@ impl ZooKeeperStore {
             tip: Loader::new(MetadataImage::empty()),
             multi_builder: None,
             notifications: Notifications::default(),
-            age: Age::default(),
+            age: NotificationAges::default(),
             unfinished: VecDeque::new(),
             outbox: Vec::new(),
             awaited: BTreeSet::new(),
@@ -316,12 +316,12 @@ impl ZooKeeperStore {
     /// Compares what was read together with the image. An admin znode is always read alone.
     fn compare_all(&mut self, all: &[(Target, Found)]) {
         let first_offset = self.tip.image().next_offset();
-        let mut consequences = Consequences::default();
+        let mut consequences = ReadEffects::default();
         for (target, found) in all {
             self.awaited.remove(target);
             self.compare(target, found, &mut consequences);
         }
-        let Consequences { observed, ids, read } = consequences;
+        let ReadEffects { observed, ids, read } = consequences;
         self.write_ids(first_offset, ids);
         if !observed.is_empty() {
             self.events.push_back(StoreEvent::Observed(observed));
@@ -331,7 +331,7 @@ impl ZooKeeperStore {
     }
 
     /// Compares what was read with the image.
-    fn compare(&mut self, target: &Target, found: &Found, consequences: &mut Consequences) {
+    fn compare(&mut self, target: &Target, found: &Found, consequences: &mut ReadEffects) {
         // What was read is older than a write that is under way. So it is read again, behind that write.
         if self.unfinished.iter().any(|write| is_overwritten(target, &write.multis)) {
             return consequences.read.push(target.clone());
@@ -350,7 +350,7 @@ impl ZooKeeperStore {
         if target.path() == admin_znodes::DELETIONS {
             return;
         }
-        if let Place::Topic(name) = Place::of(target.path())
+        if let ZnodeKind::Topic(name) = ZnodeKind::of(target.path())
             && self.deletions.has(&name)
         {
             return;

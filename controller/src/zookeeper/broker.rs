@@ -4,8 +4,8 @@
 //!   connect ─▶ cluster id, broker id ─▶ is another process this broker? ─▶ follow the configurations ─▶ register
 //! ```
 //!
-//! Three tasks go on until the end. One keeps a session, one follows the configurations, and one watches the registration and
-//! makes it again whenever it is gone.
+//! Three tasks run until shutdown. One maintains the session, one follows configuration changes, and one watches the
+//! registration and recreates it if it disappears.
 //!
 //! The epoch of the broker is the czxid of `/brokers/ids/N`. The session of a candidate for the controller is another one
 //! ([`crate::store::zookeeper`]): a broker can lose either without the other.
@@ -34,7 +34,7 @@ use self::configs::Settings;
 use self::registration::{Registered, check_predecessor, register, replace, watch_own};
 use crate::metrics::zookeeper_session::SessionHealth;
 use crate::store::zookeeper::session::writer::WriteError;
-use crate::store::zookeeper::session::{Ensemble, PAUSE, Sessions, close, create};
+use crate::store::zookeeper::session::{Ensemble, RETRY_BACKOFF, Sessions, close, create};
 
 pub use self::registration::RegistrationError;
 
@@ -50,12 +50,12 @@ pub type Known = Arc<dyn Fn() -> MetadataImage + Send + Sync>;
 /// ZooKeeper does not respond.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "Timed out waiting for connection to ZooKeeper at {connect} within {patience:?}. Check zookeeper.connect, or raise \
+    "Timed out waiting for connection to ZooKeeper at {connect} within {timeout:?}. Check zookeeper.connect, or raise \
      zookeeper.connection.timeout.ms"
 )]
 pub struct Unreachable {
     connect: String,
-    patience: Duration,
+    timeout: Duration,
 }
 
 /// This broker as a member of a cluster in ZooKeeper. Clones share the session.
@@ -68,7 +68,7 @@ struct Shared {
     sessions: Sessions,
     /// `None` after the end.
     client: watch::Sender<Option<Client>>,
-    standing: Arc<SessionHealth>,
+    health: Arc<SessionHealth>,
     /// The epoch of a registration whose process is known to have ended.
     ended: OnceLock<i64>,
     /// What is registered as long as this process lives.
@@ -86,13 +86,13 @@ impl ZkBroker {
     ///
     /// # Errors
     /// No server responds.
-    pub async fn connect(ensemble: Ensemble, patience: Duration) -> Result<Self, Unreachable> {
+    pub async fn connect(ensemble: Ensemble, timeout: Duration) -> Result<Self, Unreachable> {
         let sessions = Sessions::new(ensemble.clone());
-        let connected = tokio::time::timeout(patience, sessions.connect(&mut None)).await;
-        let client = connected.map_err(|_| Unreachable { connect: ensemble.connect, patience })?;
+        let connected = tokio::time::timeout(timeout, sessions.connect(&mut None)).await;
+        let client = connected.map_err(|_| Unreachable { connect: ensemble.connect, timeout })?;
         let shared = Shared {
             sessions,
-            standing: Arc::new(SessionHealth::new(client.session().timeout)),
+            health: Arc::new(SessionHealth::new(client.session().timeout)),
             client: watch::Sender::new(Some(client.clone())),
             ended: OnceLock::new(),
             registered: OnceLock::new(),
@@ -112,8 +112,8 @@ impl ZkBroker {
     }
 
     /// The state of this broker's ZooKeeper session, for metrics.
-    pub(crate) fn standing(&self) -> Arc<SessionHealth> {
-        Arc::clone(&self.shared.standing)
+    pub(crate) fn health(&self) -> Arc<SessionHealth> {
+        Arc::clone(&self.shared.health)
     }
 
     /// The offset up to which this broker has applied the metadata of this node's controller.
@@ -233,7 +233,7 @@ impl ZkBroker {
                 Err(WriteError::Refused { .. }) => continue,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
@@ -255,7 +255,7 @@ impl ZkBroker {
             loop {
                 let Err(error) = settings.follow(following).await;
                 tracing::debug!(%error, "Rereading the configurations from ZooKeeper");
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_BACKOFF).await;
                 following = member.ask(|client| settings.begin(client)).await;
             }
         });
@@ -275,17 +275,17 @@ impl ZkBroker {
 
     /// Notes the state of the connection. If the client gives up its session, another client goes on with it, or with a new one.
     async fn keep_session(self, mut client: Client) {
-        let Shared { sessions, standing, .. } = &*self.shared;
+        let Shared { sessions, health, .. } = &*self.shared;
         loop {
             let record_until_ended = |state: &State| {
-                standing.set_connected(*state == State::Connected, Instant::now());
+                health.set_connected(*state == State::Connected, Instant::now());
                 state.has_ended()
             };
             // An error also means that the client has ended.
             let _ = client.state().wait_for(record_until_ended).await;
             let next = sessions.connect(&mut Some(client.session().clone())).await;
             if next.session().id != client.session().id {
-                standing.has_expired();
+                health.has_expired();
             }
             client = next;
             self.shared.client.send_modify(|kept| kept.iter_mut().for_each(|kept| *kept = client.clone()));
@@ -304,7 +304,7 @@ impl ZkBroker {
                     continue;
                 }
                 Ok(None) => {
-                    self.shared.standing.set_registered(false);
+                    self.shared.health.set_registered(false);
                     match self.register_again(&client, &own).await {
                         Ok(epoch) => {
                             tracing::warn!(
@@ -321,7 +321,7 @@ impl ZkBroker {
             if warned.is_over(Instant::now()) {
                 tracing::warn!("Broker {id} may not be registered in ZooKeeper, retrying: {error}");
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
@@ -332,7 +332,7 @@ impl ZkBroker {
     }
 
     fn is_registered(&self, epoch: i64) {
-        self.shared.standing.set_registered(true);
+        self.shared.health.set_registered(true);
         // Two tasks can bring an epoch at the same time.
         self.shared.epoch.send_modify(|known| *known = epoch.max(*known));
     }
@@ -364,7 +364,7 @@ impl ZkBroker {
                 Ok(answer) => return answer,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 }

@@ -34,7 +34,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use self::queue::{ControlQueue, ControlResponse, Pair, Replaced};
+use self::queue::{ControlQueue, ControlResponse, ControlRoute, Replaced};
 use crate::controller::Command;
 use crate::event::Event;
 use crate::handle::Leaving;
@@ -43,7 +43,7 @@ use crate::publisher::{Publisher, Subscription};
 use crate::store::zookeeper::Links;
 
 /// The pause before a request is repeated (Kafka's `RequestSendThread` waits as long).
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The parts of the controller that all senders use.
 pub(crate) struct Brokers {
@@ -71,7 +71,7 @@ pub(crate) async fn run(brokers: Brokers) {
         let Ok(epoch) = leading.wait_for(Option::is_some).await.map(|epoch| *epoch) else { return };
         let Some(epoch) = epoch else { continue };
         tokio::select! {
-            () = tell_all(&brokers, epoch) => return,
+            () = run_senders(&brokers, epoch) => return,
             _ = leading.wait_for(|now| *now != Some(epoch)) => {}
         }
         // The next controller sends the rest at an unknown time, so requests on this node must not wait for that.
@@ -80,7 +80,7 @@ pub(crate) async fn run(brokers: Brokers) {
 }
 
 /// Runs a sender for every registration. Dropping this ends them.
-async fn tell_all(brokers: &Arc<Brokers>, epoch: i32) {
+async fn run_senders(brokers: &Arc<Brokers>, epoch: i32) {
     let mut senders: BTreeMap<(i32, i64), AbortOnDropHandle<()>> = BTreeMap::new();
     let mut committed = brokers.publisher.subscribe();
     while let Some(delta) = next_of(&mut committed, epoch).await {
@@ -90,7 +90,7 @@ async fn tell_all(brokers: &Arc<Brokers>, epoch: i32) {
         senders.retain(|registration, _| is_registered(registration));
         for broker in registered.values() {
             senders.entry((broker.id, broker.epoch)).or_insert_with(|| {
-                let pair = Pair {
+                let pair = ControlRoute {
                     controller_id: brokers.node_id,
                     controller_epoch: epoch,
                     listener: brokers.listener.clone(),
@@ -180,9 +180,7 @@ impl BrokerSender {
                 std::future::pending::<()>().await;
             }
             if id == self.brokers.node_id {
-                self.brokers
-                    .own_applied_offset
-                    .send_replace(self.queue.sign_of_life().current_metadata_offset);
+                self.brokers.own_applied_offset.send_replace(self.queue.heartbeat().current_metadata_offset);
             }
             self.is_alive().await;
         }
@@ -231,7 +229,7 @@ impl BrokerSender {
                 }
             }
             self.link = None;
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
         Ok(())
     }
@@ -283,7 +281,7 @@ impl BrokerSender {
             } else {
                 self.warn(&"it has no such listener");
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_BACKOFF).await;
         }
     }
 
@@ -310,7 +308,7 @@ impl BrokerSender {
         }
         // Nobody reads the response. The loop has ended only if the node stops.
         let (reply, _) = oneshot::channel();
-        let command = Command { version: 0, request: self.queue.sign_of_life().into(), reply };
+        let command = Command { version: 0, request: self.queue.heartbeat().into(), reply };
         let _ = self.brokers.commands.send(command).await;
     }
 }

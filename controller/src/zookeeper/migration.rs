@@ -4,7 +4,7 @@
 //! persistent `/controller`, as a KRaft controller does in Apache Kafka's migration. Nobody can be the controller of ZooKeeper
 //! mode then, and only a controller changes the metadata. A broker that starts by mistake serves nothing.
 //!
-//! Each converted node has a znode below `/controller`. So that stays until the last of them is converted back.
+//! Each converted node has a znode below `/controller`, which therefore stays until the last node is converted back.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -73,9 +73,9 @@ pub struct Departure {
 /// # Errors
 /// See [`MigrationError`]. If this call has changed something in ZooKeeper, it has taken that back.
 pub async fn begin(ensemble: &Ensemble, node_id: i32) -> Result<Departure, MigrationError> {
-    let visit = Visit::new(ensemble).await?;
-    let departure = visit.depart(node_id).await;
-    close(visit.client).await;
+    let session = MigrationSession::new(ensemble).await?;
+    let departure = session.depart(node_id).await;
+    close(session.client).await;
     departure
 }
 
@@ -84,9 +84,9 @@ pub async fn begin(ensemble: &Ensemble, node_id: i32) -> Result<Departure, Migra
 /// # Errors
 /// ZooKeeper does not respond, or another node has other voters.
 pub async fn enrol(ensemble: &Ensemble, node_id: i32, voters: &[i32]) -> Result<(), MigrationError> {
-    let visit = Visit::new(ensemble).await?;
-    let enrolled = visit.enrol(node_id, voters).await;
-    close(visit.client).await;
+    let session = MigrationSession::new(ensemble).await?;
+    let enrolled = session.enrol(node_id, voters).await;
+    close(session.client).await;
     enrolled
 }
 
@@ -95,9 +95,9 @@ pub async fn enrol(ensemble: &Ensemble, node_id: i32, voters: &[i32]) -> Result<
 /// # Errors
 /// ZooKeeper does not respond, or there is no such cluster.
 pub async fn undo(ensemble: &Ensemble, node_id: i32) -> Result<Vec<String>, MigrationError> {
-    let visit = Visit::new(ensemble).await?;
-    let undone = visit.give_back(node_id).await;
-    close(visit.client).await;
+    let session = MigrationSession::new(ensemble).await?;
+    let undone = session.give_back(node_id).await;
+    close(session.client).await;
     undone
 }
 
@@ -106,19 +106,19 @@ pub async fn undo(ensemble: &Ensemble, node_id: i32) -> Result<Vec<String>, Migr
 /// # Errors
 /// ZooKeeper does not respond, or there is no cluster.
 pub async fn cluster_id(ensemble: &Ensemble) -> Result<String, MigrationError> {
-    let Visit { client, cluster_id, .. } = Visit::new(ensemble).await?;
+    let MigrationSession { client, cluster_id, .. } = MigrationSession::new(ensemble).await?;
     close(client).await;
     Ok(cluster_id)
 }
 
 /// A short session that creates nothing by itself.
-struct Visit {
+struct MigrationSession {
     client: Client,
     connect: String,
     cluster_id: String,
 }
 
-impl Visit {
+impl MigrationSession {
     async fn new(ensemble: &Ensemble) -> Result<Self, MigrationError> {
         let Ensemble { connect, session_timeout } = ensemble.clone();
         let failed = |error| MigrationError::Client(connect.clone(), error);
@@ -141,7 +141,7 @@ impl Visit {
     }
 
     async fn depart(&self, node_id: i32) -> Result<Departure, MigrationError> {
-        self.require_rest().await?;
+        self.require_stopped().await?;
         let (since_ms, is_first) = self.hold(node_id).await?;
         let migrated = self.read().await;
         if migrated.is_err() && is_first {
@@ -152,7 +152,7 @@ impl Visit {
 
     async fn read(&self) -> Result<Migrated, MigrationError> {
         // A broker may have started since the last check.
-        self.require_rest().await?;
+        self.require_stopped().await?;
         let failed = |error| self.failed(error);
         let (mut tree, _) =
             Reader::new(self.client.clone()).survey(Survey::of_everything()).await.map_err(failed)?;
@@ -175,7 +175,7 @@ impl Visit {
     }
 
     /// Refuses a cluster that is not stopped.
-    async fn require_rest(&self) -> Result<(), MigrationError> {
+    async fn require_stopped(&self) -> Result<(), MigrationError> {
         let mut brokers = self.children(BROKERS).await.map_err(|error| self.failed(error))?;
         brokers.sort();
         if brokers.is_empty() { Ok(()) } else { Err(MigrationError::Running(brokers.join(", "))) }

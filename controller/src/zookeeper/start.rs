@@ -61,11 +61,11 @@ impl Joining {
     ///
     /// # Errors
     /// No server responds, or there is no thread.
-    pub fn connect(ensemble: Ensemble, patience: Duration) -> Result<Self, JoinError> {
+    pub fn connect(ensemble: Ensemble, timeout: Duration) -> Result<Self, JoinError> {
         let runtime =
             process::runtime(Builder::new_multi_thread().worker_threads(1).thread_name("zookeeper"))?;
         let runtime = OwnRuntime::from(runtime);
-        let member = runtime.run(ZkBroker::connect(ensemble, patience)).ok_or(JoinError::Killed)??;
+        let member = runtime.run(ZkBroker::connect(ensemble, timeout)).ok_or(JoinError::Killed)??;
         Ok(Self { runtime, member })
     }
 
@@ -110,7 +110,7 @@ impl Joining {
         let rules = rules(node, args.cluster_id, &config).in_zookeeper_mode().with_floors(&args.reset_epochs);
         let (mut setup, senders) = Setup::new(rules, periods(node, &config), entropy()?);
         setup.leniency = args.leniency.clone();
-        setup.metrics = Arc::new(Metrics::with_session(member.standing()));
+        setup.metrics = Arc::new(Metrics::with_session(member.health()));
         let (shared, ended) =
             Shared::new(node, &config, &setup, senders, args.security.clone(), args.leader.clone());
         let (settings, links) = Settings::new(member.sessions(), node_id, member.epoch());

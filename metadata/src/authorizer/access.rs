@@ -1,4 +1,4 @@
-//! What the sender of one request may do. Every question is a line in Kafka's audit log.
+//! The permissions of one request's sender. Every check is recorded in Kafka's audit log.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Weak};
@@ -38,11 +38,11 @@ impl Requester {
 #[derive(Debug)]
 pub struct NodeAuthorizer {
     settings: Arc<AuthorizerSettings>,
-    current: ArcSwap<Arranged>,
+    current: ArcSwap<CachedAuthorizer>,
 }
 
 #[derive(Debug)]
-struct Arranged {
+struct CachedAuthorizer {
     acls: OrdMap<Uuid, Arc<AccessControlEntryRecord>>,
     authorizer: Arc<Authorizer>,
 }
@@ -52,7 +52,10 @@ impl NodeAuthorizer {
     pub fn new(settings: AuthorizerSettings) -> Self {
         let settings = Arc::new(settings);
         let authorizer = Arc::new(Authorizer::loading(settings.clone()));
-        Self { settings, current: ArcSwap::from_pointee(Arranged { acls: OrdMap::new(), authorizer }) }
+        Self {
+            settings,
+            current: ArcSwap::from_pointee(CachedAuthorizer { acls: OrdMap::new(), authorizer }),
+        }
     }
 
     /// The authorizer with the ACLs of this image. It is the same as long as they are.
@@ -67,7 +70,7 @@ impl NodeAuthorizer {
         }
         let authorizer =
             Arc::new(Authorizer { is_loaded, ..current.authorizer.changed(&current.acls, &image.acls) });
-        let arranged = Arranged { acls: image.acls.clone(), authorizer: authorizer.clone() };
+        let arranged = CachedAuthorizer { acls: image.acls.clone(), authorizer: authorizer.clone() };
         self.current.store(Arc::new(arranged));
         authorizer
     }

@@ -1,4 +1,4 @@
-//! What becomes of a request that an authorizer has looked at.
+//! The result of authorizing a request.
 //!
 //! A check takes what is forbidden out of the request. So the handler serves only what is allowed, and knows nothing of
 //! ACLs. Afterwards, the check adds the errors to the response.

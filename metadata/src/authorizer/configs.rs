@@ -1,4 +1,4 @@
-//! Who may see and change which configurations. Those of brokers and of client metrics belong to the cluster.
+//! Authorizes describing and altering configurations. Those of brokers and client metrics need permissions on the cluster.
 
 use protocol::acl::Operation;
 use protocol::messages::describe_configs_response::DescribeConfigsResult;

@@ -1,4 +1,4 @@
-//! Values by the names of resources, and by the beginnings of names.
+//! A map from literal and prefixed resource patterns to values.
 
 use std::collections::BTreeSet;
 

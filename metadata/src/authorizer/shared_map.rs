@@ -1,4 +1,4 @@
-//! A map whose changed copy costs little, however large it is.
+//! A map that is cheap to clone and then modify, however large it is.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The texts of keys about security, for one listener. A key with the prefix `listener.name.<name>.` comes before the key without.
+//! Looks up the security properties of one listener. A property with the prefix `listener.name.<name>.` takes precedence.
 
 use super::Layers;
 use super::listeners::SecurityProtocol;

@@ -1,4 +1,4 @@
-//! Lists and white space in the texts of configurations, as Apache Kafka reads them.
+//! Splits lists and trims whitespace in configuration values, as Apache Kafka does.
 
 /// Splits a list at its commas and removes the white space around the members. An empty text is an empty list.
 pub(super) fn split_list(text: &str) -> Vec<String> {

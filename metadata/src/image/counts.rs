@@ -1,4 +1,4 @@
-//! Sums over all partitions. They follow each change, so that nobody has to visit the partitions for them.
+//! Partition totals. They are updated with each change, so reading them needs no scan.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Limits changes of the metadata like Kafka's `TokenBucket` (KIP-599). The bucket fills with time, and holds the
-//! allowance of a whole window. One change may take more than there is. The next one must wait.
+//! Rate-limits metadata changes like Kafka's `TokenBucket` (KIP-599). The bucket holds the tokens of one full window. A
+//! change may overdraw it, and the next one must then wait.
 
 use protocol::throttle::rate::{Window, round};
 

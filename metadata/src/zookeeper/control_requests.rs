@@ -1,4 +1,4 @@
-//! How brokers hear of metadata in ZooKeeper mode: the controller sends LeaderAndIsr, UpdateMetadata and StopReplica.
+//! How brokers receive metadata in ZooKeeper mode: the controller sends LeaderAndIsr, UpdateMetadata and StopReplica.
 //!
 //! ```text
 //!      image ───────── delta ────────▶ image'

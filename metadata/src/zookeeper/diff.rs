@@ -17,8 +17,8 @@ use super::client_config;
 use super::tree::Znode;
 use super::znode::{
     AclChange, AclsZnode, BrokerZnode, ConfigChange, ConfigEntity, ConfigZnode, DelegationTokenZnode,
-    FeatureZnode, PartitionStateZnode, PartitionsZnode, Place, ProducerIdBlockZnode, ResourcePattern,
-    ZnodeError,
+    FeatureZnode, PartitionStateZnode, PartitionsZnode, ProducerIdBlockZnode, ResourcePattern, ZnodeError,
+    ZnodeKind,
 };
 use crate::image::{BrokerRegistration, ConfigResource, MetadataImage, resource_type};
 use crate::snapshot;
@@ -49,8 +49,8 @@ pub fn data(
     new_topic_id: &mut dyn FnMut(&str) -> Uuid,
 ) -> Result<Difference, ZnodeError> {
     let data = znode.map(|znode| znode.data.as_ref()).unwrap_or_default();
-    let records = match Place::of(path) {
-        Place::Broker(id) => {
+    let records = match ZnodeKind::of(path) {
+        ZnodeKind::Broker(id) => {
             let old = image.cluster.broker(id);
             // Another process has this id now. Its partitions must lose the old one before it counts.
             if let (Some(old), Some(znode)) = (old, znode)
@@ -60,14 +60,16 @@ pub fn data(
             }
             broker(image, id, znode)?
         }
-        Place::Topic(name) => {
+        ZnodeKind::Topic(name) => {
             let records = topics::topic(image, &name, znode, new_topic_id)?;
             let is_new = records.iter().any(|record| matches!(record, Record::Topic(_)));
             let config = ConfigEntity::Resource(ConfigResource::topic(name)).path();
             return Ok(Difference { records, read: config.filter(|_| is_new).into_iter().collect() });
         }
-        Place::PartitionState(topic, partition) => topics::partition_state(image, &topic, partition, znode)?,
-        Place::Config(ConfigEntity::Resource(resource)) => {
+        ZnodeKind::PartitionState(topic, partition) => {
+            topics::partition_state(image, &topic, partition, znode)?
+        }
+        ZnodeKind::Config(ConfigEntity::Resource(resource)) => {
             let new = ConfigZnode::decode(data)?;
             let is_topic = resource.kind == resource_type::TOPIC;
             if is_topic && image.topics.by_name(&resource.name).is_none() {
@@ -75,42 +77,42 @@ pub fn data(
             }
             config(image, &resource, &new)
         }
-        Place::Config(ConfigEntity::Client(entity)) => {
+        ZnodeKind::Config(ConfigEntity::Client(entity)) => {
             client_config::diff(image, &entity, &ConfigZnode::decode(data)?)
         }
-        Place::Acls(pattern) => acls(image, &pattern, &AclsZnode::decode(data)?),
-        Place::DelegationToken(id) => token(image, id, znode)?,
-        Place::ProducerIdBlock => producer_ids(image, data)?,
-        Place::Feature => features(image, data)?,
-        Place::ConfigChange if znode.is_some() => {
+        ZnodeKind::Acls(pattern) => acls(image, &pattern, &AclsZnode::decode(data)?),
+        ZnodeKind::DelegationToken(id) => token(image, id, znode)?,
+        ZnodeKind::ProducerIdBlock => producer_ids(image, data)?,
+        ZnodeKind::Feature => features(image, data)?,
+        ZnodeKind::ConfigChange if znode.is_some() => {
             let path = format!("/config/{}", ConfigChange::decode(data)?.entity_path);
             return Ok(Difference { read: vec![path], ..Difference::default() });
         }
-        Place::AclChange if znode.is_some() => {
+        ZnodeKind::AclChange if znode.is_some() => {
             let read = AclChange::decode(path, data)?.0.path().into_iter().collect();
             return Ok(Difference { read, ..Difference::default() });
         }
-        Place::DelegationTokenChange if znode.is_some() => {
+        ZnodeKind::DelegationTokenChange if znode.is_some() => {
             let read = vec![DelegationTokenZnode::path(&String::from_utf8_lossy(data))];
             return Ok(Difference { read, ..Difference::default() });
         }
-        Place::IsrChange if znode.is_some() => {
+        ZnodeKind::IsrChange if znode.is_some() => {
             let changed = PartitionsZnode::decode(data)?.0.into_iter();
             let read = changed.map(|changed| PartitionStateZnode::path(&changed.topic, changed.partition));
             return Ok(Difference { read: read.collect(), ..Difference::default() });
         }
-        Place::Controller
-        | Place::ControllerEpoch
-        | Place::ClusterId
-        | Place::ConfigChange
-        | Place::DeleteTopic(_)
-        | Place::ReassignPartitions
-        | Place::PreferredElection
-        | Place::IsrChange
-        | Place::LogDirEvent
-        | Place::AclChange
-        | Place::DelegationTokenChange
-        | Place::Other => Vec::new(),
+        ZnodeKind::Controller
+        | ZnodeKind::ControllerEpoch
+        | ZnodeKind::ClusterId
+        | ZnodeKind::ConfigChange
+        | ZnodeKind::DeleteTopic(_)
+        | ZnodeKind::ReassignPartitions
+        | ZnodeKind::PreferredElection
+        | ZnodeKind::IsrChange
+        | ZnodeKind::LogDirEvent
+        | ZnodeKind::AclChange
+        | ZnodeKind::DelegationTokenChange
+        | ZnodeKind::Other => Vec::new(),
     };
     Ok(records.into())
 }

@@ -1,10 +1,10 @@
-//! The image of everything that is in ZooKeeper. A new controller needs it, and a migration.
+//! Builds an image from all znodes, for a new controller or a migration.
 
 use uuid::Uuid;
 
 use super::diff;
 use super::tree::Tree;
-use super::znode::{ConfigEntity, Place, ZnodeError};
+use super::znode::{ConfigEntity, ZnodeError, ZnodeKind};
 use crate::delta::MetadataDelta;
 use crate::image::MetadataImage;
 
@@ -27,8 +27,8 @@ pub fn load(tree: &Tree, new_topic_id: &mut dyn FnMut(&str) -> Uuid) -> Loaded {
     let mut unreadable = Vec::new();
     for (path, znode) in tree.iter() {
         // The state of a partition and the configuration of a topic need the topic, whose znode comes before them.
-        let known = match Place::of(path) {
-            Place::PartitionState(..) | Place::Config(ConfigEntity::Resource(_)) => delta.after(),
+        let known = match ZnodeKind::of(path) {
+            ZnodeKind::PartitionState(..) | ZnodeKind::Config(ConfigEntity::Resource(_)) => delta.after(),
             _ => &nothing,
         };
         let records = match diff::data(known, path, Some(znode), new_topic_id) {

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use self::configs::Converted;
 use super::load::load;
 use super::tree::Tree;
-use super::znode::{Place, ZnodeError};
+use super::znode::{ZnodeError, ZnodeKind};
 use crate::delta::MetadataDelta;
 use crate::image::MetadataImage;
 use crate::partition::NO_LEADER;
@@ -100,8 +100,8 @@ fn level(name: &str, feature_level: i16) -> Record {
 }
 
 fn to_be_deleted(tree: &Tree, image: &MetadataImage) -> Vec<(String, Uuid)> {
-    let ordered = tree.iter().filter_map(|(path, _)| match Place::of(path) {
-        Place::DeleteTopic(name) => Some((image.topics.by_name(&name)?.id, name)),
+    let ordered = tree.iter().filter_map(|(path, _)| match ZnodeKind::of(path) {
+        ZnodeKind::DeleteTopic(name) => Some((image.topics.by_name(&name)?.id, name)),
         _ => None,
     });
     ordered.map(|(id, name)| (name, id)).collect()

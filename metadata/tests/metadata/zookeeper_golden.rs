@@ -29,24 +29,24 @@ fn written() -> Vec<(String, Bytes)> {
 
 /// Decodes the data and encodes it again. `None` if the znode is a folder.
 fn again(path: &str, data: &[u8]) -> Result<Option<Bytes>, ZnodeError> {
-    Ok(Some(match Place::of(path) {
-        Place::Controller => ControllerZnode::decode(data)?.encode(),
-        Place::ControllerEpoch => ControllerEpochZnode::decode(data)?.encode(),
-        Place::ClusterId => ClusterIdZnode::decode(data)?.encode(),
-        Place::Feature => FeatureZnode::decode(data)?.encode(),
-        Place::ProducerIdBlock => ProducerIdBlockZnode::decode(data)?.encode(),
-        Place::Broker(_) => BrokerZnode::decode(data)?.encode(),
-        Place::Topic(_) => TopicZnode::decode(data)?.encode(),
-        Place::PartitionState(..) => PartitionStateZnode::decode(data)?.encode(),
-        Place::Config(_) => ConfigZnode::decode(data)?.encode(),
-        Place::ConfigChange => ConfigChange::decode(data)?.encode(),
-        Place::ReassignPartitions => ReassignPartitionsZnode::decode(data)?.encode(),
-        Place::PreferredElection | Place::IsrChange => PartitionsZnode::decode(data)?.encode(),
-        Place::LogDirEvent => LogDirEventZnode::decode(data)?.encode(),
-        Place::Acls(_) => AclsZnode::decode(data)?.encode(),
-        Place::AclChange => AclChange::decode(path, data)?.encode(),
-        Place::DelegationToken(_) => DelegationTokenZnode::decode(data)?.encode(),
-        Place::DeleteTopic(_) | Place::DelegationTokenChange | Place::Other => return Ok(None),
+    Ok(Some(match ZnodeKind::of(path) {
+        ZnodeKind::Controller => ControllerZnode::decode(data)?.encode(),
+        ZnodeKind::ControllerEpoch => ControllerEpochZnode::decode(data)?.encode(),
+        ZnodeKind::ClusterId => ClusterIdZnode::decode(data)?.encode(),
+        ZnodeKind::Feature => FeatureZnode::decode(data)?.encode(),
+        ZnodeKind::ProducerIdBlock => ProducerIdBlockZnode::decode(data)?.encode(),
+        ZnodeKind::Broker(_) => BrokerZnode::decode(data)?.encode(),
+        ZnodeKind::Topic(_) => TopicZnode::decode(data)?.encode(),
+        ZnodeKind::PartitionState(..) => PartitionStateZnode::decode(data)?.encode(),
+        ZnodeKind::Config(_) => ConfigZnode::decode(data)?.encode(),
+        ZnodeKind::ConfigChange => ConfigChange::decode(data)?.encode(),
+        ZnodeKind::ReassignPartitions => ReassignPartitionsZnode::decode(data)?.encode(),
+        ZnodeKind::PreferredElection | ZnodeKind::IsrChange => PartitionsZnode::decode(data)?.encode(),
+        ZnodeKind::LogDirEvent => LogDirEventZnode::decode(data)?.encode(),
+        ZnodeKind::Acls(_) => AclsZnode::decode(data)?.encode(),
+        ZnodeKind::AclChange => AclChange::decode(path, data)?.encode(),
+        ZnodeKind::DelegationToken(_) => DelegationTokenZnode::decode(data)?.encode(),
+        ZnodeKind::DeleteTopic(_) | ZnodeKind::DelegationTokenChange | ZnodeKind::Other => return Ok(None),
     }))
 }
 
@@ -64,13 +64,13 @@ fn every_znode_is_written_as_kafka_wrote_it() {
 #[test]
 fn every_path_with_a_name_is_built_as_it_is_read() {
     for (path, data) in written() {
-        let built = match Place::of(&path) {
-            Place::Broker(id) => BrokerZnode::path(id),
-            Place::Topic(name) => TopicZnode::path(&name),
-            Place::PartitionState(topic, partition) => PartitionStateZnode::path(&topic, partition),
-            Place::Config(entity) => entity.path().unwrap(),
-            Place::Acls(pattern) => pattern.path().unwrap(),
-            Place::AclChange => {
+        let built = match ZnodeKind::of(&path) {
+            ZnodeKind::Broker(id) => BrokerZnode::path(id),
+            ZnodeKind::Topic(name) => TopicZnode::path(&name),
+            ZnodeKind::PartitionState(topic, partition) => PartitionStateZnode::path(&topic, partition),
+            ZnodeKind::Config(entity) => entity.path().unwrap(),
+            ZnodeKind::Acls(pattern) => pattern.path().unwrap(),
+            ZnodeKind::AclChange => {
                 assert!(path.starts_with(AclChange::decode(&path, &data).unwrap().path()));
                 continue;
             }
@@ -107,21 +107,21 @@ fn content(tree: &Tree) -> BTreeMap<&str, (Value, Option<i32>)> {
     let shown = tree.iter().filter_map(|(path, znode)| {
         let mut data: Value = serde_json::from_slice(&znode.data).ok()?;
         let object = data.as_object_mut()?;
-        let version = match Place::of(path) {
-            Place::Topic(_) | Place::Acls(_) | Place::Broker(_) => None,
-            Place::PartitionState(..) => {
+        let version = match ZnodeKind::of(path) {
+            ZnodeKind::Topic(_) | ZnodeKind::Acls(_) | ZnodeKind::Broker(_) => None,
+            ZnodeKind::PartitionState(..) => {
                 object.remove("controller_epoch");
                 Some(znode.version)
             }
-            Place::ProducerIdBlock => {
+            ZnodeKind::ProducerIdBlock => {
                 object.retain(|key, _| key == "block_end");
                 None
             }
             // The configuration of a broker stays without any key. The image does not have it any more.
-            Place::Config(ConfigEntity::Resource(_)) if object["config"].as_object()?.is_empty() => {
+            ZnodeKind::Config(ConfigEntity::Resource(_)) if object["config"].as_object()?.is_empty() => {
                 return None;
             }
-            Place::Config(_) => None,
+            ZnodeKind::Config(_) => None,
             _ => return None,
         };
         Some((path, (data, version)))

@@ -95,10 +95,10 @@ fn assert_same(left: &MetadataImage, right: &MetadataImage) {
 /// The data of all znodes but notifications. What stays without content after a deletion is left out: folders, and
 /// configurations of deleted topics or without any key.
 fn content(tree: &Tree) -> BTreeMap<&str, &Bytes> {
-    let is_shown = |path: &str, data: &[u8]| match Place::of(path) {
-        Place::ConfigChange | Place::AclChange | Place::DelegationTokenChange => false,
-        Place::ProducerIdBlock => false,
-        Place::Config(entity) => {
+    let is_shown = |path: &str, data: &[u8]| match ZnodeKind::of(path) {
+        ZnodeKind::ConfigChange | ZnodeKind::AclChange | ZnodeKind::DelegationTokenChange => false,
+        ZnodeKind::ProducerIdBlock => false,
+        ZnodeKind::Config(entity) => {
             let of_deleted_topic = matches!(entity, ConfigEntity::Resource(resource)
                 if resource.kind == resource_type::TOPIC && tree.get(&TopicZnode::path(&resource.name)).is_none());
             !of_deleted_topic && !ConfigZnode::decode(data).unwrap().0.is_empty()

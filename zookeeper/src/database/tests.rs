@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::Database;
 use crate::acl::{self, Acl};
 use crate::code::Code;
-use crate::request::{CreateAnswer, Write};
+use crate::request::{CreateResponse, Write};
 use crate::rules::{self, Caller, Rules};
 use crate::transaction::{Header, Transaction};
 use crate::{log_file, snapshot};
@@ -71,7 +71,7 @@ fn a_write() -> impl Strategy<Value = Write> {
         let path = Some(path.to_owned());
         let acl = Some(vec![Acl::world(acl::ALL)]);
         match kind {
-            0..=2 => Write::Create { path, data, acl, flags, ttl: None, answer: CreateAnswer::Path },
+            0..=2 => Write::Create { path, data, acl, flags, ttl: None, response: CreateResponse::Path },
             3 => Write::Delete(path, version),
             4 => Write::SetData(path, data, version),
             _ => Write::Check(path, version),

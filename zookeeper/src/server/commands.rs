@@ -10,9 +10,9 @@ use crate::watches::ConnectionId;
 const VERSION: &str =
     concat!("3.9.6-minikafka-", env!("CARGO_PKG_VERSION"), ", built on 09/03/2026 19:29 GMT");
 
-type Answer = fn(&mut Server, Now) -> String;
+type Response = fn(&mut Server, Now) -> String;
 
-const COMMANDS: &[(&str, Answer)] = &[
+const COMMANDS: &[(&str, Response)] = &[
     ("ruok", |_, _| "imok".to_owned()),
     ("isro", |_, _| "rw".to_owned()),
     ("srvr", |server, _| format!("Zookeeper version: {VERSION}\n{}", server.summary())),
@@ -70,14 +70,14 @@ pub(crate) fn is_command(word: [u8; 4]) -> bool {
 impl Server {
     /// The response to a four-letter word.
     pub(super) fn command(&mut self, word: [u8; 4], now: Now) -> String {
-        let Some((name, answer)) = COMMANDS.iter().find(|(name, _)| name.as_bytes() == word) else {
+        let Some((name, response)) = COMMANDS.iter().find(|(name, _)| name.as_bytes() == word) else {
             return String::new();
         };
         match &self.settings.commands {
             Some(allowed) if !allowed.contains(*name) => {
                 format!("{name} is not executed because it is not in the whitelist.\n")
             }
-            _ => answer(self, now),
+            _ => response(self, now),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::answers::{self, Answer};
+use super::responses::{self, Response};
 use super::writes::{write_end, write_error};
 use super::{Delivery, Output, Server};
 use crate::acl;
@@ -14,7 +14,13 @@ use crate::watches::{ConnectionId, WatchKind};
 
 impl Server {
     /// Answers a request that changes nothing.
-    pub(super) fn read(&mut self, id: ConnectionId, xid: i32, request: Request, out: &mut Output) -> Answer {
+    pub(super) fn read(
+        &mut self,
+        id: ConnectionId,
+        xid: i32,
+        request: Request,
+        out: &mut Output,
+    ) -> Response {
         match self.read_record(id, request, out) {
             Ok(record) => self.answered_with(xid, record),
             Err(code) => self.refused(xid, code),
@@ -143,7 +149,7 @@ impl Server {
             self.watches.add(id, path, WatchKind::Recursive);
         }
         for (kind, path) in missed {
-            self.deliver(id, Delivery::Event(answers::event(-1, kind, path)), out);
+            self.deliver(id, Delivery::Event(responses::event(-1, kind, path)), out);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What happens to the server only when a test steers it.
+//! The server operations that only the control API uses.
 
 use net::links::Node;
 

@@ -57,7 +57,7 @@ fn unhex(text: &str) -> Vec<u8> {
     digits.map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap()).collect()
 }
 
-fn answers(list: &Value) -> Vec<Got> {
+fn responses(list: &Value) -> Vec<Got> {
     list.as_array().unwrap().iter().map(|frame| frame.as_str().map(unhex)).collect()
 }
 
@@ -94,7 +94,7 @@ impl Replay {
         for (id, delivery) in out.deliveries {
             let got = match delivery {
                 // The length is not in the recording.
-                Delivery::Answer(frame) | Delivery::Event(frame) => Some(frame[4..].to_vec()),
+                Delivery::Response(frame) | Delivery::Event(frame) => Some(frame[4..].to_vec()),
                 Delivery::Close => None,
             };
             self.queues.entry(id).or_default().push_back(got);
@@ -158,7 +158,7 @@ impl Replay {
     fn play(&mut self, line: &Value) -> Result<(), String> {
         let (client, what) = (line["client"].as_str().unwrap(), line["what"].as_str().unwrap());
         self.wait(line["wait"].as_f64().map_or(1, |seconds| (seconds * 1000.0) as i64));
-        let expected = answers(&line["answers"]);
+        let expected = responses(&line["answers"]);
         let request = line["request"].as_str();
         let opcode = request.and_then(|request| self.send(client, what, request));
         if request.is_none() {
@@ -179,7 +179,7 @@ impl Replay {
             || is_list && with_sorted_bytes(&want) == with_sorted_bytes(&have)
             || request.is_none() && sorted(&want) == sorted(&have);
         for (other, expected) in line["others"].as_object().into_iter().flatten() {
-            let expected = answers(expected);
+            let expected = responses(expected);
             let got = self.take(other, expected.len());
             is_same &= sorted(&self.normal(&expected)) == sorted(&self.normal(&got));
         }

@@ -1,10 +1,10 @@
 //! Requests that change the tree. A refused one has a zxid too.
 
-use super::answers::Answer;
+use super::responses::Response;
 use super::{Output, Server};
 use crate::code::Code;
 use crate::jute::Writer;
-use crate::request::{self, CreateAnswer, Write};
+use crate::request::{self, CreateResponse, Write};
 use crate::rules;
 use crate::transaction::{Header, Transaction};
 use crate::tree::Tree;
@@ -12,7 +12,7 @@ use crate::watches::ConnectionId;
 
 impl Server {
     /// Refuses a write, and notes that in the log.
-    pub(super) fn refuse_write(&mut self, header: Header, code: Code, out: &mut Output) -> Answer {
+    pub(super) fn refuse_write(&mut self, header: Header, code: Code, out: &mut Output) -> Response {
         self.commit(header, Transaction::Error(code as i32), out);
         self.refused(header.xid, code)
     }
@@ -24,8 +24,8 @@ impl Server {
         header: Header,
         write: Write,
         out: &mut Output,
-    ) -> Answer {
-        let form = write.answer();
+    ) -> Response {
+        let form = write.response();
         match rules::prepare(&self.database.tree, write, self.caller(id)) {
             Err(code) => self.refuse_write(header, code, out),
             Ok(transaction) => {
@@ -46,11 +46,11 @@ impl Server {
         header: Header,
         writes: Vec<Write>,
         out: &mut Output,
-    ) -> Answer {
+    ) -> Response {
         let (count, mut changed) = (writes.len(), self.database.clone());
         let (mut parts, mut events, mut results) = (Vec::new(), Vec::new(), Writer::new());
         for write in writes {
-            let form = write.answer();
+            let form = write.response();
             match rules::prepare(&changed.tree, write, self.caller(id)) {
                 Err(code) => {
                     let failed = failure(parts.len(), count, code);
@@ -76,10 +76,10 @@ impl Server {
 
 impl Write {
     /// What the response has if the write creates a node.
-    fn answer(&self) -> CreateAnswer {
+    fn response(&self) -> CreateResponse {
         match self {
-            Self::Create { answer, .. } => *answer,
-            _ => CreateAnswer::Path,
+            Self::Create { response, .. } => *response,
+            _ => CreateResponse::Path,
         }
     }
 }
@@ -110,21 +110,21 @@ fn failure(culprit: usize, count: usize, code: Code) -> Writer {
 }
 
 /// The opcode that stands before the result of an operation of a multi.
-fn result_kind(transaction: &Transaction, form: CreateAnswer) -> i32 {
+fn result_kind(transaction: &Transaction, form: CreateResponse) -> i32 {
     match (transaction, form) {
-        (Transaction::Create(_), CreateAnswer::Path) => request::CREATE,
-        (Transaction::Create(_), CreateAnswer::PathAndStat) => request::CREATE_2,
+        (Transaction::Create(_), CreateResponse::Path) => request::CREATE,
+        (Transaction::Create(_), CreateResponse::PathAndStat) => request::CREATE_2,
         (Transaction::Delete(_), _) => request::DELETE,
         (Transaction::SetData(..), _) => request::SET_DATA,
         _ => request::CHECK,
     }
 }
 
-fn write_result(tree: &Tree, transaction: &Transaction, form: CreateAnswer, record: &mut Writer) {
+fn write_result(tree: &Tree, transaction: &Transaction, form: CreateResponse, record: &mut Writer) {
     let path = match transaction {
         Transaction::Create(create) => {
             record.string(&create.path);
-            if form == CreateAnswer::Path {
+            if form == CreateResponse::Path {
                 return;
             }
             &create.path

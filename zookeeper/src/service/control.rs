@@ -1,4 +1,4 @@
-//! What a test can do to the server that is built into `dev`: take it down, end the sessions of a node, and replace its data.
+//! Fault injection for the server that is built into `dev`: stops it, expires a node's sessions, and replaces its data.
 
 use std::io;
 
@@ -14,13 +14,13 @@ use crate::snapshot;
 
 /// Steers a running server. Each method returns when it has had its effect, and does nothing after the end of the server.
 #[derive(Clone, Debug)]
-pub struct Control(pub(super) mpsc::Sender<(Order, Done)>);
+pub struct Control(pub(super) mpsc::Sender<(ControlCommand, Done)>);
 
-/// Gets the snapshot for [`Order::Save`], and nothing for the other orders.
+/// Gets the snapshot for [`ControlCommand::Save`], and nothing for the other orders.
 pub(super) type Done = oneshot::Sender<io::Result<Vec<u8>>>;
 
 #[derive(Debug)]
-pub(super) enum Order {
+pub(super) enum ControlCommand {
     Down,
     Up,
     EndSessions(Node),
@@ -36,13 +36,13 @@ impl Control {
     ///
     /// The port cannot be bound again.
     pub async fn set_up(&self, is_up: bool) -> io::Result<()> {
-        self.order(if is_up { Order::Up } else { Order::Down }).await.map(drop)
+        self.order(if is_up { ControlCommand::Up } else { ControlCommand::Down }).await.map(drop)
     }
 
     /// Ends the sessions of a node as if their time-out had passed, also while the server is down.
     pub async fn end_sessions(&self, node: Node) {
         // A server that has ended has no sessions.
-        let _ = self.order(Order::EndSessions(node)).await;
+        let _ = self.order(ControlCommand::EndSessions(node)).await;
     }
 
     /// A snapshot file without sessions and ephemeral znodes.
@@ -51,7 +51,7 @@ impl Control {
     ///
     /// The server has ended.
     pub async fn save(&self) -> io::Result<Vec<u8>> {
-        self.order(Order::Save).await
+        self.order(ControlCommand::Save).await
     }
 
     /// Replaces all znodes with the persistent ones of a snapshot file, and ends all sessions. The zxid does not go back.
@@ -68,10 +68,10 @@ impl Control {
         let zxids = zxids.filter(|zxid| *zxid != i64::MAX);
         // There must be room for the transactions to come.
         database.last_zxid = zxids.max().filter(|zxid| *zxid < i64::MAX - (1 << 48)).ok_or_else(invalid)?;
-        self.order(Order::Restore(database.without_sessions())).await.map(drop)
+        self.order(ControlCommand::Restore(database.without_sessions())).await.map(drop)
     }
 
-    async fn order(&self, order: Order) -> io::Result<Vec<u8>> {
+    async fn order(&self, order: ControlCommand) -> io::Result<Vec<u8>> {
         let (done, result) = oneshot::channel();
         // If the server has ended, `done` is dropped with the order.
         let _ = self.0.send((order, done)).await;
@@ -80,28 +80,28 @@ impl Control {
 }
 
 impl Core {
-    pub(super) async fn obey(&mut self, order: Order, out: &mut Output) -> io::Result<Vec<u8>> {
+    pub(super) async fn obey(&mut self, order: ControlCommand, out: &mut Output) -> io::Result<Vec<u8>> {
         let now = self.clock.now();
         match (order, &mut self.port) {
-            (Order::Down, Port::Open(accepting)) => {
+            (ControlCommand::Down, Port::Open(accepting)) => {
                 accepting.abort();
                 // The socket is closed when its task has ended.
                 let _ = accepting.await;
-                self.port = Port::Closed { _reserved: net::Reserved::at(self.entrance.address) };
+                self.port = Port::Closed { _reserved: net::Reserved::at(self.acceptor.address) };
                 self.server.close_all(out);
             }
-            (Order::Up, Port::Closed { .. }) => {
-                let address = self.entrance.address;
+            (ControlCommand::Up, Port::Closed { .. }) => {
+                let address = self.acceptor.address;
                 let listener = Listener::bind(&address.ip().to_string(), address.port()).await;
-                self.port = self.entrance.open(listener.map_err(io::Error::other)?);
+                self.port = self.acceptor.open(listener.map_err(io::Error::other)?);
                 self.server.renew_sessions(now);
             }
-            (Order::Down | Order::Up, _) => {}
-            (Order::EndSessions(node), _) => self.server.end_sessions_of(&node, now, out),
-            (Order::Save, _) => {
+            (ControlCommand::Down | ControlCommand::Up, _) => {}
+            (ControlCommand::EndSessions(node), _) => self.server.end_sessions_of(&node, now, out),
+            (ControlCommand::Save, _) => {
                 return Ok(snapshot::encode(&self.server.database().clone().without_sessions()));
             }
-            (Order::Restore(mut database), _) => {
+            (ControlCommand::Restore(mut database), _) => {
                 database.last_zxid = database.last_zxid.max(self.server.database().last_zxid) + 1;
                 if let Some(data) = &mut self.data {
                     data.replace(&database).map_err(io::Error::other)?;

@@ -18,13 +18,13 @@ async fn started(keys: &[(&str, &str)]) -> Service {
 }
 
 /// Sends some bytes, and returns everything up to the end of the connection.
-async fn answer(service: &Service, bytes: &[u8]) -> Vec<u8> {
+async fn response(service: &Service, bytes: &[u8]) -> Vec<u8> {
     let mut client = TcpStream::connect(service.address()).await.unwrap();
     client.write_all(bytes).await.unwrap();
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     // A connection that is reset has ended too.
-    let _ = tokio::time::timeout(WAIT_TIMEOUT, client.read_to_end(&mut answer)).await.unwrap();
-    answer
+    let _ = tokio::time::timeout(WAIT_TIMEOUT, client.read_to_end(&mut response)).await.unwrap();
+    response
 }
 
 struct Client(TcpStream);
@@ -67,17 +67,17 @@ fn create(path: &str, data: &[u8]) -> Writer {
 async fn bad_lengths_end_the_connection() {
     let service = started(&[]).await;
     for length in [-1, i32::MIN, 0x10_0000, i32::MAX] {
-        assert_eq!(answer(&service, &length.to_be_bytes()).await, b"", "{length}");
+        assert_eq!(response(&service, &length.to_be_bytes()).await, b"", "{length}");
     }
-    assert_eq!(answer(&service, b"nope").await, b"");
+    assert_eq!(response(&service, b"nope").await, b"");
     service.stop().await;
 }
 
 #[tokio::test]
 async fn four_letter_words() {
     let service = started(&[]).await;
-    assert_eq!(answer(&service, b"ruok").await, b"imok");
-    assert_eq!(answer(&service, b"srvr\n").await.split(|b| *b == b'\n').count(), 10);
+    assert_eq!(response(&service, b"ruok").await, b"imok");
+    assert_eq!(response(&service, b"srvr\n").await.split(|b| *b == b'\n').count(), 10);
     let mut client = TcpStream::connect(service.address()).await.unwrap();
     client.write_all(b"isro").await.unwrap();
     client.shutdown().await.unwrap();
@@ -86,9 +86,9 @@ async fn four_letter_words() {
     assert_eq!(answered, "rw", "also for a client that has closed its side");
     service.stop().await;
     let service = started(&[("4lw.commands.whitelist", "srvr, ruok")]).await;
-    assert_eq!(answer(&service, b"ruok").await, b"imok");
+    assert_eq!(response(&service, b"ruok").await, b"imok");
     assert_eq!(
-        answer(&service, b"mntr").await,
+        response(&service, b"mntr").await,
         b"mntr is not executed because it is not in the whitelist.\n"
     );
     service.stop().await;
@@ -161,7 +161,7 @@ async fn what_is_answered_is_on_the_disk() {
     }
     service.stop().await;
     let service = started(&keys).await;
-    let srvr = String::from_utf8(answer(&service, b"srvr").await).unwrap();
+    let srvr = String::from_utf8(response(&service, b"srvr").await).unwrap();
     // The session and 120 nodes, beside the four of a new server.
     assert!(srvr.contains("Zxid: 0x79\n") && srvr.contains("Node count: 124\n"), "{srvr}");
     service.stop().await;

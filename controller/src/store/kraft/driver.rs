@@ -1,4 +1,4 @@
-//! The thread of the Raft node: it handles requests, answers and timers. Long work does not run here.
+//! The Raft thread, which handles requests, responses and timers. Slow work does not run here.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use parking_lot::Mutex;
 use raft::Input;
 use tokio::sync::{mpsc, oneshot};
 
-use super::quorum::{PeerAnswer, Peers, Quorum};
+use super::quorum::{PeerResponse, Peers, Quorum};
 use super::{MetadataLog, RaftCommand};
 
 /// Drives the Raft node until its log is closed or the process has to end.
 pub(crate) async fn drive<L: MetadataLog, P: Peers>(
     quorum: Arc<Mutex<Quorum<L, P>>>,
     mut inbox: mpsc::Receiver<RaftCommand>,
-    mut answers: mpsc::Receiver<PeerAnswer>,
+    mut answers: mpsc::Receiver<PeerResponse>,
     mut pings: mpsc::Receiver<oneshot::Sender<()>>,
 ) {
     let woken = quorum.lock().tick_wake();

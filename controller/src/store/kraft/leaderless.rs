@@ -1,13 +1,13 @@
-//! What the log says while a node knows no leader of its quorum, and when.
+//! The warnings that a node logs while its quorum has no known leader.
 
 use std::time::Duration;
 
 use raft::{Address, Voter, VoterSet};
 
 /// An election, or the start of the other nodes, may take this long without a word.
-const QUIET: Duration = Duration::from_secs(5);
+const WARNING_DELAY: Duration = Duration::from_secs(5);
 /// The time between two lines.
-const REPEAT: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Decides when a line is due.
 #[derive(Default)]
@@ -23,7 +23,7 @@ impl Reminder {
             self.told_at = None;
             return None;
         };
-        (waited >= self.told_at.map_or(QUIET, |told_at| told_at + REPEAT)).then(|| {
+        (waited >= self.told_at.map_or(WARNING_DELAY, |told_at| told_at + WARNING_INTERVAL)).then(|| {
             self.told_at = Some(waited);
             waited.as_secs()
         })

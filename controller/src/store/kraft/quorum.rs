@@ -27,10 +27,10 @@ use crate::metrics::{Metrics, RaftSnapshot};
 use crate::store::{AppendError, LeaderAndEpoch, UpgradeError};
 
 /// The longest time that a stop waits for the peers to learn of it.
-const LEAVE_MS: i64 = 1_000;
+const RESIGN_TIMEOUT_MS: i64 = 1_000;
 
 /// The id of a request to a peer, and its response or error.
-pub(crate) type PeerAnswer = (u64, Result<Response, SendError>);
+pub(crate) type PeerResponse = (u64, Result<Response, SendError>);
 
 /// Sends requests to other nodes.
 pub(crate) trait Peers {
@@ -464,7 +464,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
 
     /// Starts an orderly stop, which ends with [`News::Stopped`].
     pub(super) fn shutdown(&mut self) {
-        self.leave_by = Some(self.clock.now_ms() + LEAVE_MS);
+        self.leave_by = Some(self.clock.now_ms() + RESIGN_TIMEOUT_MS);
         self.step(Input::Shutdown);
         self.reschedule();
     }

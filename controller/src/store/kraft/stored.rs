@@ -1,4 +1,4 @@
-//! Reads the files of a log that is not open. Opening a log repairs and tidies up its folder; this changes nothing there.
+//! Read-only access to the files of a log that is not open. Opening it would repair and clean up its directory.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, Read};

@@ -4,7 +4,7 @@
 //! Each becomes the request that a newer tool would send. The controller deletes the znode after it has decided.
 
 use metadata::zookeeper::znode::{
-    LogDirEventZnode, PartitionsZnode, Place, ReassignPartitionsZnode, TopicPartition, ZnodeError,
+    LogDirEventZnode, PartitionsZnode, ReassignPartitionsZnode, TopicPartition, ZnodeError, ZnodeKind,
 };
 use protocol::StrBytes;
 use protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
@@ -21,7 +21,7 @@ pub(super) const DELETIONS: &str = "/admin/delete_topics";
 
 /// The request that admin znodes stand for.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Order {
+pub(super) struct AdminRequest {
     /// What the controller decides on.
     pub(super) event: Event,
     /// The znodes to delete afterwards.
@@ -34,7 +34,7 @@ const LOG_DIR_EVENTS: &str = "/log_dir_event_notification";
 /// The broker that has lost a log directory, and the path that says so.
 pub(super) fn failed_dir(target: &Target, found: &Found) -> Option<(i32, String)> {
     let path = target.path();
-    let znode = found.data().filter(|_| Place::of(path) == Place::LogDirEvent)?;
+    let znode = found.data().filter(|_| ZnodeKind::of(path) == ZnodeKind::LogDirEvent)?;
     match LogDirEventZnode::decode(&znode.data) {
         Ok(LogDirEventZnode(broker)) => Some((broker, path.to_owned())),
         Err(error) => {
@@ -60,7 +60,7 @@ pub(super) fn deleted_topic(path: &str) -> Option<&str> {
 }
 
 /// The request in what was read, if any. `is_known` is true for topics whose deletion has already begun.
-pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> bool) -> Option<Order> {
+pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> bool) -> Option<AdminRequest> {
     match (target, found) {
         (Target::Children(folder), Found::Children(names)) if folder == DELETIONS => {
             let names: Vec<&String> = names.iter().filter(|name| !is_known(name)).collect();
@@ -70,16 +70,16 @@ pub(super) fn order(target: &Target, found: &Found, is_known: impl Fn(&str) -> b
             let topic_names = names.iter().map(|name| topic_name(name)).collect();
             let request = DeleteTopicsRequest::default().with_topic_names(topic_names);
             let paths = names.iter().map(|name| format!("{folder}/{name}")).collect();
-            Some(Order { event: event(request), paths })
+            Some(AdminRequest { event: event(request), paths })
         }
         (Target::Data(path), Found::Data(Some(znode))) => {
-            let request = match Place::of(path) {
-                Place::ReassignPartitions => reassignment(&znode.data),
-                Place::PreferredElection => Ok(election(&znode.data)),
+            let request = match ZnodeKind::of(path) {
+                ZnodeKind::ReassignPartitions => reassignment(&znode.data),
+                ZnodeKind::PreferredElection => Ok(election(&znode.data)),
                 _ => return None,
             };
             match request {
-                Ok(request) => Some(Order { event: event(request), paths: vec![path.clone()] }),
+                Ok(request) => Some(AdminRequest { event: event(request), paths: vec![path.clone()] }),
                 Err(error) => {
                     tracing::error!(%error, path, "Ignoring an invalid admin request in ZooKeeper");
                     None

@@ -21,13 +21,13 @@ use protocol::versions::ApiKey;
 use tokio::sync::watch;
 use zookeeper::client::{Client, Error};
 
-use crate::liveness::probe::{Seen, look_at_all};
-use crate::store::zookeeper::session::{PAUSE, Sessions};
+use crate::liveness::probe::{ProbeResult, probe_all};
+use crate::store::zookeeper::session::{RETRY_BACKOFF, Sessions};
 
 /// The pause before the next attempt to reach a controller that was never reached.
-const UNREACHED: Duration = Duration::from_secs(1);
+const UNREACHABLE_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a candidate sends ApiVersions to the controller's broker, and the timeout of that request.
-const QUIET: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node that stands for election.
 #[derive(Clone, Debug)]
@@ -66,14 +66,14 @@ async fn watch_over(client: &Client, candidate: &Candidate, controller: i32) -> 
         }
         let listeners = listeners(client, controller).await?;
         let Some(connection) = connect(candidate, &listeners).await else {
-            tokio::time::sleep(UNREACHED).await;
+            tokio::time::sleep(UNREACHABLE_BACKOFF).await;
             continue;
         };
         end_of(&connection).await;
-        if look_at_all(&listeners).await != Seen::There {
+        if probe_all(&listeners).await != ProbeResult::Alive {
             break;
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
     Ok(())
 }
@@ -83,10 +83,10 @@ async fn end_of(connection: &Connection) {
     loop {
         tokio::select! {
             () = connection.closed() => return,
-            () = tokio::time::sleep(QUIET) => {}
+            () = tokio::time::sleep(PROBE_INTERVAL) => {}
         }
-        let question = connection.call(ApiKey::API_VERSIONS, 0, &[]);
-        if !matches!(tokio::time::timeout(QUIET, question).await, Ok(Ok(_))) {
+        let request = connection.call(ApiKey::API_VERSIONS, 0, &[]);
+        if !matches!(tokio::time::timeout(PROBE_INTERVAL, request).await, Ok(Ok(_))) {
             return;
         }
     }

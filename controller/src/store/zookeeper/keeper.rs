@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use zookeeper::client::{Client, Error};
 
-use self::rules::{Command, Input, KeeperEvent, KeeperRules, Question, Reply};
+use self::rules::{Command, Input, KeeperEvent, KeeperRequest, KeeperRules, Reply};
 use super::controller_probe::{Candidate, until_dead};
 use super::session::close;
 use super::session::reader::Reader;
@@ -89,7 +89,7 @@ impl Keeper {
                 return;
             }
             let input = match self.rules.ask() {
-                Some(question) => ask(client, &mut reader, question).await,
+                Some(request) => ask(client, &mut reader, request).await,
                 None => self.wait(client, &mut reader, candidate).await,
             };
             // A reply comes first: it says which watches are set.
@@ -116,10 +116,10 @@ impl Keeper {
     }
 }
 
-async fn ask(client: &Client, reader: &mut Reader, question: Question) -> Input {
-    let reply = match question {
-        Question::Read(looks) => reader.look(&looks).await.map(Reply::Read),
-        Question::Write(multi) => write_as_candidate(client, &multi).await.map(Reply::Written),
+async fn ask(client: &Client, reader: &mut Reader, request: KeeperRequest) -> Input {
+    let reply = match request {
+        KeeperRequest::Read(looks) => reader.look(&looks).await.map(Reply::Read),
+        KeeperRequest::Write(multi) => write_as_candidate(client, &multi).await.map(Reply::Written),
     };
     match reply {
         Ok(reply) => Input::Replied(reply),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use metadata::MetadataDelta;
 use metadata::image::TopicImage;
-use metadata::zookeeper::znode::Place;
+use metadata::zookeeper::znode::ZnodeKind;
 use metadata::zookeeper::{Op, Tree, Znode, ops};
 
 use crate::store::AppendError;
@@ -103,5 +103,5 @@ impl MultiBuilder {
 
 /// Whether brokers write the znode too.
 fn is_shared(path: &str) -> bool {
-    matches!(Place::of(path), Place::Acls(_) | Place::ProducerIdBlock)
+    matches!(ZnodeKind::of(path), ZnodeKind::Acls(_) | ZnodeKind::ProducerIdBlock)
 }

@@ -1,10 +1,10 @@
 //! Opens this node's ZooKeeper sessions, and checks that they reach the right cluster.
 //!
-//! The client gives a session up by itself when no server answers for longer than the session lasts. ZooKeeper decides:
-//! the sessions of an ensemble that was away live on. So the next client asks for the same session first.
+//! A client ends when no server responds for longer than the session timeout. But only ZooKeeper can expire a session, and
+//! sessions survive an outage of the whole ensemble, so the next client first tries to resume the same one.
 //!
-//! Invariant: once the id of the cluster is known, nobody gets a session with a ZooKeeper that has another one, or none. To a
-//! controller, an emptied ZooKeeper would look as if all topics were deleted.
+//! Invariant: once the cluster id is known, a ZooKeeper with a different id, or none, is rejected. To a controller, an
+//! emptied ZooKeeper would look as if all topics were deleted.
 //!
 //! Both sessions of a node, the broker's and the controller candidate's, are opened here. A server is rejected if it is
 //! behind the highest zxid that this node has seen.
@@ -45,9 +45,9 @@ pub const FOLDERS: [&str; 13] = [
 ];
 
 /// The pause before a retry.
-pub(crate) const PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How long to wait after a session that was of no use.
-const REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+const REJECTION_BACKOFF: Duration = Duration::from_secs(1);
 /// How long a stop waits for the end of the session. Without it, others wait for the session to expire.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -117,12 +117,12 @@ impl Sessions {
                     *session = None;
                 }
                 // The log has the name of each server that has failed.
-                Err(NoSession::Client(Error::NoHosts)) => tokio::time::sleep(PAUSE).await,
+                Err(NoSession::Client(Error::NoHosts)) => tokio::time::sleep(RETRY_BACKOFF).await,
                 Err(error) => {
                     if self.warned.is_over(Instant::now()) {
                         tracing::error!("ZooKeeper at {} cannot be used: {error}", self.ensemble.connect);
                     }
-                    tokio::time::sleep(REFUSAL_PAUSE).await;
+                    tokio::time::sleep(REJECTION_BACKOFF).await;
                 }
             }
         }

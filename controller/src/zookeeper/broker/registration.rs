@@ -14,10 +14,10 @@ use net::reach::Reach;
 use tokio::time::timeout;
 use zookeeper::client::{Client, CreateMode, Error, MultiError, Operation, Stat, Watcher};
 
-use crate::liveness::probe::look_at_each;
+use crate::liveness::probe::probe_each;
 
 /// How long the owner of a registration has to respond to a ping. Each start after a kill waits this long.
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
+const PING_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// What this process has registered.
 #[derive(Clone, Debug)]
@@ -67,7 +67,7 @@ pub(super) async fn check_predecessor(
         found => found?,
     };
     let listeners = BrokerZnode::decode(&data).map(|old| old.listeners).unwrap_or_default();
-    let reached = look_at_each(&listeners).join_all().await;
+    let reached = probe_each(&listeners).join_all().await;
     if reached.contains(&Reach::Answering) {
         return Ok(Err(taken(id, &data)));
     }
@@ -90,7 +90,7 @@ async fn owner_answers(client: &Client, path: &str, data: &[u8], stat: &Stat) ->
     let (_, now, watcher) = client.watch_data(path).await?;
     if is_asked(&now) {
         // The next read decides, whether the watch fires or times out.
-        let _ = timeout(ANSWER_TIMEOUT, watcher.changed()).await;
+        let _ = timeout(PING_TIMEOUT, watcher.changed()).await;
     }
     Ok(!is_asked(&client.get_data(path).await?.1))
 }

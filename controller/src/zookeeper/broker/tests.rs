@@ -1,4 +1,4 @@
-//! Two processes with one broker id, at an address that tells nothing of either.
+//! Two processes with the same broker id, where probing the registered address cannot tell them apart.
 
 use std::collections::BTreeMap;
 

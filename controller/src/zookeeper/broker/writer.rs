@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use metadata::image::{ConfigResource, QuotaEntity};
-use metadata::zookeeper::znode::{ConfigEntity, ControllerZnode, Place};
+use metadata::zookeeper::znode::{ConfigEntity, ControllerZnode, ZnodeKind};
 use metadata::zookeeper::{Op, Znode, diff, ops};
 use metadata::{MetadataDelta, MetadataImage};
 use protocol::records::Record;
@@ -90,7 +90,7 @@ pub(super) async fn change<T>(
     for mut multi in multis(&delta) {
         for op in &mut multi {
             // Nobody knows the id of a new token before the decision.
-            if matches!(Place::of(op.path()), Place::DelegationToken(_)) {
+            if matches!(ZnodeKind::of(op.path()), ZnodeKind::DelegationToken(_)) {
                 paths.push(op.path().to_owned());
             }
             *op = match std::mem::replace(op, Op::Check { path: controller.clone(), version }) {

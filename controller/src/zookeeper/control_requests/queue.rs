@@ -28,7 +28,7 @@ use crate::event::Event;
 use crate::store::zookeeper::deletions::Deletions;
 
 /// The time after the first refusal of LeaderAndIsr until the broker gets its roles again. It doubles with each refusal.
-const RENEWAL: Duration = Duration::from_millis(100);
+const RESEND_BACKOFF: Duration = Duration::from_millis(100);
 const DOUBLED_MAX: u32 = 9;
 
 /// The response of a broker to a control request.
@@ -64,7 +64,7 @@ pub(crate) struct Replaced;
 
 /// The controller that sends, and the broker that receives.
 #[derive(Clone, Debug)]
-pub(crate) struct Pair {
+pub(crate) struct ControlRoute {
     /// The id of the controller.
     pub(crate) controller_id: i32,
     /// Its epoch.
@@ -77,7 +77,7 @@ pub(crate) struct Pair {
     pub(crate) broker_epoch: i64,
 }
 
-impl Pair {
+impl ControlRoute {
     fn sender(&self) -> Sender<'_> {
         let (controller_id, controller_epoch) = (self.controller_id, self.controller_epoch);
         Sender { controller_id, controller_epoch, listener: &self.listener }
@@ -86,7 +86,7 @@ impl Pair {
 
 /// The control requests that one broker has yet to get.
 pub(crate) struct ControlQueue {
-    pair: Pair,
+    pair: ControlRoute,
     deletions: Deletions,
     /// The metadata that the requests are about.
     image: MetadataImage,
@@ -110,7 +110,7 @@ enum Deletes {
 }
 
 impl ControlQueue {
-    pub(crate) fn new(pair: Pair, deletions: Deletions) -> Self {
+    pub(crate) fn new(pair: ControlRoute, deletions: Deletions) -> Self {
         let (image, requests) = (MetadataImage::empty(), VecDeque::new());
         Self { pair, deletions, image, requests, deletes: Deletes::No, told: -1, refusals: 0 }
     }
@@ -192,7 +192,9 @@ impl ControlQueue {
     /// How long the controller waits before it acts on the broker's response. New leader epochs disturb the other replicas
     /// too, so this backs off exponentially for a broker that keeps refusing LeaderAndIsr.
     pub(crate) fn backoff(&self) -> Duration {
-        self.refusals.checked_sub(1).map_or(Duration::ZERO, |more| RENEWAL * (1 << more.min(DOUBLED_MAX)))
+        self.refusals
+            .checked_sub(1)
+            .map_or(Duration::ZERO, |more| RESEND_BACKOFF * (1 << more.min(DOUBLED_MAX)))
     }
 
     /// The replicas whose log directory has failed, or works again.
@@ -229,7 +231,7 @@ impl ControlQueue {
     }
 
     /// The heartbeat that a response stands for in the controller's loop: the broker is alive, and has reached this offset.
-    pub(crate) fn sign_of_life(&self) -> BrokerHeartbeatRequest {
+    pub(crate) fn heartbeat(&self) -> BrokerHeartbeatRequest {
         BrokerHeartbeatRequest::default()
             .with_broker_id(BrokerId(self.pair.broker))
             .with_broker_epoch(self.pair.broker_epoch)
@@ -268,7 +270,7 @@ mod tests {
 
     #[test]
     fn refused_roles_come_again_with_new_epochs() {
-        let pair = Pair {
+        let pair = ControlRoute {
             controller_id: 1,
             controller_epoch: 3,
             listener: "PLAINTEXT".to_owned(),
@@ -286,6 +288,6 @@ mod tests {
         let refused = LeaderAndIsrResponse { error_code, ..LeaderAndIsrResponse::default() };
         let event = Event::RolesRefused { broker: 2, epoch: 40, replicas: vec![(TOPIC, 0)] };
         assert_eq!(queue.take(&ControlResponse::LeaderAndIsr(refused)), Ok(Some(event)));
-        assert_eq!((queue.next(), queue.backoff()), (None, RENEWAL));
+        assert_eq!((queue.next(), queue.backoff()), (None, RESEND_BACKOFF));
     }
 }

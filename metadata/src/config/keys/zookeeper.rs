@@ -1,5 +1,4 @@
-//! Keys that Apache Kafka 3.9 has and Apache Kafka 4 has no longer, or has with other rules. They count only in ZooKeeper
-//! mode.
+//! Keys of Apache Kafka 3.9 that Kafka 4 has removed or changed. They take effect only in ZooKeeper mode.
 //!
 //! Names, types, defaults and rules are those of Apache Kafka 3.9. Keys are sorted by name.
 

@@ -1,4 +1,4 @@
-//! What a broker knows of an image.
+//! The part of an image that a broker learns from control requests.
 
 use std::sync::Arc;
 

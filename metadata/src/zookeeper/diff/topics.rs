@@ -1,4 +1,4 @@
-//! The meaning of a changed topic, and of the changed state of a partition.
+//! Converts changed topic and partition state znodes to records.
 
 use protocol::records::{PartitionRecord, Record, RemoveTopicRecord, TopicRecord};
 use uuid::Uuid;

@@ -1,7 +1,7 @@
 //! Makes the configurations of topics and brokers valid in KRaft mode.
 //!
-//! With a key or a value that this mode does not have, nobody could change the configuration any more, and Apache Kafka 4 would
-//! end at its start.
+//! A key or value that KRaft mode does not support would block all later changes to the configuration, and make Apache
+//! Kafka 4 fail at startup.
 
 use std::collections::BTreeMap;
 

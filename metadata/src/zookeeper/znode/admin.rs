@@ -1,4 +1,4 @@
-//! `/admin/…`: orders to the controller. Tools before Kafka 2.4 write them directly.
+//! `/admin/…`: requests to the controller. Tools before Kafka 2.4 write them directly.
 //!
 //! `/admin/delete_topics/T` has no data: the topic `T` is to be deleted.
 

@@ -2,7 +2,7 @@
 //! below that offset is corruption, and one above it is a torn write.
 //!
 //! The log alone cannot tell a lost record, which was acknowledged, from a record that was never written completely.
-//! The file has the name and the format of Kafka's `recovery-point-offset-checkpoint`; Kafka ignores it in this folder.
+//! The file has the name and the format of Kafka's `recovery-point-offset-checkpoint`; Kafka ignores it in this directory.
 //!
 //! The offset must never be too high. It is written in place:
 //!

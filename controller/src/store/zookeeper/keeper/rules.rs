@@ -1,6 +1,8 @@
-//! What the keeper asks ZooKeeper next. The code is pure: the node and the simulation both drive it.
+//! The state machine that chooses the keeper's next ZooKeeper request. It is pure, and both the node and the simulation
+//! drive it.
 //!
-//! One question is open at a time. New work begins only at [`Input::Tick`], so the driver can first pass on all that waits.
+//! One request is in flight at a time. New work begins only at [`Input::Tick`], so the driver can first deliver all pending
+//! inputs.
 
 #![cfg_attr(
     not(feature = "simulation"),
@@ -17,10 +19,10 @@ use raft::rng::Rng;
 use super::election::{Epoch, Holder, Step, next_step};
 use crate::store::zookeeper::multis::MultiBuilder;
 use crate::store::zookeeper::session::survey::Survey;
-use crate::store::zookeeper::session::watcher::{Found, Look, Notifications, Seen, Target, Watch};
+use crate::store::zookeeper::session::watcher::{Found, Notifications, ReadResult, Target, Watch, ZnodeRead};
 
 /// The pause after a setback.
-const PAUSE_MS: i64 = 100;
+const RETRY_BACKOFF_MS: i64 = 100;
 
 const MIGRATED: &str = "a KRaft controller has taken over this cluster: /controller is persistent. If that was `minikafka \
      migrate`, start this node in KRaft mode, or roll back with `minikafka migrate --undo`";
@@ -83,9 +85,9 @@ pub(crate) enum Input {
 
 /// A question to ZooKeeper.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Question {
+pub enum KeeperRequest {
     /// Reads, one after the other.
-    Read(Vec<Look>),
+    Read(Vec<ZnodeRead>),
     /// Carries out all operations, or none. `/controller` and `/brokers/ids/N` are ephemeral.
     Write(Vec<Op>),
 }
@@ -94,7 +96,7 @@ pub enum Question {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// One result for each read.
-    Read(Vec<Seen>),
+    Read(Vec<ReadResult>),
     /// The number of the first operation that was refused, and why.
     Written(Result<(), (usize, OpError)>),
 }
@@ -150,7 +152,7 @@ pub(crate) struct KeeperRules {
     owner: i64,
     /// The session of a controller that looks dead, until `/controller` is read again.
     dead_owner: Option<i64>,
-    question: Option<Question>,
+    request: Option<KeeperRequest>,
     /// The watches that the last read of targets sets.
     watches: Vec<Watch>,
     /// Chooses between several things to do.
@@ -172,7 +174,7 @@ impl KeeperRules {
             holder: None,
             owner: 0,
             dead_owner: None,
-            question: None,
+            request: None,
             watches: Vec::new(),
             rng: Rng::new(seed),
         }
@@ -187,7 +189,7 @@ impl KeeperRules {
             }
             (Input::Disconnected, _) => {
                 self.set_back(now, "the session has expired, or may have expired");
-                (self.stage, self.question) = (Stage::Away, None);
+                (self.stage, self.request) = (Stage::Away, None);
             }
             (Input::Fired(target), _) if target.path() == ControllerZnode::PATH => {
                 self.has_holder_changed = true
@@ -233,18 +235,18 @@ impl KeeperRules {
     fn outlive_controller(&mut self, epoch: Epoch) {
         let check = Op::Check { path: ControllerEpochZnode::PATH.to_owned(), version: epoch.version };
         let delete = Op::Delete { path: ControllerZnode::PATH.to_owned(), version: None };
-        self.question = Some(Question::Write(vec![check, delete]));
+        self.request = Some(KeeperRequest::Write(vec![check, delete]));
         self.stage = Stage::Outlives;
     }
 
     /// The next question, if there is a new one.
-    pub(crate) fn ask(&mut self) -> Option<Question> {
-        self.question.take()
+    pub(crate) fn ask(&mut self) -> Option<KeeperRequest> {
+        self.request.take()
     }
 
     fn stand(&mut self) {
         self.stage = Stage::LooksForHolder;
-        self.question = Some(look(ControllerZnode::PATH, Watch::Always));
+        self.request = Some(look(ControllerZnode::PATH, Watch::Always));
     }
 
     fn set_back(&mut self, now: i64, why: &str) {
@@ -259,12 +261,12 @@ impl KeeperRules {
         self.fired.clear();
         self.commands.clear();
         self.setback = Some(why.to_owned());
-        self.stage = Stage::Pauses(now + PAUSE_MS);
+        self.stage = Stage::Pauses(now + RETRY_BACKOFF_MS);
     }
 
     /// Begins one of the things that are due. None of them always comes first, so none can starve the others.
     fn work(&mut self, now: i64, epoch: Epoch) {
-        while self.question.is_none()
+        while self.request.is_none()
             && (self.has_holder_changed || !self.fired.is_empty() || !self.commands.is_empty())
         {
             match self.rng.below(3) {
@@ -292,7 +294,7 @@ impl KeeperRules {
 
     fn write_next(&mut self, epoch: Epoch, multis: VecDeque<Vec<Op>>) {
         if let Some(multi) = multis.front() {
-            self.question = Some(Question::Write(multi.clone()));
+            self.request = Some(KeeperRequest::Write(multi.clone()));
             self.stage = Stage::Leads(epoch, Work::Writes(multis));
         } else {
             self.news.push(KeeperEvent::Written);
@@ -303,11 +305,11 @@ impl KeeperRules {
     fn read(&mut self, targets: &[Target]) {
         let looks: Vec<_> = targets.iter().map(|target| target.look(!self.armed.contains(target))).collect();
         self.watches = looks.iter().map(|look| look.watch).collect();
-        self.question = Some(Question::Read(looks));
+        self.request = Some(KeeperRequest::Read(looks));
     }
 
     /// Notes the watches that this very read has set. An older one may have fired since the read was sent.
-    fn found(&mut self, targets: &[Target], seen: Vec<Seen>) -> Vec<Found> {
+    fn found(&mut self, targets: &[Target], seen: Vec<ReadResult>) -> Vec<Found> {
         let reads = targets.iter().zip(&self.watches).zip(seen);
         let found = reads.map(|((target, watch), seen)| {
             self.armed.extend(watch.is_set(&seen).then(|| target.clone()));
@@ -316,7 +318,7 @@ impl KeeperRules {
         found.collect()
     }
 
-    fn has_read(&mut self, now: i64, seen: Vec<Seen>) {
+    fn has_read(&mut self, now: i64, seen: Vec<ReadResult>) {
         let first = seen.first().cloned().unwrap_or_default();
         match std::mem::replace(&mut self.stage, Stage::Away) {
             Stage::LooksForHolder => {
@@ -328,7 +330,7 @@ impl KeeperRules {
                     .znode
                     .map_or(Holder::Nobody, |znode| Holder::of(first.owner, znode.version, self.session));
                 self.stage = Stage::ReadsEpoch(holder);
-                self.question = Some(look(ControllerEpochZnode::PATH, Watch::No));
+                self.request = Some(look(ControllerEpochZnode::PATH, Watch::No));
             }
             Stage::ReadsEpoch(holder) => {
                 let epoch = first.znode.map(|znode| {
@@ -371,7 +373,7 @@ impl KeeperRules {
             Step::Refuse => self.news.push(KeeperEvent::Failed(MIGRATED.to_owned())),
             Step::CreateEpoch => {
                 self.stage = Stage::CreatesEpoch;
-                self.question = Some(create(ControllerEpochZnode::PATH, ControllerEpochZnode(0).encode()));
+                self.request = Some(create(ControllerEpochZnode::PATH, ControllerEpochZnode(0).encode()));
             }
             Step::Claim { held, before, after } => {
                 let path = ControllerZnode::PATH.to_owned();
@@ -386,7 +388,7 @@ impl KeeperRules {
                     version: Some(before.version),
                 };
                 self.stage = Stage::Claims(after);
-                self.question = Some(Question::Write(vec![take, raise]));
+                self.request = Some(KeeperRequest::Write(vec![take, raise]));
             }
         }
     }
@@ -415,12 +417,12 @@ impl KeeperRules {
             Stage::CreatesEpoch | Stage::Outlives => self.stand(),
             Stage::Claims(epoch) if result.is_ok() => {
                 self.stage = Stage::CreatesFeatures(epoch);
-                self.question = Some(create(FeatureZnode::PATH, FeatureZnode::default().encode()));
+                self.request = Some(create(FeatureZnode::PATH, FeatureZnode::default().encode()));
             }
             Stage::Claims(_) => self.stand(),
             Stage::CreatesFeatures(epoch) => {
                 self.stage = Stage::LooksAtItself(epoch);
-                self.question = Some(look(ControllerZnode::PATH, Watch::Always));
+                self.request = Some(look(ControllerZnode::PATH, Watch::Always));
             }
             Stage::Leads(epoch, Work::Writes(mut multis)) => {
                 let is_done = match (result, multis.front_mut()) {
@@ -445,12 +447,12 @@ impl KeeperRules {
     }
 }
 
-fn look(path: &str, watch: Watch) -> Question {
-    Question::Read(vec![Look { path: path.to_owned(), at_children: false, watch }])
+fn look(path: &str, watch: Watch) -> KeeperRequest {
+    KeeperRequest::Read(vec![ZnodeRead { path: path.to_owned(), at_children: false, watch }])
 }
 
-fn create(path: &str, data: bytes::Bytes) -> Question {
-    Question::Write(vec![Op::Create { path: path.to_owned(), data }])
+fn create(path: &str, data: bytes::Bytes) -> KeeperRequest {
+    KeeperRequest::Write(vec![Op::Create { path: path.to_owned(), data }])
 }
 
 #[cfg(test)]
@@ -461,18 +463,24 @@ mod tests {
 
     const EPOCH: Epoch = Epoch { epoch: 1, version: 1 };
 
-    fn reply(rules: &mut KeeperRules, seen: Seen) -> Option<Question> {
+    fn reply(rules: &mut KeeperRules, seen: ReadResult) -> Option<KeeperRequest> {
         rules.step(Input::Replied(Reply::Read(vec![seen])), 0);
         rules.step(Input::Tick, 0);
         rules.ask()
     }
 
     /// A candidate finds that the session 7 of broker 2 leads with this version of the epoch. Returns its next question.
-    fn find_controller(rules: &mut KeeperRules, version: i32) -> Option<Question> {
+    fn find_controller(rules: &mut KeeperRules, version: i32) -> Option<KeeperRequest> {
         let data = ControllerZnode { broker_id: 2, timestamp_ms: 0, kraft_epoch: -1 }.encode();
-        reply(rules, Seen { znode: Some(Znode { data, ..Znode::default() }), owner: 7, names: Vec::new() });
+        reply(
+            rules,
+            ReadResult { znode: Some(Znode { data, ..Znode::default() }), owner: 7, names: Vec::new() },
+        );
         let data = ControllerEpochZnode(version).encode();
-        reply(rules, Seen { znode: Some(Znode { data, version, ..Znode::default() }), ..Seen::default() })
+        reply(
+            rules,
+            ReadResult { znode: Some(Znode { data, version, ..Znode::default() }), ..ReadResult::default() },
+        )
     }
 
     #[test]
@@ -482,9 +490,12 @@ mod tests {
         rules.armed.insert(topics.clone());
         rules.step(Input::Command(1, Command::Read(vec![topics.clone()])), 0);
         rules.step(Input::Tick, 0);
-        assert_eq!(rules.ask(), Some(Question::Read(vec![topics.look(false)])));
+        assert_eq!(rules.ask(), Some(KeeperRequest::Read(vec![topics.look(false)])));
         rules.step(Input::Fired(topics.clone()), 0);
-        assert_eq!(reply(&mut rules, Seen::default()), Some(Question::Read(vec![topics.look(true)])));
+        assert_eq!(
+            reply(&mut rules, ReadResult::default()),
+            Some(KeeperRequest::Read(vec![topics.look(true)]))
+        );
     }
 
     #[test]
@@ -494,7 +505,7 @@ mod tests {
         assert_eq!(find_controller(&mut rules, 1), None);
         rules.step(Input::ControllerLooksDead, 0);
         rules.step(Input::Replied(Reply::Written(Err((0, OpError::BadVersion)))), 0);
-        let Some(Question::Write(multi)) = find_controller(&mut rules, 2) else { panic!("it waits") };
+        let Some(KeeperRequest::Write(multi)) = find_controller(&mut rules, 2) else { panic!("it waits") };
         assert_eq!(multi[0], Op::Check { path: ControllerEpochZnode::PATH.to_owned(), version: 2 });
     }
 
@@ -502,9 +513,9 @@ mod tests {
     fn a_missing_chroot_is_tried_again_after_a_pause() {
         let mut rules = KeeperRules::new(1, 0);
         rules.step(Input::Connected(5), 0);
-        reply(&mut rules, Seen::default());
-        reply(&mut rules, Seen::default());
+        reply(&mut rules, ReadResult::default());
+        reply(&mut rules, ReadResult::default());
         rules.step(Input::Replied(Reply::Written(Err((0, OpError::NoNode)))), 0);
-        assert_eq!((rules.ask(), rules.next_deadline()), (None, Some(PAUSE_MS)));
+        assert_eq!((rules.ask(), rules.next_deadline()), (None, Some(RETRY_BACKOFF_MS)));
     }
 }

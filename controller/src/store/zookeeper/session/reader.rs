@@ -1,4 +1,4 @@
-//! Reads znodes, and sets the watches. Many requests are under way at once.
+//! Reads znodes with pipelined requests, and sets the watches.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,10 @@ use tokio::task::{AbortHandle, Id, JoinError, JoinSet};
 use zookeeper::client::{Client, Error, Stat, Watcher};
 
 use super::survey::Survey;
-use super::watcher::{Found, Look, Notifications, Seen, Target, Watch};
+use super::watcher::{Found, Notifications, ReadResult, Target, Watch, ZnodeRead};
 
 /// The most requests that wait for a response.
-const PIPELINE: usize = 1_000;
+const IN_FLIGHT_MAX: usize = 1_000;
 
 /// Reads with one client.
 pub(crate) struct Reader {
@@ -59,9 +59,9 @@ impl Reader {
     }
 
     /// Carries out reads, in their order.
-    pub(crate) async fn look(&mut self, looks: &[Look]) -> Result<Vec<Seen>, Error> {
+    pub(crate) async fn look(&mut self, looks: &[ZnodeRead]) -> Result<Vec<ReadResult>, Error> {
         let mut all = Vec::with_capacity(looks.len());
-        for chunk in looks.chunks(PIPELINE) {
+        for chunk in looks.chunks(IN_FLIGHT_MAX) {
             let responses = try_join_all(chunk.iter().map(|look| read_or_watch_creation(&self.client, look)));
             for (look, (seen, watcher)) in chunk.iter().zip(responses.await?) {
                 if let Some(watcher) = watcher {
@@ -109,23 +109,26 @@ impl Reader {
 }
 
 /// Reading a missing znode sets no watch, so [`Watch::Always`] needs a second request then.
-async fn read_or_watch_creation(client: &Client, look: &Look) -> Result<(Seen, Option<Watcher>), Error> {
+async fn read_or_watch_creation(
+    client: &Client,
+    look: &ZnodeRead,
+) -> Result<(ReadResult, Option<Watcher>), Error> {
     loop {
         match read_existing(client, look).await {
             Err(Error::NoNode) if look.watch == Watch::Always => {
                 if let (None, watcher) = client.watch_exists(&look.path).await? {
-                    return Ok((Seen::default(), Some(watcher)));
+                    return Ok((ReadResult::default(), Some(watcher)));
                 }
             }
-            Err(Error::NoNode) => return Ok((Seen::default(), None)),
+            Err(Error::NoNode) => return Ok((ReadResult::default(), None)),
             found => return found,
         }
     }
 }
 
-async fn read_existing(client: &Client, look: &Look) -> Result<(Seen, Option<Watcher>), Error> {
+async fn read_existing(client: &Client, look: &ZnodeRead) -> Result<(ReadResult, Option<Watcher>), Error> {
     let path = &look.path;
-    let children = |names| Seen { names, ..Seen::default() };
+    let children = |names| ReadResult { names, ..ReadResult::default() };
     match (look.at_children, look.watch) {
         (false, Watch::No) => client.get_data(path).await.map(|(data, stat)| (znode(data, &stat), None)),
         (false, _) => {
@@ -138,9 +141,9 @@ async fn read_existing(client: &Client, look: &Look) -> Result<(Seen, Option<Wat
     }
 }
 
-fn znode(data: Vec<u8>, stat: &Stat) -> Seen {
+fn znode(data: Vec<u8>, stat: &Stat) -> ReadResult {
     let Stat { version, czxid, mzxid, ephemeral_owner, .. } = *stat;
-    Seen {
+    ReadResult {
         znode: Some(Znode { data: data.into(), version, czxid, mzxid }),
         owner: ephemeral_owner,
         names: Vec::new(),

@@ -1,4 +1,4 @@
-//! What a new controller reads, step by step. The code is pure.
+//! The order in which a new controller loads the metadata from ZooKeeper. The code is pure.
 //!
 //! A writer changes a configuration first, and creates the notification afterwards. So the notifications are read first. The
 //! znodes of one step are read at about the same time, and those of two steps may not fit together: watches report that.

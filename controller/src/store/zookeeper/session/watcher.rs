@@ -1,4 +1,4 @@
-//! What others may change while this node is the controller, and how it notices.
+//! The znodes that the controller watches, because tools and brokers may change them.
 //!
 //! A watch fires once, so each read of a watched znode sets it again. Nothing falls between the two. Other znodes have no
 //! watch: whoever changes them creates a notification.
@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use metadata::zookeeper::znode::Place;
+use metadata::zookeeper::znode::ZnodeKind;
 use metadata::zookeeper::{Op, Znode};
 
 /// The folders whose children are themselves metadata or admin requests.
@@ -56,7 +56,7 @@ pub enum Watch {
 
 /// One read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Look {
+pub struct ZnodeRead {
     /// The path of the znode.
     pub path: String,
     /// Whether the names of its children are read, not its data.
@@ -67,7 +67,7 @@ pub struct Look {
 
 /// The result of one read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct ReadResult {
     /// The znode, if there is one.
     pub znode: Option<Znode>,
     /// The session that owns the ephemeral znode; 0 for none.
@@ -78,7 +78,7 @@ pub struct Seen {
 
 impl Watch {
     /// Whether a read with this result has set the watch.
-    pub(crate) fn is_set(self, seen: &Seen) -> bool {
+    pub(crate) fn is_set(self, seen: &ReadResult) -> bool {
         self == Self::Always || self == Self::IfThere && seen.znode.is_some()
     }
 }
@@ -90,18 +90,18 @@ impl Target {
     }
 
     /// The read of this. With `may_watch`, it sets the watch that this needs.
-    pub(crate) fn look(&self, may_watch: bool) -> Look {
+    pub(crate) fn look(&self, may_watch: bool) -> ZnodeRead {
         let at_children = matches!(self, Self::Children(_));
         let watch = match may_watch {
             true if self.is_awaited() || at_children && self.is_watched() => Watch::Always,
             true if self.is_watched() => Watch::IfThere,
             _ => Watch::No,
         };
-        Look { path: self.path().to_owned(), at_children, watch }
+        ZnodeRead { path: self.path().to_owned(), at_children, watch }
     }
 
     /// What a read of this has found.
-    pub(crate) fn found(&self, seen: Seen) -> Found {
+    pub(crate) fn found(&self, seen: ReadResult) -> Found {
         match self {
             Self::Data(_) => Found::Data(seen.znode),
             Self::Children(_) => Found::Children(seen.names),
@@ -123,7 +123,7 @@ impl Target {
     pub(crate) fn is_awaited(&self) -> bool {
         match self {
             Self::Data(path) => {
-                matches!(Place::of(path), Place::ReassignPartitions | Place::PreferredElection)
+                matches!(ZnodeKind::of(path), ZnodeKind::ReassignPartitions | ZnodeKind::PreferredElection)
             }
             Self::Children(_) => false,
         }
@@ -132,7 +132,7 @@ impl Target {
     /// Whether a read sets a watch.
     pub(crate) fn is_watched(&self) -> bool {
         match self {
-            Self::Data(path) => matches!(Place::of(path), Place::Broker(_) | Place::Topic(_)),
+            Self::Data(path) => matches!(ZnodeKind::of(path), ZnodeKind::Broker(_) | ZnodeKind::Topic(_)),
             Self::Children(folder) => MEMBERS.iter().chain(&NOTIFICATIONS).any(|watched| watched == folder),
         }
     }
@@ -177,11 +177,11 @@ impl Notifications {
 
 /// When this node has seen each notification first. Whoever writes one leaves it there for all others.
 #[derive(Debug, Default)]
-pub(crate) struct Age(BTreeMap<String, i64>);
+pub(crate) struct NotificationAges(BTreeMap<String, i64>);
 
-impl Age {
+impl NotificationAges {
     /// How long a notification stays, as in Apache Kafka. A node that has missed it for longer reads everything again.
-    const MAX_MS: i64 = 15 * 60 * 1000;
+    const RETENTION_MS: i64 = 15 * 60 * 1000;
 
     /// The paths to delete, of the notifications that are in `folder` now.
     pub(crate) fn outdated(&mut self, folder: &str, names: &[String], now_ms: i64) -> Vec<String> {
@@ -191,7 +191,7 @@ impl Age {
         let mut outdated = Vec::new();
         for path in paths {
             let since_ms = *self.0.entry(path.clone()).or_insert(now_ms);
-            if now_ms - since_ms > Self::MAX_MS {
+            if now_ms - since_ms > Self::RETENTION_MS {
                 outdated.push(path);
             }
         }
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn a_notification_stays_for_a_quarter_of_an_hour() {
-        let mut age = Age::default();
+        let mut age = NotificationAges::default();
         let names = ["a".to_owned(), "b".to_owned()];
         let mut outdated = |names: &[String], minute: i64| age.outdated("/changes", names, minute * 60_000);
         assert!(outdated(&names[..1], 0).is_empty());

@@ -1,7 +1,7 @@
 //! A client of ZooKeeper: it keeps its session when the connection ends, and gives it up after a while. The next client asks for
 //! the same session first.
 
-use controller::simulation::zookeeper::{Question, Reply};
+use controller::simulation::zookeeper::{KeeperRequest, Reply};
 
 use super::ensemble::SESSION_MS;
 
@@ -17,7 +17,7 @@ const GIVE_UP_MS: i64 = SESSION_MS * 14 / 10;
 pub(in crate::cluster) enum Call {
     /// The first message of a connection: the session, and whether this client is new.
     Hello(i64, bool),
-    Ask(Question),
+    Ask(KeeperRequest),
     Ping,
 }
 
@@ -62,7 +62,7 @@ pub(in crate::cluster) struct Client {
     link: Link,
     heard_at: i64,
     /// A question without an answer, and whether it was sent.
-    question: Option<(Question, bool)>,
+    question: Option<(KeeperRequest, bool)>,
     /// Messages to send.
     pub(in crate::cluster) out: Vec<Call>,
 }
@@ -81,7 +81,7 @@ impl Client {
     }
 
     /// Asks a question. The last one must have its answer.
-    pub(in crate::cluster) fn ask(&mut self, question: Question) {
+    pub(in crate::cluster) fn ask(&mut self, question: KeeperRequest) {
         self.question = Some((question, false));
         self.send_question();
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use controller::simulation::zookeeper::{FOLDERS, Look, Question, Reply, Seen, Watch};
+use controller::simulation::zookeeper::{FOLDERS, KeeperRequest, ReadResult, Reply, Watch, ZnodeRead};
 use metadata::zookeeper::znode::ControllerZnode;
 use metadata::zookeeper::{Op, OpError, Tree};
 
@@ -99,16 +99,16 @@ impl Ensemble {
     }
 
     /// Answers a question; `None` if no session uses this connection.
-    pub(in crate::cluster) fn answer(&mut self, connection: u64, question: &Question) -> Option<Reply> {
+    pub(in crate::cluster) fn answer(&mut self, connection: u64, question: &KeeperRequest) -> Option<Reply> {
         let (id, _) = self.sessions.iter().find(|(_, session)| session.connection == connection)?;
         let id = *id;
         Some(match question {
-            Question::Read(looks) => Reply::Read(looks.iter().map(|look| self.look(id, look)).collect()),
-            Question::Write(ops) => Reply::Written(self.write(id, ops)),
+            KeeperRequest::Read(looks) => Reply::Read(looks.iter().map(|look| self.look(id, look)).collect()),
+            KeeperRequest::Write(ops) => Reply::Written(self.write(id, ops)),
         })
     }
 
-    fn look(&mut self, session: i64, look: &Look) -> Seen {
+    fn look(&mut self, session: i64, look: &ZnodeRead) -> ReadResult {
         let znode = self.tree.get(&look.path).cloned();
         let sets_watch = match look.watch {
             Watch::No => false,
@@ -120,7 +120,7 @@ impl Ensemble {
         }
         let owner = self.owners.get(&look.path).copied().unwrap_or(0);
         let names = if look.at_children { self.tree.children(&look.path) } else { Vec::new() };
-        Seen { znode, owner, names: names.into_iter().map(str::to_owned).collect() }
+        ReadResult { znode, owner, names: names.into_iter().map(str::to_owned).collect() }
     }
 
     fn write(&mut self, session: i64, ops: &[Op]) -> Result<(), (usize, OpError)> {

@@ -1,7 +1,7 @@
 //! The registration of a broker in ZooKeeper, as in `controller::zookeeper::broker`: the znode `/brokers/ids/N`. After an expired session, the
 //! broker registers again.
 
-use controller::simulation::zookeeper::{Look, Question, Reply, Seen, Watch};
+use controller::simulation::zookeeper::{KeeperRequest, ReadResult, Reply, Watch, ZnodeRead};
 use metadata::image::Endpoint;
 use metadata::zookeeper::znode::BrokerZnode;
 use metadata::zookeeper::{Op, OpError};
@@ -34,7 +34,7 @@ pub(in crate::cluster) struct Member {
     is_wanted: bool,
     /// The epoch of the newest registration; -1 before the first.
     pub(in crate::cluster) epoch: i64,
-    question: Option<Question>,
+    question: Option<KeeperRequest>,
 }
 
 impl Member {
@@ -50,7 +50,7 @@ impl Member {
         }
     }
 
-    pub(in crate::cluster) fn ask(&mut self) -> Option<Question> {
+    pub(in crate::cluster) fn ask(&mut self) -> Option<KeeperRequest> {
         self.question.take()
     }
 
@@ -99,7 +99,7 @@ impl Member {
         };
         let op = Op::Create { path: BrokerZnode::path(self.id), data: znode.encode() };
         self.stage = Stage::Creates;
-        self.question = Some(Question::Write(vec![op]));
+        self.question = Some(KeeperRequest::Write(vec![op]));
     }
 
     fn written(&mut self, result: Result<(), (usize, OpError)>) {
@@ -109,7 +109,7 @@ impl Member {
                 self.stage = Stage::Looks;
                 let path = BrokerZnode::path(self.id);
                 self.question =
-                    Some(Question::Read(vec![Look { path, at_children: false, watch: Watch::No }]));
+                    Some(KeeperRequest::Read(vec![ZnodeRead { path, at_children: false, watch: Watch::No }]));
             }
             (Stage::Deletes, _) => self.create(),
             _ => {}
@@ -117,7 +117,7 @@ impl Member {
     }
 
     /// The znode of another session has the address of this broker. So its process is gone.
-    fn found(&mut self, seen: Seen) {
+    fn found(&mut self, seen: ReadResult) {
         match seen.znode {
             None => self.create(),
             Some(znode) if seen.owner == self.session => {
@@ -127,7 +127,7 @@ impl Member {
             Some(znode) => {
                 let op = Op::Delete { path: BrokerZnode::path(self.id), version: Some(znode.version) };
                 self.stage = Stage::Deletes;
-                self.question = Some(Question::Write(vec![op]));
+                self.question = Some(KeeperRequest::Write(vec![op]));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The frames that clients get.
+//! Encodes responses and watch events.
 
 use bytes::Bytes;
 
@@ -14,7 +14,7 @@ const CONNECTED: i32 = 3;
 
 /// The response to a request.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct Response {
     /// The number that the client gave to its request.
     pub(super) xid: i32,
     /// The last transaction that the response shows.
@@ -23,7 +23,7 @@ pub(super) struct Answer {
     pub(super) result: Result<Writer, Code>,
 }
 
-impl Answer {
+impl Response {
     /// The frame with its length.
     pub(super) fn encode(&self) -> Bytes {
         let mut frame =
@@ -37,18 +37,18 @@ impl Answer {
 
 impl Server {
     /// A response without a record.
-    pub(super) fn answered(&self, xid: i32) -> Answer {
+    pub(super) fn answered(&self, xid: i32) -> Response {
         self.answered_with(xid, Writer::new())
     }
 
     /// A response with a record.
-    pub(super) fn answered_with(&self, xid: i32, record: Writer) -> Answer {
-        Answer { xid, zxid: self.database.last_zxid, result: Ok(record) }
+    pub(super) fn answered_with(&self, xid: i32, record: Writer) -> Response {
+        Response { xid, zxid: self.database.last_zxid, result: Ok(record) }
     }
 
     /// An error.
-    pub(super) fn refused(&self, xid: i32, code: Code) -> Answer {
-        Answer { xid, zxid: self.database.last_zxid, result: Err(code) }
+    pub(super) fn refused(&self, xid: i32, code: Code) -> Response {
+        Response { xid, zxid: self.database.last_zxid, result: Err(code) }
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a path means: the kind of znode at each path that Kafka uses.
+//! Classifies the znode paths that Kafka uses.
 
 use super::{
     ClusterIdZnode, ConfigChange, ConfigEntity, ControllerEpochZnode, ControllerZnode, DelegationTokenZnode,
@@ -8,7 +8,7 @@ use super::{
 
 /// The kind of a znode, with the names in its path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum ZnodeKind {
     /// [`ControllerZnode`].
     Controller,
     /// [`ControllerEpochZnode`].
@@ -51,7 +51,7 @@ pub enum Place {
     Other,
 }
 
-impl Place {
+impl ZnodeKind {
     /// The kind of the znode at `path`.
     pub fn of(path: &str) -> Self {
         match path {
@@ -72,8 +72,8 @@ impl Place {
             ("/kafka-acl-extended-changes/acl_changes_", Self::AclChange),
             (DelegationTokenZnode::CHANGE, Self::DelegationTokenChange),
         ];
-        if let Some((_, place)) = sequential.into_iter().find(|(start, _)| path.starts_with(start)) {
-            return place;
+        if let Some((_, kind)) = sequential.into_iter().find(|(start, _)| path.starts_with(start)) {
+            return kind;
         }
         if let Some(pattern) = ResourcePattern::parse(path) {
             return Self::Acls(pattern);
