@@ -27,7 +27,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("storage", &["protocol", "planted", "text"]),
     ("net", &["protocol", "text", "security", "metadata", "raft", "storage"]),
     ("client", &["protocol", "net"]),
-    ("coordinator", &["protocol", "planted", "metadata", "storage", "net"]),
+    ("coordinator", &["protocol", "planted", "metadata", "raft", "storage", "net"]),
     ("broker", &["protocol", "planted", "security", "metadata", "raft", "storage", "net", "coordinator"]),
     ("controller", &["protocol", "planted", "metadata", "raft", "storage", "net", "zookeeper"]),
     ("zookeeper", &["storage", "net"]),
