@@ -3,22 +3,24 @@
 //! [`Metadata`] knows where things are. This file asks for what is missing there, and notes what turned out to be
 //! wrong. Callers who miss the same thing at the same time wait for one answer.
 
+mod call;
+
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use net::client::{ClientError, ClientSecurity, Connection};
+use net::client::ClientSecurity;
 use parking_lot::Mutex;
+use protocol::ErrorCode;
 use protocol::messages::metadata_request::MetadataRequestTopic;
 use protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
-use protocol::versions::{self, Listener};
-use protocol::{ErrorCode, guard};
+use protocol::versions;
 
 use crate::answers::Ask;
 use crate::config::java_keys::Scope;
 use crate::config::{self, ClientBuilder, Config, ConfigError};
-use crate::connections::{Connections, mismatch};
+use crate::connections::Connections;
 use crate::error::{Error, Result};
 use crate::metadata::{self, Metadata, Topic};
 use crate::node::Node;
@@ -232,7 +234,7 @@ impl Client {
     ///
     /// There is no response within `default.api.timeout.ms`, or the node does not support the request.
     pub async fn call<Q: Ask>(&self, target: Target<'_>, request: &Q) -> Result<Q::Response> {
-        Ok(self.call_as(target, |_| request.clone()).await?.body)
+        Ok(self.send(target, request).await?.body)
     }
 
     /// Like [`Client::call`], for a request that depends on its version.
@@ -258,11 +260,20 @@ impl Client {
         request: impl Fn(i16) -> Q,
     ) -> Result<Answer<Q::Response>> {
         let response = self.call_in(target, i16::MAX, None, request).await?;
+        self.discover_nodes(target).await;
+        Ok(response)
+    }
+
+    /// Like [`Client::call`], but also returns the node that responded.
+    pub(crate) async fn send<Q: Ask>(&self, target: Target<'_>, request: &Q) -> Result<Answer<Q::Response>> {
+        self.call_as(target, |_| request.clone()).await
+    }
+
+    /// Later calls must not depend on the bootstrap broker. If this fails, the next call tries again.
+    async fn discover_nodes(&self, target: Target<'_>) {
         if target == Target::Any && self.metadata().nodes().next().is_none() {
-            // Later calls must not depend on the bootstrap broker. If this fails, the next call tries again.
             let _ = tokio::time::timeout(DISCOVERY_TIMEOUT, Box::pin(self.learn(&[], Absent::Stays))).await;
         }
-        Ok(response)
     }
 
     /// Like [`Client::call_as`], with another limit for each response than `request.timeout.ms`.
@@ -285,51 +296,9 @@ impl Client {
         self.call_in(target, version, None, |_| request.clone()).await
     }
 
-    async fn call_in<Q: Ask>(
-        &self,
-        target: Target<'_>,
-        max: i16,
-        limit: Option<Duration>,
-        request: impl Fn(i16) -> Q,
-    ) -> Result<Answer<Q::Response>> {
-        let whole = self.config().default_api_timeout + limit.unwrap_or_default();
-        let mut attempts = Attempts::new(self.config(), whole, Instant::now());
-        let mut sent = 0u32;
-        loop {
-            let mut awaited = None;
-            let attempt = async {
-                let node = self.find(target).await?;
-                let connection = self.connect(&node).await?;
-                let connection = limit.map(|limit| connection.with_timeout(limit)).unwrap_or(connection);
-                sent = sent.saturating_add(1);
-                awaited = Some(node.clone());
-                let answer = self.ask_on(&connection, &node, max, &request).await?;
-                awaited = None;
-                // A node that is the wrong one has done nothing.
-                sent -= 1;
-                missed::<Q>(target, &answer)?;
-                Ok(answer)
-            };
-            match within(&attempts, attempt).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => {
-                    self.doubt(target);
-                    if sent > self.retries {
-                        return Err(error);
-                    }
-                    let error = match awaited {
-                        Some(node) => attempts.unanswered(error, &node, target, Q::KEY, Instant::now()),
-                        None => error,
-                    };
-                    self.pause(&mut attempts, error).await?;
-                }
-            }
-        }
-    }
-
     /// Like [`Client::call`], but the first error in the response is an error of the call.
     pub(crate) async fn call_checked<Q: Ask>(&self, target: Target<'_>, request: &Q) -> Result<Q::Response> {
-        let answer = self.call_as(target, |_| request.clone()).await?;
+        let answer = self.send(target, request).await?;
         checked::<Q>(&answer)?;
         Ok(answer.body)
     }
@@ -361,76 +330,6 @@ impl Client {
     pub(crate) async fn pause(&self, attempts: &mut Attempts, error: Error) -> Result<()> {
         tokio::time::sleep(attempts.after(error, Instant::now(), random())?).await;
         Ok(())
-    }
-
-    /// Sends one request to one node, once.
-    pub(crate) async fn ask<Q: Ask>(
-        &self,
-        node: &Arc<Node>,
-        request: &impl Fn(i16) -> Q,
-    ) -> Result<Answer<Q::Response>> {
-        let connection = self.connect(node).await?;
-        self.ask_on(&connection, node, i16::MAX, request).await
-    }
-
-    async fn connect(&self, node: &Arc<Node>) -> Result<Connection> {
-        match self.link.connections.to(node).await {
-            Ok(connection) => Ok(connection),
-            Err(error) => Err(self.explain(error).await),
-        }
-    }
-
-    /// A node that hangs up before any has answered may have another `security.protocol`.
-    async fn explain(&self, error: Error) -> Error {
-        let Shared { config, security, is_understood, .. } = &*self.shared;
-        match &error {
-            Error::Connection { node, source }
-                if matches!(**source, ClientError::Disconnected)
-                    && !is_understood.load(Ordering::Relaxed) =>
-            {
-                // Boxed, because most calls do not need this large future.
-                let mismatch = Box::pin(mismatch::find(config, security, node)).await;
-                mismatch.unwrap_or(error)
-            }
-            _ => error,
-        }
-    }
-
-    async fn ask_on<Q: Ask>(
-        &self,
-        connection: &Connection,
-        node: &Arc<Node>,
-        max: i16,
-        request: &impl Fn(i16) -> Q,
-    ) -> Result<Answer<Q::Response>> {
-        let failed = |error| Error::connection(node, error);
-        let listener = match self.shared.endpoint {
-            Endpoint::Brokers => Listener::Broker,
-            Endpoint::Controllers => Listener::Controller,
-        };
-        let own = versions::range(listener, Q::KEY);
-        let own = own.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
-        let max = if max == i16::MAX { Q::DEFAULT_MAX_VERSION } else { max };
-        let own = *own.start()..=max.min(*own.end());
-        let version = connection.versions().best(Q::KEY, own);
-        let version = version.ok_or_else(|| failed(ClientError::UnsupportedVersion { key: Q::KEY }))?;
-        let malformed = |reason| failed(ClientError::Malformed { key: Q::KEY, reason });
-        let mut outgoing = connection.outgoing(Q::KEY, version);
-        request(version).encode(outgoing.out(), version).map_err(|error| malformed(error.to_string()))?;
-        let answer = connection.begin(outgoing).await.map_err(failed)?;
-        // The time for the response runs even if the caller gives up. Otherwise the connection to a silent node would stay
-        // open, and every later call would choose it.
-        let answer = match tokio::spawn(answer).await.map_err(|_| Error::Closed)? {
-            Ok(answer) => answer,
-            Err(error) => return Err(self.explain(failed(error)).await),
-        };
-        // A listener with SASL tells its versions to everybody.
-        self.shared.is_understood.fetch_or(Q::KEY != versions::ApiKey::API_VERSIONS, Ordering::Relaxed);
-        let body = guard::decode_response::<Q>(version, answer).map_err(|error| {
-            connection.close();
-            malformed(error.to_string())
-        })?;
-        Ok(Answer { node: node.clone(), version, body })
     }
 
     /// Finds the node for a target. Asks the cluster if it is not known.
@@ -659,15 +558,6 @@ pub(crate) fn about(version: i16, topics: Option<&[&str]>) -> MetadataRequest {
     let topics = topics.map(|topics| topics.iter().map(named).collect());
     let topics = if version == 0 { Some(topics.unwrap_or_default()) } else { topics };
     MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(version < 4)
-}
-
-/// An error if the response says that its target is elsewhere.
-fn missed<Q: Ask>(target: Target<'_>, answer: &Answer<Q::Response>) -> Result<()> {
-    let mut missed = None;
-    Q::each_error(&answer.body, &mut |code| {
-        missed = missed.or(Some(ErrorCode(code)).filter(|code| target.is_missed(*code)));
-    });
-    missed.map_or(Ok(()), |code| accepted(api_name::<Q>(), &answer.node, code.code(), None))
 }
 
 /// The first error in a response.

@@ -1,5 +1,6 @@
 //! The name of a partition.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// A partition of a topic.
@@ -57,4 +58,13 @@ pub(crate) fn by_topic<'a, T>(
         }
     }
     topics
+}
+
+/// The indexes of these partitions by topic.
+pub(crate) fn indexes(partitions: &[TopicPartition]) -> Vec<(&str, Vec<i32>)> {
+    let sorted: BTreeMap<&TopicPartition, ()> = partitions.iter().map(|partition| (partition, ())).collect();
+    let topics = by_topic(sorted).into_iter();
+    topics
+        .map(|(topic, partitions)| (topic, partitions.into_iter().map(|(index, ())| index).collect()))
+        .collect()
 }

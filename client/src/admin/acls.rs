@@ -127,7 +127,7 @@ impl Admin {
                 .with_permission_type(acl.permission.code())
         });
         let request = CreateAclsRequest::default().with_creations(creations.collect());
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         let each = acls.iter().zip(&answer.body.results).map(|(acl, result)| {
             let message = result.error_message.as_deref();
             (acl.clone(), accepted("CreateAcls", &answer.node, result.error_code, message))
@@ -163,7 +163,7 @@ impl Admin {
             .with_host_filter(filter.host_filter)
             .with_operation(filter.operation)
             .with_permission_type(filter.permission_type);
-        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Any, &request).await?;
         accepted("DescribeAcls", &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
         let all = answer.body.resources.iter().flat_map(|r| r.acls.iter().map(move |acl| (r, acl)));
         let all = all.filter_map(|(r, acl)| {
@@ -182,7 +182,7 @@ impl Admin {
     /// The cluster has no authorizer, refuses, or does not answer in time.
     pub async fn delete_acls(&self, filter: &AclFilter) -> Result<Each<Acl, ()>> {
         let request = DeleteAclsRequest::default().with_filters(vec![filter.in_message()]);
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         let found = answer.body.filter_results.into_iter().next().unwrap_or_default();
         accepted("DeleteAcls", &answer.node, found.error_code, found.error_message.as_deref())?;
         let each = found.matching_acls.iter().filter_map(|m| {

@@ -176,7 +176,7 @@ impl Admin {
             });
             let request =
                 DescribeConfigsRequest::default().with_resources(asked.collect()).with_include_synonyms(true);
-            let answer = self.client.call_as(target, |_| request.clone()).await?;
+            let answer = self.client.send(target, &request).await?;
             for ((resource, ()), found) in resources.into_iter().zip(answer.body.results) {
                 let message = found.error_message.as_deref();
                 let result = accepted("DescribeConfigs", &answer.node, found.error_code, message);
@@ -217,7 +217,7 @@ impl Admin {
                     .with_configs(changes.iter().map(alterable).collect())
             });
             let request = IncrementalAlterConfigsRequest::default().with_resources(changed.collect());
-            let answer = self.client.call_as(target, |_| request.clone()).await?;
+            let answer = self.client.send(target, &request).await?;
             for ((resource, _), result) in resources.into_iter().zip(answer.body.responses) {
                 let message = result.error_message.as_deref();
                 let result = accepted("IncrementalAlterConfigs", &answer.node, result.error_code, message);

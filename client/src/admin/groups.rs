@@ -143,7 +143,7 @@ impl Admin {
         });
         let request =
             LeaveGroupRequest::default().with_group_id(GroupId(text(group))).with_members(members.collect());
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         accepted("LeaveGroup", &answer.node, answer.body.error_code, None)?;
         let each = answer.body.members.iter();
         Ok(each
@@ -177,7 +177,7 @@ impl Admin {
 
     async fn describe_classic_group(&self, group: &str) -> Result<GroupDescription> {
         let request = DescribeGroupsRequest::default().with_groups(vec![GroupId(text(group))]);
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let found = answer.body.groups.into_iter().next().unwrap_or_default();
         accepted("DescribeGroups", &answer.node, found.error_code, found.error_message.as_deref())?;
         Ok(GroupDescription {
@@ -194,7 +194,7 @@ impl Admin {
 
     async fn describe_new_group(&self, group: &str) -> Result<GroupDescription> {
         let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(group))]);
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let found = answer.body.groups.into_iter().next().unwrap_or_default();
         accepted("ConsumerGroupDescribe", &answer.node, found.error_code, found.error_message.as_deref())?;
         Ok(GroupDescription {
@@ -220,7 +220,7 @@ impl Admin {
     pub async fn delete_groups(&self, groups: &[&str]) -> Each<String, ()> {
         let each = stream::iter(owned(groups)).map(|group| async move {
             let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(text(&group))]);
-            let answer = self.client.call_as(Target::Group(&group), |_| request.clone()).await;
+            let answer = self.client.send(Target::Group(&group), &request).await;
             let deleted =
                 answer.and_then(|answer| {
                     answer.body.results.iter().try_for_each(|result| {

@@ -19,7 +19,7 @@ use super::{Admin, Each};
 use crate::client::{Answer, accepted, timeout_ms};
 use crate::error::Result;
 use crate::leaders::Questions;
-use crate::partition::{TopicPartition, by_topic};
+use crate::partition::{TopicPartition, by_topic, indexes};
 use crate::target::Target;
 use crate::text::{text, topic_name};
 
@@ -211,13 +211,7 @@ impl Admin {
         partitions: Option<&[TopicPartition]>,
         require_stable: bool,
     ) -> Result<BTreeMap<TopicPartition, Committed>> {
-        let topics = partitions.map(|partitions| {
-            let sorted: BTreeMap<&TopicPartition, ()> = partitions.iter().map(|p| (p, ())).collect();
-            let topics = by_topic(sorted).into_iter();
-            topics
-                .map(|(t, ps)| (t, ps.into_iter().map(|(p, ())| p).collect()))
-                .collect::<Vec<(&str, Vec<i32>)>>()
-        });
+        let topics = partitions.map(indexes);
         let request = |version| {
             let request = fetch_request(version, group, topics.as_deref());
             request.with_require_stable(require_stable && version >= WITH_STABLE)
@@ -261,7 +255,7 @@ impl Admin {
             .with_group_id(GroupId(text(group)))
             .with_generation_id_or_member_epoch(-1)
             .with_topics(topics.collect());
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let each = answer.body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let each = each.map(|(topic, p)| {
             let partition = TopicPartition::new(topic.name.to_string(), p.partition_index);
@@ -287,16 +281,15 @@ impl Admin {
         group: &str,
         partitions: &[TopicPartition],
     ) -> Result<Each<TopicPartition, ()>> {
-        let sorted: BTreeMap<&TopicPartition, ()> = partitions.iter().map(|p| (p, ())).collect();
-        let topics = by_topic(sorted).into_iter().map(|(topic, partitions)| {
-            let partition = |(index, ())| OffsetDeleteRequestPartition::default().with_partition_index(index);
+        let topics = indexes(partitions).into_iter().map(|(topic, partitions)| {
+            let partition = |index| OffsetDeleteRequestPartition::default().with_partition_index(index);
             OffsetDeleteRequestTopic::default()
                 .with_name(topic_name(topic))
                 .with_partitions(partitions.into_iter().map(partition).collect())
         });
         let request =
             OffsetDeleteRequest::default().with_group_id(GroupId(text(group))).with_topics(topics.collect());
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         accepted("OffsetDelete", &answer.node, answer.body.error_code, None)?;
         let each = answer.body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
         let each = each.map(|(topic, p)| {

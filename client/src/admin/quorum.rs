@@ -103,7 +103,7 @@ impl Admin {
         let topic = TopicData::default().with_topic_name(topic_name(METADATA));
         let topics = vec![topic.with_partitions(vec![PartitionData::default()])];
         let request = DescribeQuorumRequest::default().with_topics(topics);
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         let (api, body) = ("DescribeQuorum", answer.body);
         accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
         let found = body.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
@@ -154,7 +154,7 @@ impl Admin {
             .with_voter_id(id)
             .with_voter_directory_id(directory)
             .with_listeners(listeners.collect());
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         accepted("AddRaftVoter", &answer.node, answer.body.error_code, answer.body.error_message.as_deref())
     }
 
@@ -170,7 +170,7 @@ impl Admin {
             .with_cluster_id(None)
             .with_voter_id(id)
             .with_voter_directory_id(directory);
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         accepted(
             "RemoveRaftVoter",
             &answer.node,
@@ -193,7 +193,7 @@ impl Admin {
     /// The controller does not know the broker, or does not answer in time.
     pub async fn unregister_broker(&self, id: i32) -> Result<()> {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         accepted(
             "UnregisterBroker",
             &answer.node,

@@ -17,7 +17,7 @@ use super::{Admin, Each};
 use crate::client::{accepted, timeout_ms};
 use crate::error::Result;
 use crate::metadata;
-use crate::partition::{TopicPartition, by_topic};
+use crate::partition::{TopicPartition, by_topic, indexes};
 use crate::target::Target;
 use crate::text::{text, topic_name};
 
@@ -103,7 +103,7 @@ impl Admin {
     /// The broker refuses, or does not answer in time.
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Each<String, LogDir>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
-        let answer = self.client.call_as(Target::Node(broker), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Node(broker), &request).await?;
         accepted("DescribeLogDirs", &answer.node, answer.body.error_code, None)?;
         let each = answer.body.results.into_iter().map(|dir| {
             let replicas = dir.topics.iter().flat_map(|topic| {
@@ -209,7 +209,7 @@ impl Admin {
             .with_election_type(election as i8)
             .with_topic_partitions(topics)
             .with_timeout_ms(timeout);
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         accepted("ElectLeaders", &answer.node, answer.body.error_code, None)?;
         let topics = answer.body.replica_election_results.iter();
         let each = topics.flat_map(|t| t.partition_result.iter().map(move |p| (t, p))).map(|(t, p)| {
@@ -247,7 +247,7 @@ impl Admin {
         let request = AlterPartitionReassignmentsRequest::default()
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout))
             .with_topics(topics.collect());
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         let (api, body) = ("AlterPartitionReassignments", answer.body);
         accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
         let each = body.responses.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
@@ -287,7 +287,7 @@ impl Admin {
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout))
             .with_topics(topics);
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         let (api, body) = ("ListPartitionReassignments", answer.body);
         accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
         let moving = body.topics.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
@@ -301,13 +301,4 @@ impl Admin {
         });
         Ok(moving.collect())
     }
-}
-
-/// The indexes of these partitions by topic.
-fn indexes(partitions: &[TopicPartition]) -> Vec<(&str, Vec<i32>)> {
-    let sorted: BTreeMap<&TopicPartition, ()> = partitions.iter().map(|partition| (partition, ())).collect();
-    let topics = by_topic(sorted).into_iter();
-    topics
-        .map(|(topic, partitions)| (topic, partitions.into_iter().map(|(index, ())| index).collect()))
-        .collect()
 }

@@ -55,7 +55,7 @@ impl Admin {
 
     async fn describe_share_group(&self, group: &str) -> Result<GroupDescription> {
         let request = ShareGroupDescribeRequest::default().with_group_ids(vec![GroupId(text(group))]);
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let found = answer.body.groups.into_iter().next().unwrap_or_default();
         accepted("ShareGroupDescribe", &answer.node, found.error_code, found.error_message.as_deref())?;
         Ok(GroupDescription {
@@ -87,7 +87,7 @@ impl Admin {
     pub async fn share_starts(&self, group: &str) -> Result<BTreeMap<TopicPartition, Option<ShareStart>>> {
         let all = DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None };
         let request = DescribeShareGroupOffsetsRequest { groups: vec![all] };
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let found = answer.body.groups.into_iter().next().unwrap_or_default();
         let message = found.error_message.as_deref().map(text);
         accepted("DescribeShareGroupOffsets", &answer.node, found.error_code, message.as_deref())?;
@@ -136,7 +136,7 @@ impl Admin {
         let request = AlterShareGroupOffsetsRequest::default()
             .with_group_id(GroupId(text(group)))
             .with_topics(topics.collect());
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let api = "AlterShareGroupOffsets";
         accepted(api, &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
         let each = answer.body.responses.iter().flat_map(|t| t.partitions.iter().map(move |p| (t, p)));
@@ -166,7 +166,7 @@ impl Admin {
         let request = DeleteShareGroupOffsetsRequest::default()
             .with_group_id(GroupId(text(group)))
             .with_topics(topics.collect());
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let name = "DeleteShareGroupOffsets";
         accepted(name, &answer.node, answer.body.error_code, answer.body.error_message.as_deref())?;
         let each = answer.body.responses.iter().map(|topic| {

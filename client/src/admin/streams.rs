@@ -107,7 +107,7 @@ impl Admin {
 
     async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroupDescription> {
         let request = StreamsGroupDescribeRequest { group_ids: vec![group.to_owned()], ..Default::default() };
-        let answer = self.client.call_as(Target::Group(group), |_| request.clone()).await?;
+        let answer = self.client.send(Target::Group(group), &request).await?;
         let found = answer.body.groups.into_iter().next().unwrap_or_default();
         let message = found.error_message.as_deref().map(text);
         accepted("StreamsGroupDescribe", &answer.node, found.error_code, message.as_deref())?;

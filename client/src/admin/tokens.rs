@@ -112,7 +112,7 @@ impl Admin {
         let request = RenewDelegationTokenRequest::default()
             .with_hmac(Bytes::copy_from_slice(hmac))
             .with_renew_period_ms(period_ms.unwrap_or(-1));
-        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Any, &request).await?;
         accepted("RenewDelegationToken", &answer.node, answer.body.error_code, None)?;
         Ok(answer.body.expiry_timestamp_ms)
     }
@@ -135,7 +135,7 @@ impl Admin {
         let request = ExpireDelegationTokenRequest::default()
             .with_hmac(Bytes::copy_from_slice(hmac))
             .with_expiry_time_period_ms(period_ms.unwrap_or(-1));
-        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Any, &request).await?;
         accepted("ExpireDelegationToken", &answer.node, answer.body.error_code, None)?;
         Ok(answer.body.expiry_timestamp_ms)
     }
@@ -160,7 +160,7 @@ impl Admin {
             owners.collect()
         });
         let request = DescribeDelegationTokenRequest::default().with_owners(owners);
-        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Any, &request).await?;
         accepted("DescribeDelegationToken", &answer.node, answer.body.error_code, None)?;
         let tokens = answer.body.tokens.into_iter().map(|found| DelegationToken {
             id: found.token_id.to_string(),

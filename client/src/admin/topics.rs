@@ -149,7 +149,7 @@ impl Admin {
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(NewTopic::to_message).collect())
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout));
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         let each = answer.body.topics.into_iter().map(|t| {
             let result = accepted("CreateTopics", &answer.node, t.error_code, t.error_message.as_deref());
             (t.name.to_string(), result.map(|()| t.topic_id))
@@ -216,7 +216,7 @@ impl Admin {
         let request = CreatePartitionsRequest::default()
             .with_topics(vec![topic])
             .with_timeout_ms(timeout_ms(self.client.config().request_timeout));
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         answer.body.results.iter().try_for_each(|t| {
             accepted("CreatePartitions", &answer.node, t.error_code, t.error_message.as_deref())
         })

@@ -69,7 +69,7 @@ impl Admin {
         });
         let entry = EntryData::default().with_entity(entity.collect()).with_ops(changes.collect());
         let request = AlterClientQuotasRequest::default().with_entries(vec![entry]);
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         answer.body.entries.iter().try_for_each(|entry| {
             accepted("AlterClientQuotas", &answer.node, entry.error_code, entry.error_message.as_deref())
         })
@@ -94,7 +94,7 @@ impl Admin {
                 .with_match(name.as_deref().map(text))
         });
         let request = DescribeClientQuotasRequest::default().with_components(components.collect());
-        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Any, &request).await?;
         let body = answer.body;
         accepted("DescribeClientQuotas", &answer.node, body.error_code, body.error_message.as_deref())?;
         let entries = body.entries.into_iter().flatten().map(|entry| {
@@ -164,7 +164,7 @@ impl Admin {
     }
 
     async fn alter_scram(&self, request: AlterUserScramCredentialsRequest) -> Result<()> {
-        let answer = self.client.call_as(Target::Controller, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Controller, &request).await?;
         answer.body.results.iter().try_for_each(|user| {
             accepted(
                 "AlterUserScramCredentials",
@@ -196,7 +196,7 @@ impl Admin {
         let users =
             users.map(|all| all.iter().map(|user| UserName::default().with_name(text(user))).collect());
         let request = DescribeUserScramCredentialsRequest::default().with_users(users);
-        let answer = self.client.call_as(Target::Any, |_| request.clone()).await?;
+        let answer = self.client.send(Target::Any, &request).await?;
         let (api, body) = ("DescribeUserScramCredentials", answer.body);
         accepted(api, &answer.node, body.error_code, body.error_message.as_deref())?;
         let each = body.results.iter().map(|found| {

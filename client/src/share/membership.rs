@@ -100,7 +100,7 @@ impl Member {
     async fn beat(&self, membership: &mut Membership) -> Result<(), Error> {
         let request = self.request(membership.epoch);
         let group = &self.client.config().group_id;
-        let answer = match self.client.call_as(Target::Group(group), |_| request.clone()).await {
+        let answer = match self.client.send(Target::Group(group), &request).await {
             Ok(answer) => answer,
             // The coordinator may come back before the group gives the place away.
             Err(error) if error.is_retriable() => return Ok(()),

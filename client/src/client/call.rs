@@ -1,0 +1,183 @@
+//! Sends a request and retries it.
+//!
+//! The client has about 70 request types, so only encoding and decoding are generic. Everything that waits is compiled once.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use net::client::{ClientError, Connection, Outgoing};
+use protocol::versions::{self, ApiKey, Listener};
+use protocol::{ErrorCode, guard};
+
+use super::{Answer, Client, Endpoint, Shared, api_name, refused, within};
+use crate::answers::Ask;
+use crate::connections::mismatch;
+use crate::error::{Error, Result};
+use crate::node::Node;
+use crate::retry::Attempts;
+use crate::target::Target;
+
+impl Client {
+    /// Sends a request to its target with retries, in version `max` or an earlier one. `limit` replaces `request.timeout.ms`.
+    pub(super) async fn call_in<Q: Ask>(
+        &self,
+        target: Target<'_>,
+        max: i16,
+        limit: Option<Duration>,
+        request: impl Fn(i16) -> Q,
+    ) -> Result<Answer<Q::Response>> {
+        let max = if max == i16::MAX { Q::DEFAULT_MAX_VERSION } else { max };
+        let timeout = self.config().default_api_timeout + limit.unwrap_or_default();
+        let attempts = Attempts::new(self.config(), timeout, Instant::now());
+        let mut call = Call { client: self, target, attempts, unanswered: 0 };
+        loop {
+            // Boxed, because this deeply nested future would bring applications close to the compiler's recursion limit.
+            let exchange = Box::pin(call.connect(Q::KEY, max, limit)).await?;
+            let encoded = exchange.encode(&request(exchange.version));
+            let body = within(&call.attempts, exchange.send(self, encoded)).await;
+            let (error, unanswered) = match body.and_then(|body| exchange.decode::<Q>(body)) {
+                Ok(response) => match misdirected::<Q>(target, &response) {
+                    Some(error) => (error, None),
+                    None => return Ok(response),
+                },
+                Err(error) => (error, Some(&exchange)),
+            };
+            call.back_off(error, unanswered).await?;
+        }
+    }
+
+    /// Sends one request to one node, once.
+    pub(crate) async fn ask<Q: Ask>(
+        &self,
+        node: &Arc<Node>,
+        request: &impl Fn(i16) -> Q,
+    ) -> Result<Answer<Q::Response>> {
+        let exchange = self.exchange_with(node.clone(), Q::KEY, Q::DEFAULT_MAX_VERSION).await?;
+        let encoded = exchange.encode(&request(exchange.version));
+        exchange.decode::<Q>(exchange.send(self, encoded).await?)
+    }
+
+    /// Connects to a node, and negotiates the version of an API.
+    async fn exchange_with(&self, node: Arc<Node>, key: i16, max: i16) -> Result<Exchange> {
+        let connection = match self.link.connections.to(&node).await {
+            Ok(connection) => connection,
+            Err(error) => return Err(self.explain(error).await),
+        };
+        let listener = match self.shared.endpoint {
+            Endpoint::Brokers => Listener::Broker,
+            Endpoint::Controllers => Listener::Controller,
+        };
+        let version = versions::range(listener, key)
+            .and_then(|own| connection.versions().best(key, *own.start()..=max.min(*own.end())))
+            .ok_or_else(|| Error::connection(&node, ClientError::UnsupportedVersion { key }))?;
+        Ok(Exchange { node, connection, key, version })
+    }
+
+    /// A node that hangs up before any has answered may have another `security.protocol`.
+    async fn explain(&self, error: Error) -> Error {
+        let Shared { config, security, is_understood, .. } = &*self.shared;
+        match &error {
+            Error::Connection { node, source }
+                if matches!(**source, ClientError::Disconnected)
+                    && !is_understood.load(Ordering::Relaxed) =>
+            {
+                // Boxed, because most calls do not need this large future.
+                let mismatch = Box::pin(mismatch::find(config, security, node)).await;
+                mismatch.unwrap_or(error)
+            }
+            _ => error,
+        }
+    }
+}
+
+/// The retry state of one call.
+struct Call<'a> {
+    client: &'a Client,
+    target: Target<'a>,
+    attempts: Attempts,
+    /// The requests that got no response, and so may have taken effect. Only these count toward `retries`.
+    unanswered: u32,
+}
+
+impl Call<'_> {
+    /// Finds the target and connects to it, with retries.
+    async fn connect(&mut self, key: i16, max: i16, limit: Option<Duration>) -> Result<Exchange> {
+        loop {
+            let attempt =
+                async { self.client.exchange_with(self.client.find(self.target).await?, key, max).await };
+            match (within(&self.attempts, attempt).await, limit) {
+                (Ok(exchange), None) => return Ok(exchange),
+                (Ok(exchange), Some(limit)) => {
+                    return Ok(Exchange { connection: exchange.connection.with_timeout(limit), ..exchange });
+                }
+                (Err(error), _) => self.back_off(error, None).await?,
+            }
+        }
+    }
+
+    /// Waits before the next attempt, or returns the error of the call.
+    async fn back_off(&mut self, mut error: Error, unanswered: Option<&Exchange>) -> Result<()> {
+        self.client.doubt(self.target);
+        if let Some(Exchange { node, key, .. }) = unanswered {
+            self.unanswered = self.unanswered.saturating_add(1);
+            if self.unanswered > self.client.retries {
+                return Err(error);
+            }
+            error = self.attempts.unanswered(error, node, self.target, *key, Instant::now());
+        }
+        self.client.pause(&mut self.attempts, error).await
+    }
+}
+
+/// The connection and the API version for one request and its response.
+struct Exchange {
+    node: Arc<Node>,
+    connection: Connection,
+    key: i16,
+    version: i16,
+}
+
+impl Exchange {
+    fn encode<Q: Ask>(&self, request: &Q) -> Result<Outgoing> {
+        let mut outgoing = self.connection.outgoing(self.key, self.version);
+        request.encode(outgoing.out(), self.version).map_err(|error| self.malformed(error.to_string()))?;
+        Ok(outgoing)
+    }
+
+    async fn send(&self, client: &Client, encoded: Result<Outgoing>) -> Result<Bytes> {
+        let failed = |error| Error::connection(&self.node, error);
+        let response = self.connection.begin(encoded?).await.map_err(failed)?;
+        // The request times out even if the caller gives up. Otherwise the connection to a silent node would stay open, and
+        // every later call would choose it.
+        let body = match tokio::spawn(response).await.map_err(|_| Error::Closed)? {
+            Ok(body) => body,
+            Err(error) => return Err(client.explain(failed(error)).await),
+        };
+        // A SASL listener responds to ApiVersions without authentication.
+        client.shared.is_understood.fetch_or(self.key != ApiKey::API_VERSIONS, Ordering::Relaxed);
+        Ok(body)
+    }
+
+    fn decode<Q: Ask>(&self, body: Bytes) -> Result<Answer<Q::Response>> {
+        let body = guard::decode_response::<Q>(self.version, body).map_err(|error| {
+            self.connection.close();
+            self.malformed(error.to_string())
+        })?;
+        Ok(Answer { node: self.node.clone(), version: self.version, body })
+    }
+
+    fn malformed(&self, reason: String) -> Error {
+        Error::connection(&self.node, ClientError::Malformed { key: self.key, reason })
+    }
+}
+
+/// The error, if the response says that its target is elsewhere or not ready.
+fn misdirected<Q: Ask>(target: Target<'_>, response: &Answer<Q::Response>) -> Option<Error> {
+    let mut first = None;
+    Q::each_error(&response.body, &mut |code| {
+        first = first.or(target.is_missed(ErrorCode(code)).then_some(code));
+    });
+    Some(refused(api_name::<Q>(), &response.node, first?, None))
+}
