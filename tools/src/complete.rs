@@ -9,7 +9,7 @@ use client::Client;
 
 use crate::args::Syntax;
 use crate::args::usage::Value;
-use crate::connect::{self, Properties};
+use crate::connect;
 use crate::java::exception::Thrown;
 
 /// A word that can stand next.
@@ -164,8 +164,7 @@ fn ask(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<Strin
     };
     let asked = async {
         let file = ["command-config", "consumer.config", "producer.config"].into_iter().find_map(after);
-        let mut properties: Properties =
-            file.map(|path| connect::properties(path)).transpose()?.unwrap_or_default();
+        let mut properties = connect::properties(file.map(String::as_str))?;
         let server = after(SERVER).map_or(LOCAL, String::as_str);
         properties.insert("bootstrap.servers".to_owned(), server.to_owned());
         // A warning would stand in the middle of the line that is being typed.

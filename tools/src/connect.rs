@@ -6,11 +6,11 @@ mod warnings;
 
 use std::collections::BTreeMap;
 
-use client::{Client, Config, ConfigError};
+use client::{Admin, Client, Config, ConfigError};
 use security::jaas;
 use security::sasl::Mechanism;
 
-use crate::args::jopt::{Options, Refusal, parts};
+use crate::args::jopt::{Options, Refusal, parts, usage_error};
 use crate::java::exception::{Exception, Thrown};
 
 /// The keys and values of a properties file.
@@ -20,9 +20,9 @@ const SERVERS: &str = "bootstrap.servers";
 const CONTROLLERS: &str = "bootstrap.controllers";
 const LOGIN: &str = "sasl.jaas.config";
 
-/// Reads a Java properties file.
-pub(crate) fn properties(path: &str) -> Thrown<Properties> {
-    crate::files::properties(path)
+/// Reads a Java properties file, if there is one.
+pub(crate) fn properties(path: Option<&str>) -> Thrown<Properties> {
+    Ok(path.map(crate::files::properties).transpose()?.unwrap_or_default())
 }
 
 /// Makes a client from properties with the names of Kafka. Like Apache Kafka's clients, it leaves out keys that it does
@@ -64,21 +64,17 @@ fn login_in_file(properties: &Properties, java_options: &str) -> Result<Option<S
 
 /// The properties in the file that `--command-config` names.
 pub(crate) fn command_config(options: &Options) -> Thrown<Properties> {
-    config_file(options, "command-config")
+    properties(options.value("command-config")?)
 }
 
-/// The properties in the file that an option names.
-pub(crate) fn config_file(options: &Options, option: &str) -> Thrown<Properties> {
-    options.value(option)?.map(properties).transpose().map(Option::unwrap_or_default)
-}
-
-/// Makes the client of a tool that has the option `--command-config`.
-pub(crate) fn to_brokers(servers: &str, options: &Options) -> Thrown<Client> {
+/// Makes the admin client of a tool that has the options `--bootstrap-server` and `--command-config`.
+pub(crate) fn to_brokers(options: &Options) -> Thrown<Admin> {
+    let servers = options.text("bootstrap-server")?;
     with_addresses(command_config(options)?, Some(servers), None)
 }
 
 /// Makes the client of a tool for groups. Its `--timeout` limits each call.
-pub(crate) fn to_groups(options: &Options) -> Thrown<Client> {
+pub(crate) fn to_groups(options: &Options) -> Thrown<Admin> {
     let mut properties = command_config(options)?;
     if let Some(ms) = options.number::<i64>("timeout")? {
         properties.insert("default.api.timeout.ms".to_owned(), ms.to_string());
@@ -87,7 +83,7 @@ pub(crate) fn to_groups(options: &Options) -> Thrown<Client> {
 }
 
 /// Makes the client of a tool that can talk to controllers too, with `--bootstrap-controller`.
-pub(crate) fn to_either(options: &Options) -> Thrown<Client> {
+pub(crate) fn to_either(options: &Options) -> Thrown<Admin> {
     let (servers, controllers) = (options.value("bootstrap-server")?, options.value("bootstrap-controller")?);
     with_addresses(command_config(options)?, servers, controllers)
 }
@@ -98,20 +94,20 @@ pub(crate) fn with_addresses(
     mut properties: Properties,
     servers: Option<&str>,
     controllers: Option<&str>,
-) -> Thrown<Client> {
+) -> Thrown<Admin> {
     for (key, addresses) in [(SERVERS, servers), (CONTROLLERS, controllers)] {
         properties.remove(key);
         if let Some(addresses) = addresses {
             properties.insert(key.to_owned(), addresses.to_owned());
         }
     }
-    connect(&properties)
+    Ok(connect(&properties)?.admin())
 }
 
 /// Refuses a list of addresses if one of them has no port.
 pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
     if list.trim().is_empty() {
-        return Err(Refusal::Usage("Error while validating the bootstrap address\n".to_owned()));
+        return usage_error("Error while validating the bootstrap address\n");
     }
     let has_port = |address: &str| {
         let port = address.rsplit_once(':').map(|(_, port)| port);
@@ -120,7 +116,7 @@ pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
     if parts(list).all(has_port) {
         return Ok(());
     }
-    Err(Refusal::Usage("Please provide valid host:port like host1:9091,host2:9092\n".to_owned()))
+    usage_error("Please provide valid host:port like host1:9091,host2:9092\n")
 }
 
 #[cfg(test)]

@@ -35,9 +35,11 @@ mod zookeeper_shell;
 
 use std::process::ExitCode;
 
+use futures_util::future::LocalBoxFuture;
 use tokio::runtime::Builder;
 
 use self::args::Syntax;
+use self::args::jopt::Refusal;
 pub use self::complete::Candidate;
 pub use self::signals::is_signal_ignored;
 pub use self::zookeeper_shell::run as zookeeper_shell;
@@ -53,12 +55,13 @@ macro_rules! tools {
         /// Runs a tool to its end. `None`: no tool has this name.
         pub fn run(name: &str, arguments: impl IntoIterator<Item = String>) -> Option<ExitCode> {
             let arguments: Vec<String> = arguments.into_iter().collect();
-            let arguments = args::older_options::rewrite(without_ending(name), syntax(name)?, &arguments);
+            let syntax = syntax(name)?;
+            let arguments = args::older_options::rewrite(without_ending(name), syntax, &arguments);
             if arguments.iter().any(|word| word == output::listing::JSON_OPTION) {
                 output::screen::expect_json();
             }
             match without_ending(name) {
-                $($name => Some(block_on($run(arguments))),)+
+                $($name => Some(block_on(Box::pin($run(&arguments)), syntax)),)+
                 _ => None,
             }
         }
@@ -132,11 +135,16 @@ fn without_ending(name: &str) -> &str {
 }
 
 /// Runs a tool in this thread, and what it sends and receives in another one. It returns its exit code.
-fn block_on(tool: impl Future<Output = u8>) -> ExitCode {
+fn block_on(tool: LocalBoxFuture<'_, Result<(), Refusal>>, syntax: Syntax) -> ExitCode {
     signals::listen_if_first_process();
     match Builder::new_multi_thread().worker_threads(1).enable_all().build() {
         Ok(runtime) => {
-            let code = output::screen::end(runtime.block_on(tool));
+            let code = match (runtime.block_on(tool), syntax) {
+                (Ok(()), _) => 0,
+                (Err(refusal), Syntax::Options(usage)) => refusal.print(usage),
+                (Err(refusal), _) => refusal.print_alone(),
+            };
+            let code = output::screen::end(code);
             output::advice::print();
             ExitCode::from(code)
         }

@@ -3,7 +3,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use crate::output::screen;
+use crate::args::jopt::Refusal;
 
 /// The classes of Apache Kafka 2 to 4, without their packages, and their commands.
 const CLASSES: &[(&str, &str)] = &[
@@ -46,19 +46,13 @@ const CLASSES: &[(&str, &str)] = &[
 /// Classes have moved between the packages below these.
 const PACKAGES: [&str; 3] = ["kafka.", "org.apache.kafka.", "org.apache.zookeeper."];
 
-/// Replaces this process by the command. Returns an exit code only if that is not possible.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let why = match command(&arguments) {
-        Ok((name, arguments)) => {
-            // The program looks at the name by which it is called.
-            let failed = std::env::current_exe()
-                .map(|program| Command::new(program).arg0(name).args(arguments).exec());
-            format!("{name} cannot be started: {}", failed.unwrap_or_else(|error| error))
-        }
-        Err(why) => why,
-    };
-    screen::err(why);
-    1
+/// Replaces this process by the command. Returns only if that is not possible.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let (name, arguments) = command(arguments).map_err(Refusal::Terse)?;
+    // The program looks at the name by which it is called.
+    let (Ok(error) | Err(error)) =
+        std::env::current_exe().map(|program| Command::new(program).arg0(name).args(arguments).exec());
+    Err(Refusal::Terse(format!("{name} cannot be started: {error}")))
 }
 
 /// The name of the command, and its arguments.

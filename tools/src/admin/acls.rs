@@ -16,7 +16,7 @@ use protocol::messages::delete_acls_request::DeleteAclsFilter;
 use protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use self::chosen::{Chosen, Entry, Resource};
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -31,25 +31,16 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 ]);
 const ACTIONS: [&str; 3] = ["add", "remove", "list"];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let done = async {
-        let options = Options::read(USAGE, &arguments).map_err(Refusal::with_usage)?;
-        check(&options)?;
-        act(&options).await.map_err(|refusal| match refusal {
-            Refusal::Thrown(exception) => {
-                screen::failure(format!("Error while executing ACL command: {}", exception.outer_message()));
-                advice::on(&exception);
-                screen::failure(exception.trace());
-                Refusal::Failed
-            }
-            other => other,
-        })
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+    check(&options)?;
+    let report = |exception: Exception| {
+        screen::failure(format!("Error while executing ACL command: {}", exception.outer_message()));
+        advice::on(&exception);
+        screen::failure(exception.trace());
     };
-    match done.await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
-    }
+    act(&options).await.map_err(|refusal| refusal.reported(report))
 }
 
 /// Who keeps the ACLs.
@@ -61,7 +52,7 @@ enum Store {
 async fn act(options: &Options) -> Result<(), Refusal> {
     let store = match options.has("authorizer-properties") {
         true => Store::ZooKeeper(in_zookeeper::connect(options).await?),
-        false => Store::Cluster(connect::to_either(options)?.admin()),
+        false => Store::Cluster(connect::to_either(options)?),
     };
     if options.has("add") {
         return add(&store, &chosen::to_add(options)?).await;
@@ -74,21 +65,20 @@ async fn act(options: &Options) -> Result<(), Refusal> {
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Refusal> {
-    let refuse = |message: &str| Err(Refusal::Usage(message.to_owned()));
     for older in ["authorizer", "authorizer-properties"] {
         options.exclude(older, &["bootstrap-server", "bootstrap-controller"])?;
     }
     match (options.has("bootstrap-server"), options.has("bootstrap-controller")) {
         (true, true) => {
-            return refuse("Only one of --bootstrap-server or --bootstrap-controller must be specified");
+            return usage_error("Only one of --bootstrap-server or --bootstrap-controller must be specified");
         }
         (false, false) if !options.has("authorizer-properties") => {
-            return refuse("One of --bootstrap-server or --bootstrap-controller must be specified");
+            return usage_error("One of --bootstrap-server or --bootstrap-controller must be specified");
         }
         _ => {}
     }
-    if ACTIONS.into_iter().filter(|action| options.has(action)).count() != 1 {
-        return refuse("Command must include exactly one action: --list, --add, --remove. ");
+    if options.count(&ACTIONS) != 1 {
+        return usage_error("Command must include exactly one action: --list, --add, --remove. ");
     }
     let principals = ["producer", "consumer", "allow-host", "allow-principal", "deny-host", "deny-principal"];
     options.exclude("list", &principals)?;
@@ -96,17 +86,17 @@ fn check(options: &Options) -> Result<(), Refusal> {
         options.exclude(role, &["operation", "deny-principal", "deny-host"])?;
     }
     if options.has("principal") && !options.has("list") {
-        return refuse("The --principal option is only available if --list is set");
+        return usage_error("The --principal option is only available if --list is set");
     }
     if options.has("producer") && !options.has("topic") {
-        return refuse("With --producer you must specify a --topic");
+        return usage_error("With --producer you must specify a --topic");
     }
     if options.has("idempotent") && !options.has("producer") {
-        return refuse("The --idempotent option is only available if --producer is set");
+        return usage_error("The --idempotent option is only available if --producer is set");
     }
     let has_other = !options.has("producer") && (options.has("cluster") || options.has("transactional-id"));
     if options.has("consumer") && (!options.has("topic") || !options.has("group") || has_other) {
-        return refuse(
+        return usage_error(
             "With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option \
              should be specified.",
         );
@@ -149,7 +139,7 @@ async fn add(store: &Store, chosen: &Chosen) -> Result<(), Refusal> {
                 .with_permission_type(entry.permission)
         });
         let request = CreateAclsRequest::default().with_creations(creations.collect());
-        let response = admin.call(changer(admin), &request).await.map_err(Exception::from)?;
+        let response = admin.call(changer(admin), &request).await?;
         for result in &response.results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
@@ -200,7 +190,7 @@ async fn remove(store: &Store, options: &Options, chosen: &Chosen) -> Result<(),
             filters.push(filter);
         }
         let request = DeleteAclsRequest::default().with_filters(filters);
-        let response = admin.call(changer(admin), &request).await.map_err(Exception::from)?;
+        let response = admin.call(changer(admin), &request).await?;
         for result in &response.filter_results {
             Exception::check(result.error_code, result.error_message.as_deref())?;
         }
@@ -230,12 +220,12 @@ async fn list(store: &Store, options: &Options) -> Result<(), Refusal> {
         Store::Cluster(admin) => find(admin, &resources).await?,
         Store::ZooKeeper(znodes) => in_zookeeper::find(znodes, &resources).await?,
     };
-    let principals = chosen::principals(options, "principal")?;
+    let principals = options.principals("principal")?;
     let mut listing = Listing::new(options.has(JSON));
     if principals.is_empty() {
         print(&found, &mut listing);
     }
-    for principal in principals {
+    for principal in principals.iter().map(ToString::to_string) {
         listing.remark(format!("ACLs for principal `{principal}`"));
         let own = found.iter().map(|(resource, entries)| {
             let entries = entries.iter().filter(|entry| entry.principal == principal).cloned();

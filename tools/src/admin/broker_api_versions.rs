@@ -2,7 +2,7 @@
 //!
 //! People use it to ask whether a broker is there. So it fails soon, unlike the other tools.
 
-use client::{Client, Node, NodeVersions, messages};
+use client::{Node, NodeVersions, messages};
 use messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::versions::{APIS, Listener, range};
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::args::jopt::{Options, Refusal};
 use crate::args::usage::Usage;
 use crate::connect;
-use crate::java::exception::{Exception, Thrown};
+use crate::java::exception::Exception;
 use crate::output::advice;
 use crate::output::listing::{JSON, Listing};
 
@@ -18,34 +18,15 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 /// How long the tool waits for the first answer.
 const RESPONSE_TIMEOUT_MS: &str = "2000";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let prepared = prepare(&arguments);
-    let (client, servers, listing) = match prepared {
-        Ok(prepared) => prepared,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    match describe(&client, &servers, listing).await {
-        Ok(()) => 0,
-        Err(exception) => Refusal::Thrown(exception).print(USAGE),
-    }
-}
-
-fn prepare(arguments: &[String]) -> Result<(Client, String, Listing), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["bootstrap-server"])?;
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
+    let servers = options.text("bootstrap-server")?;
     let mut properties = connect::command_config(&options)?;
     properties.insert("default.api.timeout.ms".to_owned(), RESPONSE_TIMEOUT_MS.to_owned());
-    Ok((
-        connect::with_addresses(properties, Some(servers), None)?,
-        servers.to_owned(),
-        Listing::new(options.has(JSON)),
-    ))
-}
-
-async fn describe(client: &Client, servers: &str, listing: Listing) -> Thrown<()> {
-    let answers = client.admin().api_versions().await.map_err(|error| {
+    let admin = connect::with_addresses(properties, Some(servers), None)?;
+    let answers = admin.api_versions().await.map_err(|error| {
         advice::note(format!("Cause: {error}"));
         advice::on(&error.into());
         let nodes: Vec<String> = servers
@@ -53,9 +34,9 @@ async fn describe(client: &Client, servers: &str, listing: Listing) -> Thrown<()
             .map(|server| format!("{server} (id: -1 rack: null isFenced: false)"))
             .collect();
         let message = format!("Request METADATA failed on brokers [{}]", nodes.join(", "));
-        Exception::new("java.lang.RuntimeException", message)
+        Exception::runtime(message)
     })?;
-    print(answers, Listener::Broker, listing);
+    print(answers, Listener::Broker, Listing::new(options.has(JSON)));
     Ok(())
 }
 

@@ -1,11 +1,12 @@
 //! `kafka-client-metrics`: the subscriptions that tell clients which metrics to send (KIP-714).
 
-use client::messages::ListConfigResourcesRequest;
-use client::{Admin, Alteration, ConfigEntry, Resource, Target};
+use client::{Admin, Alteration, ConfigEntry, Resource};
+use metadata::image::resource_type;
 use protocol::base64_id;
 use serde_json::{Map, Value, json};
 
-use crate::args::jopt::{Options, Refusal};
+use super::configs::resources::resource_names;
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -15,47 +16,24 @@ use crate::output::{advice, screen};
 
 pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-client-metrics.txt"));
 const CLASS: &str = "org.apache.kafka.tools.ClientMetricsCommand";
-/// The type of these resources in the protocol.
-const CLIENT_METRICS: i8 = 16;
 const ACTIONS: [&str; 4] = ["alter", "delete", "describe", "list"];
 /// The options that change a subscription, with their keys.
 const SETTINGS: [(&str, &str); 3] = [("interval", "interval.ms"), ("metrics", "metrics"), ("match", "match")];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let prepared = prepare(&arguments);
-    let (options, admin) = match prepared {
-        Ok(prepared) => prepared,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    match act(&options, &admin).await {
-        Ok(()) => 0,
-        Err(exception) => {
-            screen::failure(format!(
-                "Error while executing client metrics command : {}",
-                exception.message()
-            ));
-            advice::on(&exception);
-            screen::log_error(exception.unwrapped().trace(), CLASS);
-            1
-        }
-    }
-}
-
-fn prepare(arguments: &[String]) -> Result<(Options, Admin), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
     check(&options)?;
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
-    let client = connect::to_brokers(servers, &options)?;
-    Ok((options, client.admin()))
+    let admin = connect::to_brokers(&options)?;
+    act(&options, &admin).await.map_err(|exception| Refusal::logged(exception, "client metrics", CLASS))
 }
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Refusal> {
     let refuse = |message: &str| Err(Exception::illegal_argument(message).into());
-    if ACTIONS.iter().filter(|action| options.has(action)).count() != 1 {
+    if options.count(&ACTIONS) != 1 {
         let message = "Command must include exactly one action: --alter, --delete, --describe or --list.";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     if !options.has("bootstrap-server") {
         return refuse("--bootstrap-server must be specified.");
@@ -68,7 +46,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
         if options.has("name") == options.has("generate-name") {
             return refuse("One of --name or --generate-name must be specified with --alter.");
         }
-        let interval = options.value("interval")?.unwrap_or_default();
+        let interval = options.text("interval")?;
         if !interval.is_empty() && interval.parse::<i32>().is_err() {
             return refuse("Invalid interval value. Enter an integer, or leave empty to reset.");
         }
@@ -92,7 +70,7 @@ async fn act(options: &Options, admin: &Admin) -> Thrown<()> {
         screen::out(format!("Deleted client metrics config for {name}."));
     } else {
         let mut listing = Listing::new(options.has(JSON));
-        let names = names(admin).await?;
+        let names = resource_names(admin, resource_type::CLIENT_METRICS).await?;
         if options.has("list") {
             let values = || names.iter().map(|name| name.as_str().into()).collect();
             listing.all(|| names.join("\n") + "\n", values);
@@ -125,13 +103,6 @@ fn changes(options: &Options) -> Vec<(String, Alteration)> {
 async fn alter(admin: &Admin, name: &str, changes: Vec<(String, Alteration)>) -> Thrown<()> {
     admin.alter_configs(&[(Resource::ClientMetrics(name.to_owned()), changes)]).await?.all()?;
     Ok(())
-}
-
-async fn names(admin: &Admin) -> Thrown<Vec<String>> {
-    let request = ListConfigResourcesRequest::default().with_resource_types(vec![CLIENT_METRICS]);
-    let answer = admin.call(Target::Any, &request).await?;
-    Exception::check(answer.error_code, None)?;
-    Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name.to_string()).collect())
 }
 
 async fn entries(admin: &Admin, name: &str) -> Thrown<Vec<ConfigEntry>> {

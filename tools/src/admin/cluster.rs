@@ -21,23 +21,16 @@ pub(crate) const COMMANDS: Commands =
 const FENCED: &str = "--include-fenced-brokers";
 const CLIENT: &str = "org.apache.kafka.clients.admin.KafkaAdminClient";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match act(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print_alone(),
-    }
-}
-
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let given = COMMANDS.read(arguments)?;
     given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
-    let properties = given.value("--config").map(connect::properties).transpose()?.unwrap_or_default();
+    let properties = connect::properties(given.value("--config"))?;
     let controllers = given.value("--bootstrap-controller");
-    let admin = connect::with_addresses(properties, given.value("--bootstrap-server"), controllers)?.admin();
+    let admin = connect::with_addresses(properties, given.value("--bootstrap-server"), controllers)?;
     match given.command {
         "cluster-id" => {
-            let cluster = admin.describe_cluster().await.map_err(Exception::from)?;
+            let cluster = admin.describe_cluster().await?;
             let mut listing = Listing::new(given.has(JSON_OPTION));
             let id = cluster.cluster_id;
             listing.add(format!("Cluster ID: {id}"), || json!({ "clusterId": id }));
@@ -54,7 +47,7 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
             screen::out(format!("Controller {id} is no longer registered."));
         }
         "api-versions" => {
-            let mut answers = admin.api_versions().await.map_err(Exception::from)?;
+            let mut answers = admin.api_versions().await?;
             answers.sort_by_key(|(node, _)| node.id);
             let listener = if controllers.is_some() { Listener::Controller } else { Listener::Broker };
             broker_api_versions::print(answers, listener, Listing::new(given.has(JSON_OPTION)));

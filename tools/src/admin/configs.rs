@@ -4,7 +4,7 @@
 mod entities;
 mod in_zookeeper;
 mod quotas;
-mod resources;
+pub(super) mod resources;
 mod scram;
 
 use client::Admin;
@@ -22,38 +22,33 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 const NO_PAIRS: &str = "requirement failed: Invalid entity config: all configs to be added must be in the format \
                         \"key=val\" or  \"key=[val1,val2]\" to group values which contain commas.";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let done = async {
-        let options = Options::read(USAGE, &arguments)?;
-        let entities = Entities::check(&options)?;
-        if let Some(address) = options.value("zookeeper")? {
-            return Ok(Box::pin(in_zookeeper::act(&options, &entities, address)).await?);
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let report = |exception: Exception| {
+        if is_plain(&exception) {
+            return screen::err(exception.message());
         }
-        let admin = connect::to_either(&options)?.admin();
-        if options.has("describe") {
-            let mut listing = Listing::new(options.has(JSON));
-            describe(&admin, &entities, options.has("all"), &mut listing).await?;
-            listing.end();
-            Ok(())
-        } else {
-            Ok(alter(&admin, &entities, &Changes::read(&options)?).await?)
-        }
+        screen::err(format!("Error while executing config command with args '{}'", arguments.join(" ")));
+        advice::on(&exception);
+        screen::err(exception.trace());
     };
-    match done.await {
-        Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) => {
-            if !is_plain(&exception) {
-                let arguments = arguments.join(" ");
-                screen::err(format!("Error while executing config command with args '{arguments}'"));
-                advice::on(&exception);
-                screen::err(exception.trace());
-            } else {
-                screen::err(exception.message());
-            }
-            1
-        }
-        Err(refusal) => refusal.print(USAGE),
+    act(arguments).await.map_err(|refusal| refusal.reported(report))
+}
+
+async fn act(arguments: &[String]) -> Result<(), Refusal> {
+    let options = Options::read(USAGE, arguments)?;
+    let entities = Entities::check(&options)?;
+    if let Some(address) = options.value("zookeeper")? {
+        return Ok(Box::pin(in_zookeeper::act(&options, &entities, address)).await?);
+    }
+    let admin = connect::to_either(&options)?;
+    if options.has("describe") {
+        let mut listing = Listing::new(options.has(JSON));
+        describe(&admin, &entities, options.has("all"), &mut listing).await?;
+        listing.end();
+        Ok(())
+    } else {
+        Ok(alter(&admin, &entities, &Changes::read(&options)?).await?)
     }
 }
 
@@ -72,8 +67,7 @@ struct Changes {
 
 impl Changes {
     fn read(options: &Options) -> Thrown<Self> {
-        let mut added =
-            options.value("add-config-file")?.map(connect::properties).transpose()?.unwrap_or_default();
+        let mut added = connect::properties(options.value("add-config-file")?)?;
         if let Some(list) = options.value("add-config")? {
             added.extend(pairs(list)?);
         }

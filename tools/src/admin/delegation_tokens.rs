@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::json;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -31,42 +31,24 @@ const ACTIONS: [(&str, &[&str], &[&str]); 4] = [
     ("describe", &[], &["renew-time-period", "max-life-time-period", "hmac", "expiry-time-period"]),
 ];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match act(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
-    }
-}
-
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments)?;
     let chosen: Vec<_> = ACTIONS.iter().filter(|(action, ..)| options.has(action)).collect();
-    let [(action, ..)] = chosen[..] else {
+    let [(action, required, excluded)] = chosen[..] else {
         let message = "Command must include exactly one action: --create, --renew, --expire or --describe";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     };
     options.require(&["bootstrap-server", "command-config"])?;
-    chosen.iter().try_for_each(|(_, required, _)| options.require(required))?;
-    chosen.iter().try_for_each(|(action, _, excluded)| options.exclude(action, excluded))?;
-    let admin =
-        connect::to_brokers(options.value("bootstrap-server")?.unwrap_or_default(), &options)?.admin();
+    options.require(required)?;
+    options.exclude(action, excluded)?;
+    let admin = connect::to_brokers(&options)?;
     match *action {
         "create" => create(&options, &admin).await?,
         "describe" => describe(&options, &admin).await?,
         action => prolong(&options, &admin, action == "renew").await?,
     }
     Ok(())
-}
-
-fn principals(options: &Options, option: &str) -> Thrown<Vec<Principal>> {
-    let principal = |text: &str| {
-        Principal::parse(text.trim()).ok_or_else(|| {
-            let expected = "expected a string in format principalType:principalName";
-            Exception::illegal_argument(format!("{expected} but got {text}"))
-        })
-    };
-    options.values(option).into_iter().map(principal).collect()
 }
 
 /// Principals as Java prints a list.
@@ -80,14 +62,14 @@ fn period(options: &Options, option: &str) -> Thrown<i64> {
 }
 
 async fn create(options: &Options, admin: &Admin) -> Thrown<()> {
-    let renewers = principals(options, "renewer-principal")?;
+    let renewers = options.principals("renewer-principal")?;
     let lifetime = period(options, "max-life-time-period")?;
     let mut listing = Listing::new(options.has(JSON));
     listing.remark(format!(
         "Calling create token operation with renewers :{} , max-life-time-period :{lifetime}",
         list(&renewers)
     ));
-    let owners = principals(options, "owner-principal")?;
+    let owners = options.principals("owner-principal")?;
     let token = admin.create_delegation_token(owners.first(), &renewers, Some(lifetime)).await?;
     listing.remark(format!("Created delegation token with tokenId : {}", token.id));
     print(&[token], &mut listing);
@@ -97,7 +79,7 @@ async fn create(options: &Options, admin: &Admin) -> Thrown<()> {
 
 /// Renews a token, or lets it end.
 async fn prolong(options: &Options, admin: &Admin, renews: bool) -> Thrown<()> {
-    let hmac = options.value("hmac")?.unwrap_or_default();
+    let hmac = options.text("hmac")?;
     let secret = STANDARD
         .decode(hmac)
         .map_err(|_| Exception::illegal_argument("Input byte array has wrong 4-byte ending unit"))?;
@@ -115,7 +97,7 @@ async fn prolong(options: &Options, admin: &Admin, renews: bool) -> Thrown<()> {
 }
 
 async fn describe(options: &Options, admin: &Admin) -> Thrown<()> {
-    let owners = principals(options, "owner-principal")?;
+    let owners = options.principals("owner-principal")?;
     let mut listing = Listing::new(options.has(JSON));
     listing.remark(match owners.is_empty() {
         true => "Calling describe token operation for current user.".to_owned(),

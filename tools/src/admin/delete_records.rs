@@ -29,20 +29,14 @@ struct BeforeOffset {
     offset: i64,
 }
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let done = async {
-        let options = Options::read(USAGE, &arguments)?;
-        options.require(&["bootstrap-server", "offset-json-file"])?;
-        let client = connect::to_brokers(options.value("bootstrap-server")?.unwrap_or_default(), &options)?;
-        let before = json::file(options.value("offset-json-file")?.unwrap_or_default())?;
-        delete(&client.admin(), offsets(before)?).await;
-        Result::<(), Refusal>::Ok(())
-    };
-    match done.await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
-    }
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let options = Options::read(USAGE, arguments)?;
+    options.require(&["bootstrap-server", "offset-json-file"])?;
+    let admin = connect::to_brokers(&options)?;
+    let before = json::file(options.text("offset-json-file")?)?;
+    delete(&admin, offsets(before)?).await;
+    Ok(())
 }
 
 /// Refuses a partition that occurs twice.

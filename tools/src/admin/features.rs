@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use client::messages::update_features_request::FeatureUpdateKey;
 use client::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
-use client::{Admin, Target};
+use client::{Admin, FeatureChange, Target};
 use protocol::StrBytes;
 use protocol::features::{
     ELR_VERSION, GROUP_VERSION, KRAFT_VERSION, METADATA_VERSION, MetadataVersion, SHARE_VERSION,
@@ -27,17 +27,14 @@ pub(crate) const COMMANDS: Commands =
 const FEATURES: [&str; 6] =
     [KRAFT_VERSION, TRANSACTION_VERSION, GROUP_VERSION, ELR_VERSION, SHARE_VERSION, STREAMS_VERSION];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match act(&arguments).await {
-        Ok(()) => 0,
-        // This tool never prints more than the message.
-        Err(Refusal::Thrown(exception)) => {
-            advice::on(&exception);
-            Refusal::Terse(exception.outer_message()).print_alone()
-        }
-        Err(refusal) => refusal.print_alone(),
-    }
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    // This tool never prints more than the message.
+    let report = |exception: Exception| {
+        advice::on(&exception);
+        screen::err(exception.outer_message());
+    };
+    act(arguments).await.map_err(|refusal| refusal.reported(report))
 }
 
 async fn act(arguments: &[String]) -> Result<(), Refusal> {
@@ -52,14 +49,16 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
         _ => {}
     }
     given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
-    let properties =
-        given.value("--command-config").map(connect::properties).transpose()?.unwrap_or_default();
+    let properties = connect::properties(given.value("--command-config"))?;
     let (servers, controllers) = (given.value("--bootstrap-server"), given.value("--bootstrap-controller"));
-    let admin = connect::with_addresses(properties, servers, controllers)?.admin();
-    let is_unsafe = || if given.has("--unsafe") { Change::UnsafeDowngrade } else { Change::Downgrade };
+    let admin = connect::with_addresses(properties, servers, controllers)?;
+    let is_unsafe =
+        || if given.has("--unsafe") { FeatureChange::UnsafeDowngrade } else { FeatureChange::SafeDowngrade };
     match given.command {
         "describe" => describe(&admin, node(&given)?, Listing::new(given.has(JSON_OPTION))).await?,
-        "upgrade" => update(&admin, &given, Change::Upgrade, &levels(&given, Change::Upgrade)?).await?,
+        "upgrade" => {
+            update(&admin, &given, FeatureChange::Upgrade, &levels(&given, FeatureChange::Upgrade)?).await?
+        }
         "downgrade" => update(&admin, &given, is_unsafe(), &levels(&given, is_unsafe())?).await?,
         _ => {
             let levels = given.values("--feature").into_iter().map(|name| Ok((name.to_owned(), 0)));
@@ -78,7 +77,7 @@ fn node(given: &Given) -> Result<Target<'static>, Refusal> {
 }
 
 fn failed(message: impl Into<String>) -> Exception {
-    Exception::new("java.lang.RuntimeException", message)
+    Exception::runtime(message)
 }
 
 async fn describe(admin: &Admin, node: Target<'_>, mut listing: Listing) -> Thrown<()> {
@@ -116,15 +115,6 @@ fn level_name(feature: &str, level: i16) -> String {
     MetadataVersion(level).name().map_or_else(|| format!("UNKNOWN {level}"), str::to_owned)
 }
 
-/// How levels change, with the number in the protocol.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Change {
-    Upgrade = 1,
-    Downgrade = 2,
-    /// Metadata may be lost.
-    UnsafeDowngrade = 3,
-}
-
 /// Features with their new levels.
 type Levels = BTreeMap<String, i16>;
 
@@ -150,7 +140,7 @@ fn metadata_version(name: &str) -> Thrown<MetadataVersion> {
 }
 
 /// Reads the levels that `upgrade` and `downgrade` are given.
-fn levels(given: &Given, change: Change) -> Thrown<Levels> {
+fn levels(given: &Given, change: FeatureChange) -> Thrown<Levels> {
     let (metadata, features) = (given.value("--metadata"), given.values("--feature"));
     if let Some(release) = given.value("--release-version") {
         if metadata.is_some() || !features.is_empty() {
@@ -159,7 +149,7 @@ fn levels(given: &Given, change: Change) -> Thrown<Levels> {
         let version = metadata_version(release)?;
         let others = FEATURES.iter().map(|name| ((*name).to_owned(), default_level(name, version)));
         // An upgrade to level 0 would be none, and a cluster of that release may not know the feature.
-        let others = others.filter(|(_, level)| change != Change::Upgrade || *level > 0);
+        let others = others.filter(|(_, level)| change != FeatureChange::Upgrade || *level > 0);
         return Ok(others.chain([(METADATA_VERSION.to_owned(), version.0)]).collect());
     }
     let mut first = None;
@@ -179,7 +169,7 @@ fn name_and_level(text: &str) -> Thrown<(String, i16)> {
     Ok((name.to_owned(), number))
 }
 
-async fn update(admin: &Admin, given: &Given, change: Change, levels: &Levels) -> Thrown<()> {
+async fn update(admin: &Admin, given: &Given, change: FeatureChange, levels: &Levels) -> Thrown<()> {
     let command = given.command;
     if levels.is_empty() {
         return Err(failed(format!("You must specify at least one feature to {command}")));
@@ -282,7 +272,7 @@ mod tests {
     fn an_upgrade_names_only_the_features_of_its_release() {
         let upgrade = |release: &str| {
             let given = COMMANDS.read(&["upgrade", "--release-version", release].map(str::to_owned)).unwrap();
-            let levels = levels(&given, Change::Upgrade).unwrap();
+            let levels = levels(&given, FeatureChange::Upgrade).unwrap();
             [METADATA_VERSION, SHARE_VERSION, STREAMS_VERSION].map(|name| levels.get(name).copied())
         };
         assert_eq!(upgrade("4.1"), [Some(27), None, None]);

@@ -1,6 +1,6 @@
 //! `kafka-get-offsets`: the offsets of partitions at a time.
 
-use client::{Admin, OffsetAt, TopicPartition};
+use client::{OffsetAt, TopicPartition};
 use serde_json::json;
 
 use crate::args::jopt::{Options, Refusal, parts};
@@ -15,65 +15,38 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 const NO_TIME: &str = "Please use -1 or latest / -2 or earliest / -3 or max-timestamp / -4 or earliest-local / -5 or \
                        latest-tiered, or a specified long format timestamp";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let found = async {
-        let question = prepare(&arguments)?;
-        question.ask().await?;
-        Ok(())
-    };
-    match found.await {
-        Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) => {
-            screen::err(format!("Error occurred: {}", exception.message()));
-            if !exception.is(TERSE) {
-                advice::on(&exception);
-                screen::err(exception.trace());
-            }
-            1
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let report = |exception: Exception| {
+        screen::err(format!("Error occurred: {}", exception.message()));
+        if !exception.is("TerseException") {
+            advice::on(&exception);
+            screen::err(exception.trace());
         }
-        Err(refusal) => refusal.print(USAGE),
-    }
+    };
+    act(arguments).await.map_err(|refusal| refusal.reported(report))
 }
 
-/// The class of errors that say everything in their message.
-const TERSE: &str = "TerseException";
-
-fn terse(message: impl Into<String>) -> Exception {
-    Exception::new(format!("org.apache.kafka.tools.{TERSE}"), message)
-}
-
-/// What the tool is asked for.
-struct Question {
-    admin: Admin,
-    rules: Vec<Rule>,
-    at: OffsetAt,
-    with_internal: bool,
-    is_json: bool,
-}
-
-fn prepare(arguments: &[String]) -> Result<Question, Refusal> {
+async fn act(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments).map_err(|refusal| match refusal {
-        Refusal::Thrown(exception) => terse(exception.message()).into(),
+        Refusal::Thrown(exception) => Exception::terse(exception.message()).into(),
         other => other,
     })?;
     options.require(&["bootstrap-server"])?;
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
+    let servers = options.text("bootstrap-server")?;
     connect::check_servers(servers)?;
     if options.has("topic-partitions") && (options.has("topic") || options.has("partitions")) {
-        return Err(terse("--topic-partitions cannot be used with --topic or --partitions").into());
+        return Err(Exception::terse("--topic-partitions cannot be used with --topic or --partitions").into());
     }
-    let at = offset_at(options.value("time")?.unwrap_or_default())?;
-    let rules = match options.value("topic-partitions")? {
+    let at = offset_at(options.text("time")?)?;
+    let rules: Vec<Rule> = match options.value("topic-partitions")? {
         Some(list) => parts(list).map(Rule::new).collect::<Thrown<_>>()?,
         None => vec![Rule {
             topics: TopicFilter::new(options.value("topic")?.unwrap_or(".*"))?,
-            partitions: Partitions::Some(partitions(options.value("partitions")?.unwrap_or_default())?),
+            partitions: Partitions::Some(partitions(options.text("partitions")?)?),
         }],
     };
-    let client = connect::to_brokers(servers, &options)?;
-    let with_internal = !options.has("exclude-internal-topics");
-    Ok(Question { admin: client.admin(), rules, at, with_internal, is_json: options.has(JSON) })
+    Ok(print_offsets(&options, &rules, at).await?)
 }
 
 /// Reads `--time`.
@@ -85,7 +58,9 @@ fn offset_at(text: &str) -> Thrown<OffsetAt> {
         "earliest-local" | "-4" => OffsetAt::EarliestLocal,
         "latest-tiered" | "-5" => OffsetAt::LatestTiered,
         _ => {
-            let time = text.parse().map_err(|_| terse(format!("Malformed time argument {text}. {NO_TIME}")));
+            let time = text
+                .parse()
+                .map_err(|_| Exception::terse(format!("Malformed time argument {text}. {NO_TIME}")));
             OffsetAt::Time(time?)
         }
     })
@@ -95,7 +70,7 @@ fn offset_at(text: &str) -> Thrown<OffsetAt> {
 fn partitions(text: &str) -> Thrown<Vec<i32>> {
     let numbers = parts(text).filter(|_| !text.is_empty()).map(str::parse);
     numbers.collect::<Result<_, _>>().map_err(|_| {
-        terse(format!(
+        Exception::terse(format!(
             "--partitions expects a comma separated list of numeric partition ids, but received: {text}"
         ))
     })
@@ -119,8 +94,8 @@ enum Partitions {
 impl Rule {
     fn new(text: &str) -> Thrown<Self> {
         let invalid = || {
-            let rule = terse(format!("Invalid rule specification: {text}"));
-            Exception::new("java.lang.RuntimeException", rule.to_string())
+            let rule = Exception::terse(format!("Invalid rule specification: {text}"));
+            Exception::runtime(rule.to_string())
         };
         let number = |text: &str, otherwise: i32| {
             if text.is_empty() { Ok(otherwise) } else { text.parse().map_err(|_| invalid()) }
@@ -143,42 +118,41 @@ impl Rule {
     }
 }
 
-impl Question {
-    /// Prints the offsets.
-    async fn ask(&self) -> Thrown<()> {
-        let topics = self.admin.list_topics().await?;
-        let topics = topics.iter().filter(|topic| self.with_internal || !is_internal(&topic.name));
-        let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
-        let wanted = partitions.filter(|(topic, p)| self.rules.iter().any(|rule| rule.fits(topic, *p)));
-        let wanted: Vec<TopicPartition> = wanted.map(TopicPartition::from).collect();
-        if wanted.is_empty() {
-            return Err(terse("Could not match any topic-partitions with the specified filters"));
-        }
-        let mut all: Vec<(String, TopicPartition, i64)> = Vec::new();
-        for (partition, found) in self.admin.list_offsets(wanted.into_iter().map(|p| (p, self.at))).await {
-            match found {
-                Ok(found) => {
-                    if let Some(offset) = found.offset {
-                        all.push((partition.to_string(), partition, offset));
-                    }
-                }
-                Err(error) => screen::err(format!(
-                    "Skip getting offsets for topic-partition {partition} due to error: {}",
-                    Exception::from(error)
-                )),
-            }
-        }
-        all.sort_unstable();
-        let mut listing = Listing::new(self.is_json);
-        for (_, TopicPartition { topic, partition }, offset) in all {
-            listing.add(
-                format!("{topic}:{partition}:{offset}"),
-                || json!({"topic": topic, "partition": partition, "offset": offset}),
-            );
-        }
-        listing.end();
-        Ok(())
+async fn print_offsets(options: &Options, rules: &[Rule], at: OffsetAt) -> Thrown<()> {
+    let admin = connect::to_brokers(options)?;
+    let with_internal = !options.has("exclude-internal-topics");
+    let topics = admin.list_topics().await?;
+    let topics = topics.iter().filter(|topic| with_internal || !is_internal(&topic.name));
+    let partitions = topics.flat_map(|topic| topic.partitions.iter().map(|p| (&*topic.name, p.index)));
+    let wanted = partitions.filter(|(topic, p)| rules.iter().any(|rule| rule.fits(topic, *p)));
+    let wanted: Vec<TopicPartition> = wanted.map(TopicPartition::from).collect();
+    if wanted.is_empty() {
+        return Err(Exception::terse("Could not match any topic-partitions with the specified filters"));
     }
+    let mut all: Vec<(String, TopicPartition, i64)> = Vec::new();
+    for (partition, found) in admin.list_offsets(wanted.into_iter().map(|p| (p, at))).await {
+        match found {
+            Ok(found) => {
+                if let Some(offset) = found.offset {
+                    all.push((partition.to_string(), partition, offset));
+                }
+            }
+            Err(error) => screen::err(format!(
+                "Skip getting offsets for topic-partition {partition} due to error: {}",
+                Exception::from(error)
+            )),
+        }
+    }
+    all.sort_unstable();
+    let mut listing = Listing::new(options.has(JSON));
+    for (_, TopicPartition { topic, partition }, offset) in all {
+        listing.add(
+            format!("{topic}:{partition}:{offset}"),
+            || json!({"topic": topic, "partition": partition, "offset": offset}),
+        );
+    }
+    listing.end();
+    Ok(())
 }
 
 #[cfg(test)]

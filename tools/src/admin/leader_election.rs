@@ -28,29 +28,16 @@ struct ChosenPartition {
     partition: i32,
 }
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let done = async {
-        let options = Options::read(USAGE, &arguments)?;
-        check(&options)?;
-        let election = election(options.value("election-type")?.unwrap_or_default())?;
-        let partitions = partitions(&options)?;
-        let mut properties = connect::config_file(&options, "admin.config")?;
-        let servers = options.value("bootstrap-server")?.unwrap_or_default();
-        properties
-            .entry("default.api.timeout.ms".to_owned())
-            .or_insert_with(|| ELECTION_TIMEOUT_MS.to_owned());
-        elect(
-            &connect::with_addresses(properties, Some(servers), None)?.admin(),
-            election,
-            partitions.as_deref(),
-        )
-        .await
-    };
-    match done.await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
-    }
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let options = Options::read(USAGE, arguments)?;
+    check(&options)?;
+    let election = election(options.text("election-type")?)?;
+    let partitions = partitions(&options)?;
+    let mut properties = connect::properties(options.value("admin.config")?)?;
+    properties.entry("default.api.timeout.ms".to_owned()).or_insert_with(|| ELECTION_TIMEOUT_MS.to_owned());
+    let admin = connect::with_addresses(properties, Some(options.text("bootstrap-server")?), None)?;
+    elect(&admin, election, partitions.as_deref()).await
 }
 
 /// Checks that the options fit together.
@@ -62,7 +49,7 @@ fn check(options: &Options) -> Thrown<()> {
         return refuse(format!("Missing required option(s): {}", missing.join(", ")));
     }
     let places = ["topic", "all-topic-partitions", "path-to-json-file"];
-    if places.iter().filter(|place| options.has(place)).count() != 1 {
+    if options.count(&places) != 1 {
         let places = places.join(", ");
         return refuse(format!("One and only one of the following options is required: {places}"));
     }
@@ -77,10 +64,7 @@ fn election(name: &str) -> Thrown<Election> {
     match name.to_lowercase().as_str() {
         "preferred" => Ok(Election::Preferred),
         "unclean" => Ok(Election::Unclean),
-        _ => {
-            let message = format!("Cannot parse argument '{name}' of option election-type");
-            Err(Exception::new("joptsimple.OptionArgumentConversionException", message))
-        }
+        _ => Err(Exception::conversion("election-type", name)),
     }
 }
 
@@ -106,7 +90,7 @@ async fn elect(
     election: Election,
     partitions: Option<&[TopicPartition]>,
 ) -> Result<(), Refusal> {
-    let results = admin.elect_leaders(election, partitions).await.map_err(Exception::from)?;
+    let results = admin.elect_leaders(election, partitions).await?;
     let mut results: Vec<_> = results.into_iter().collect();
     hash_order::sort(&mut results, hash_order::DEFAULT, |(partition, _)| partition.clone());
     let name = if election == Election::Preferred { "PREFERRED" } else { "UNCLEAN" };

@@ -1,46 +1,32 @@
 //! `kafka-log-dirs`: the log directories of brokers, and the size of each replica.
 
-use client::{Admin, LogDir, Result as Answered};
+use client::{LogDir, Result as Answered};
 
 use crate::args::jopt::{Options, Refusal};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
+use crate::java::numbers::id_list;
 use crate::output::listing::{JSON, Listing};
 use crate::output::{json, screen};
 
 pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-log-dirs.txt"));
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let done = async {
-        let options = Options::read(USAGE, &arguments)?;
-        options.require(&["bootstrap-server", "describe"])?;
-        let client = connect::to_brokers(options.value("bootstrap-server")?.unwrap_or_default(), &options)?;
-        describe(&options, &client.admin()).await
-    };
-    match done.await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
-    }
-}
-
-async fn describe(options: &Options, admin: &Admin) -> Result<(), Refusal> {
-    let list =
-        |name| Thrown::Ok(options.value(name)?.unwrap_or_default().split(',').filter(|x| !x.is_empty()));
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let options = Options::read(USAGE, arguments)?;
+    options.require(&["bootstrap-server", "describe"])?;
+    let admin = connect::to_brokers(&options)?;
+    let list = |name| Thrown::Ok(options.text(name)?.split(',').filter(|x| !x.is_empty()));
     let topics: Vec<&str> = list("topic-list")?.collect();
-    let wanted = list("broker-list")?.map(|id| {
-        let invalid = || format!("For input string: \"{id}\"");
-        id.parse().map_err(|_| Exception::new("java.lang.NumberFormatException", invalid()))
-    });
+    let wanted = list("broker-list")?.map(|id| id.parse().map_err(|_| Exception::number_format(id)));
     let wanted: Vec<i32> = wanted.collect::<Thrown<_>>()?;
-    let all: Vec<i32> =
-        admin.describe_cluster().await.map_err(Exception::from)?.nodes.iter().map(|n| n.id).collect();
+    let all: Vec<i32> = admin.describe_cluster().await?.nodes.iter().map(|n| n.id).collect();
     let absent: Vec<i32> = wanted.iter().copied().filter(|id| !all.contains(id)).collect();
     if !absent.is_empty() {
         let message = "ERROR: The given brokers do not exist from --broker-list";
-        screen::err(format!("{message}: {}. Current existent brokers: {}", joined(&absent), joined(&all)));
+        screen::err(format!("{message}: {}. Current existent brokers: {}", id_list(&absent), id_list(&all)));
         return Err(Refusal::Failed);
     }
     let brokers = if wanted.is_empty() { all } else { wanted };
@@ -49,19 +35,15 @@ async fn describe(options: &Options, admin: &Admin) -> Result<(), Refusal> {
     remarks.remark("Querying brokers for log directories information");
     let mut described = Vec::new();
     for broker in &brokers {
-        let dirs = admin.describe_log_dirs(*broker).await.map_err(Exception::from)?;
+        let dirs = admin.describe_log_dirs(*broker).await?;
         described.push(json::object([
             ("broker", broker.to_string()),
             ("logDirs", json::array(dirs.iter().map(|(path, dir)| log_dir(path, dir, &topics)))),
         ]));
     }
-    remarks.remark(format!("Received log directory information from brokers {}", joined(&brokers)));
+    remarks.remark(format!("Received log directory information from brokers {}", id_list(&brokers)));
     screen::out(json::object([("version", "1".to_owned()), ("brokers", json::array(described))]));
     Ok(())
-}
-
-fn joined(ids: &[i32]) -> String {
-    ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// A directory with the replicas of these topics, or with all if there is no topic.

@@ -2,12 +2,10 @@
 
 mod new_voter;
 
-use client::messages::describe_quorum_request::{PartitionData as Asked, TopicData};
-use client::messages::describe_quorum_response::{Node, PartitionData, ReplicaState};
-use client::messages::{DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
-use client::{Admin, Target};
+use client::messages::describe_quorum_response::{PartitionData, ReplicaState};
+use client::{Admin, Quorum, QuorumReplica, Target};
 use jiff::Timestamp;
-use protocol::{StrBytes, base64_id, parse_base64_id};
+use protocol::{base64_id, parse_base64_id};
 use serde_json::Value;
 
 use crate::admin::cluster;
@@ -23,28 +21,14 @@ use crate::output::table::{Shown, Table};
 pub(crate) const COMMANDS: Commands =
     Commands::with_json(include_str!("../../usage/kafka-metadata-quorum.txt"))
         .with_newer(newer_options::QUORUM);
-const METADATA: &str = "__cluster_metadata";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match act(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print_alone(),
-    }
-}
-
-fn terse<T>(message: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::Terse(message.into()))
-}
-
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let given = COMMANDS.read(arguments)?;
     given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
-    let properties =
-        given.value("--command-config").map(connect::properties).transpose()?.unwrap_or_default();
+    let properties = connect::properties(given.value("--command-config"))?;
     let (servers, controllers) = (given.value("--bootstrap-server"), given.value("--bootstrap-controller"));
-    let admin =
-        || Ok::<Admin, Exception>(connect::with_addresses(properties.clone(), servers, controllers)?.admin());
+    let admin = || connect::with_addresses(properties.clone(), servers, controllers);
     match given.command {
         "describe" => match (given.has("--status"), given.has("--replication")) {
             (true, true) => {
@@ -53,10 +37,7 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
             (false, false) => {
                 terse("One of --status or --replication must be specified with describe sub-command")
             }
-            (false, true) => {
-                replication(&Quorum::read(&admin()?).await?, &given);
-                Ok(())
-            }
+            (false, true) => Ok(replication(&admin()?.describe_quorum().await?, &given)?),
             (true, false) if given.has("--human-readable") => {
                 terse("The option --human-readable is only supported along with --replication")
             }
@@ -67,86 +48,56 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
     }
 }
 
-/// What the leader of the quorum knows.
-struct Quorum {
-    partition: PartitionData,
-    leader: ReplicaState,
-    nodes: Vec<Node>,
+fn terse<T>(message: impl Into<String>) -> Result<T, Refusal> {
+    Err(Refusal::Terse(message.into()))
 }
 
-impl Quorum {
-    async fn read(admin: &Admin) -> Thrown<Self> {
-        let topic = TopicData::default()
-            .with_topic_name(TopicName(StrBytes::from_static_str(METADATA)))
-            .with_partitions(vec![Asked::default()]);
-        let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-        let answer = admin.call(Target::Controller, &request).await?;
-        Exception::check(answer.error_code, answer.error_message.as_deref())?;
-        let partition =
-            answer.topics.into_iter().flat_map(|topic| topic.partitions).next().unwrap_or_default();
-        Exception::check(partition.error_code, partition.error_message.as_deref())?;
-        let leader = partition.current_voters.iter().find(|voter| voter.replica_id == partition.leader_id);
-        let leader = leader.cloned().ok_or_else(|| {
-            let message = format!("The leader {} is not a voter", partition.leader_id.0);
-            Exception::new("java.util.NoSuchElementException", message)
-        })?;
-        Ok(Self { partition, leader, nodes: answer.nodes })
-    }
+fn leader(quorum: &Quorum) -> Thrown<&QuorumReplica> {
+    quorum.voters.iter().find(|voter| voter.id == quorum.leader).ok_or_else(|| {
+        let message = format!("The leader {} is not a voter", quorum.leader);
+        Exception::new("java.util.NoSuchElementException", message)
+    })
+}
 
-    /// A list of nodes such as `[{"id": 1, "directoryId": "…", "endpoints": ["CONTROLLER://localhost:9093"]}]`. It is
-    /// valid JSON too.
-    fn list(&self, replicas: &[ReplicaState]) -> String {
-        let all = replicas.iter().map(|replica| {
-            let mut text = format!("{{\"id\": {}", replica.replica_id.0);
-            if !replica.replica_directory_id.is_nil() {
-                text.push_str(&format!(", \"directoryId\": \"{}\"", base64_id(replica.replica_directory_id)));
-            }
-            let node = self.nodes.iter().find(|node| node.node_id == replica.replica_id);
-            let endpoints = node.iter().flat_map(|node| &node.listeners).map(|listener| {
-                format!("\"{}\"", new_voter::endpoint(&listener.name, &listener.host, listener.port))
-            });
-            let endpoints: Vec<String> = endpoints.collect();
-            if !endpoints.is_empty() {
-                text.push_str(&format!(", \"endpoints\": [{}]", endpoints.join(", ")));
-            }
-            text + "}"
-        });
-        format!("[{}]", all.collect::<Vec<_>>().join(", "))
-    }
-
-    /// How far the last voter is behind: in records, and in milliseconds (-1: unknown).
-    fn lag(&self) -> (i64, i64) {
-        let Some(last) = self.partition.current_voters.iter().min_by_key(|voter| voter.log_end_offset) else {
-            return (0, 0);
-        };
-        let time = match (self.leader.last_caught_up_timestamp, last.last_caught_up_timestamp) {
-            _ if last.replica_id == self.leader.replica_id => 0,
-            (leader, last) if leader >= 0 && last >= 0 => leader - last,
-            _ => -1,
-        };
-        (self.leader.log_end_offset - last.log_end_offset, time)
-    }
+/// A list of nodes such as `[{"id": 1, "directoryId": "…", "endpoints": ["CONTROLLER://localhost:9093"]}]`.
+fn list(replicas: &[QuorumReplica]) -> Shown<Value> {
+    let all = replicas.iter().map(|replica| {
+        let mut text = format!("{{\"id\": {}", replica.id);
+        if !replica.directory.is_nil() {
+            text.push_str(&format!(", \"directoryId\": \"{}\"", base64_id(replica.directory)));
+        }
+        let listeners = replica.listeners.iter();
+        let endpoints: Vec<_> =
+            listeners.map(|(name, host, port)| new_voter::endpoint(name, host, *port)).collect();
+        if !endpoints.is_empty() {
+            text.push_str(&format!(", \"endpoints\": [\"{}\"]", endpoints.join("\", \"")));
+        }
+        text + "}"
+    });
+    let list = format!("[{}]", all.collect::<Vec<_>>().join(", "));
+    Shown(list.clone(), serde_json::from_str(&list).unwrap_or_default())
 }
 
 async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
     let cluster_id = admin.describe_cluster().await?.cluster_id;
-    let quorum = Quorum::read(admin).await?;
-    let partition = &quorum.partition;
-    let (lag, lag_ms) = quorum.lag();
-    let list = |replicas: &[ReplicaState]| {
-        let list = quorum.list(replicas);
-        Shown(list.clone(), serde_json::from_str::<Value>(&list).unwrap_or_default())
+    let quorum = admin.describe_quorum().await?;
+    let leader = leader(&quorum)?;
+    let slowest = quorum.voters.iter().min_by_key(|voter| voter.log_end_offset).unwrap_or(leader);
+    let lag_ms = match (leader.last_caught_up, slowest.last_caught_up) {
+        _ if slowest.id == leader.id => 0,
+        (Some(leader), Some(slowest)) => leader - slowest,
+        _ => -1,
     };
     let number = |number: i64| Shown(number.to_string(), number.into());
     let fields = [
         ("ClusterId", Shown(cluster_id.clone(), cluster_id.into())),
-        ("LeaderId", number(partition.leader_id.0.into())),
-        ("LeaderEpoch", number(partition.leader_epoch.into())),
-        ("HighWatermark", number(partition.high_watermark)),
-        ("MaxFollowerLag", number(lag)),
+        ("LeaderId", number(quorum.leader.into())),
+        ("LeaderEpoch", number(quorum.leader_epoch.into())),
+        ("HighWatermark", number(quorum.high_watermark)),
+        ("MaxFollowerLag", number(leader.log_end_offset - slowest.log_end_offset)),
         ("MaxFollowerLagTimeMs", number(lag_ms)),
-        ("CurrentVoters", list(&partition.current_voters)),
-        ("CurrentObservers", list(&partition.observers)),
+        ("CurrentVoters", list(&quorum.voters)),
+        ("CurrentObservers", list(&quorum.observers)),
     ];
     let mut listing = Listing::new(given.has(JSON_OPTION));
     let mut table = Table::default();
@@ -157,35 +108,33 @@ async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
     Ok(())
 }
 
-fn replication(quorum: &Quorum, given: &Given) {
-    let Quorum { partition, leader, .. } = quorum;
-    let followers = partition.current_voters.iter().filter(|voter| voter.replica_id != leader.replica_id);
+fn replication(quorum: &Quorum, given: &Given) -> Thrown<()> {
+    let leader = leader(quorum)?;
+    let followers = quorum.voters.iter().filter(|voter| voter.id != leader.id);
     let rows = || {
         let followers = followers.clone().map(|voter| (voter, "Follower"));
-        let observers = partition.observers.iter().map(|observer| (observer, "Observer"));
+        let observers = quorum.observers.iter().map(|observer| (observer, "Observer"));
         [(leader, "Leader")].into_iter().chain(followers).chain(observers)
     };
     let now = Timestamp::now().as_millisecond();
     let is_relative = given.has("--human-readable");
-    let time = |time: i64| {
+    let time = |time: Option<i64>| {
+        let time = time.unwrap_or(-1);
         let text = if is_relative && time >= 0 { format!("{} ms ago", now - time) } else { time.to_string() };
         Shown(text, time)
     };
     let mut table = Table::default();
-    table.column("NodeId", 0, rows().map(|(replica, _)| replica.replica_id.0));
-    table.column("DirectoryId", 0, rows().map(|(replica, _)| base64_id(replica.replica_directory_id)));
+    table.column("NodeId", 0, rows().map(|(replica, _)| replica.id));
+    table.column("DirectoryId", 0, rows().map(|(replica, _)| base64_id(replica.directory)));
     table.column("LogEndOffset", 0, rows().map(|(replica, _)| replica.log_end_offset));
     table.column("Lag", 0, rows().map(|(replica, _)| leader.log_end_offset - replica.log_end_offset));
-    table.column("LastFetchTimestamp", 0, rows().map(|(replica, _)| time(replica.last_fetch_timestamp)));
-    table.column(
-        "LastCaughtUpTimestamp",
-        0,
-        rows().map(|(replica, _)| time(replica.last_caught_up_timestamp)),
-    );
+    table.column("LastFetchTimestamp", 0, rows().map(|(replica, _)| time(replica.last_fetch)));
+    table.column("LastCaughtUpTimestamp", 0, rows().map(|(replica, _)| time(replica.last_caught_up)));
     table.column("Status", 0, rows().map(|(_, status)| status));
     let mut listing = Listing::new(given.has(JSON_OPTION));
     listing.table("", &table, "\t");
     listing.end();
+    Ok(())
 }
 
 async fn add(
@@ -203,7 +152,7 @@ async fn add(
         screen::out(format!("DRY RUN of adding {}", new_voter::describe(&request)));
         return Ok(());
     }
-    let answer = admin()?.call(Target::Controller, &request).await.map_err(Exception::from)?;
+    let answer = admin()?.call(Target::Controller, &request).await?;
     Exception::check(answer.error_code, answer.error_message.as_deref())?;
     screen::out(format!("Added {}", new_voter::describe(&request)));
     Ok(())
@@ -226,10 +175,6 @@ async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<
         }
         return Ok(());
     }
-    let request = RemoveRaftVoterRequest::default()
-        .with_cluster_id(None)
-        .with_voter_id(id)
-        .with_voter_directory_id(directory_id);
     let admin = admin()?;
     let failed = |what: &str, exception: Exception| {
         Refusal::Terse(format!(
@@ -238,8 +183,7 @@ async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<
             exception.message()
         ))
     };
-    let answer = admin.call(Target::Controller, &request).await.map_err(Exception::from);
-    match answer.and_then(|answer| Exception::check(answer.error_code, answer.error_message.as_deref())) {
+    match admin.remove_voter(id, directory_id).await.map_err(Exception::from) {
         // The set of voters is fixed, or the controller has left it already.
         Err(why)
             if unregisters && (why.is("UnsupportedVersionException") || why.is("VoterNotFoundException")) =>
@@ -267,12 +211,12 @@ mod tests {
     #[test]
     fn the_last_voter_decides_the_lag() {
         let voter = |id: i32, end: i64, caught_up: i64| {
-            let voter = ReplicaState::default().with_replica_id(BrokerId(id)).with_log_end_offset(end);
-            voter.with_last_caught_up_timestamp(caught_up)
+            let voter = ReplicaState::default().with_id(BrokerId(id)).with_log_end_offset(end);
+            voter.with_last_caught_up(caught_up)
         };
         let lag = |voters: Vec<ReplicaState>| {
             let leader = voters[0].clone();
-            let partition = PartitionData::default().with_current_voters(voters);
+            let partition = PartitionData::default().with_voters(voters);
             Quorum { partition, leader, nodes: Vec::new() }.lag()
         };
         assert_eq!(lag(vec![voter(1, 100, 5000)]), (0, 0));

@@ -1,29 +1,20 @@
 //! `kafka-preferred-replica-election`: the tool of Apache Kafka 2, as a call of `kafka-leader-election`.
 
 use crate::admin::leader_election;
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, exit_with, usage_error};
 use crate::args::usage::Usage;
 use crate::znodes::Znodes;
 
 pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-preferred-replica-election.txt"));
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match translate(&arguments).await {
-        Ok(arguments) => leader_election::run(arguments).await,
-        Err(refusal) => refusal.print(USAGE),
-    }
-}
-
-async fn translate(arguments: &[String]) -> Result<Vec<String>, Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments)?;
     let servers = match (options.value("bootstrap-server")?, options.value("zookeeper")?) {
         (Some(servers), None) => servers.to_owned(),
         (None, Some(address)) => Znodes::connect(address).await?.plain_addresses().await?,
         _ => {
-            return Err(Refusal::Usage(
-                "Exactly one of --bootstrap-server and --zookeeper must be provided".to_owned(),
-            ));
+            return usage_error("Exactly one of --bootstrap-server and --zookeeper must be provided");
         }
     };
     let mut words = vec![format!("--bootstrap-server={servers}"), "--election-type=preferred".to_owned()];
@@ -32,5 +23,5 @@ async fn translate(arguments: &[String]) -> Result<Vec<String>, Refusal> {
         Some(file) => format!("--path-to-json-file={file}"),
         None => "--all-topic-partitions".to_owned(),
     });
-    Ok(words)
+    leader_election::run(&words).await.or_else(|refusal| exit_with(refusal.print(leader_election::USAGE)))
 }

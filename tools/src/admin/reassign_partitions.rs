@@ -1,6 +1,6 @@
 //! `kafka-reassign-partitions`: moves replicas to other brokers and to other log directories.
 
-mod assignment;
+pub(super) mod assignment;
 mod execute;
 mod generate;
 mod moves;
@@ -11,10 +11,11 @@ use client::Admin;
 use serde_json::json;
 
 use self::assignment::Assignment;
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
-use crate::java::exception::{Exception, Thrown};
+use crate::java::exception::Thrown;
+use crate::java::numbers::id_list;
 use crate::output::listing::{JSON, Listing};
 use crate::output::{advice, screen};
 use crate::znodes::Znodes;
@@ -43,51 +44,34 @@ const ACTIONS: [Action; 5] = [
     ("list", &[], &["bootstrap-controller", JSON]),
 ];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let prepared =
-        Options::read(USAGE, &arguments).and_then(|options| check(&options).map(|action| (options, action)));
-    let (options, action) = match prepared {
-        Ok(prepared) => prepared,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    match act(&options, action).await {
-        Ok(()) => 0,
-        Err(exception) => {
-            if exception.is("TerseException") {
-                screen::failure(exception.message());
-            } else {
-                screen::failure(format!("Error: {}", exception.outer_message()));
-                advice::on(&exception);
-                screen::failure(exception.trace());
-            }
-            1
-        }
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let options = Options::read(USAGE, arguments)?;
+    let Err(exception) = act(&options, check(&options)?).await else { return Ok(()) };
+    if exception.is("TerseException") {
+        screen::failure(exception.message());
+    } else {
+        screen::failure(format!("Error: {}", exception.outer_message()));
+        advice::on(&exception);
+        screen::failure(exception.trace());
     }
-}
-
-/// A failure that needs no more than its message.
-fn terse(message: impl Into<String>) -> Exception {
-    Exception::new("org.apache.kafka.tools.TerseException", message)
+    Err(Refusal::Failed)
 }
 
 /// Checks that the options fit together. Returns the action.
 fn check(options: &Options) -> Result<&'static str, Refusal> {
-    let refuse = |message: String| Err(Refusal::Usage(message));
     let chosen: Vec<&Action> = ACTIONS.iter().filter(|(action, ..)| options.has(action)).collect();
     let [(action, required, possible)] = chosen[..] else {
         let actions = ACTIONS.map(|(action, ..)| format!("--{action}")).join(", ");
-        return refuse(format!("Command must include exactly one action: {actions}"));
+        return usage_error(format!("Command must include exactly one action: {actions}"));
     };
     options.exclude("zookeeper", &["bootstrap-controller"])?;
     match (options.has("bootstrap-server"), options.has("bootstrap-controller")) {
         (true, true) => {
-            return refuse(
-                "Please don't specify both --bootstrap-server and --bootstrap-controller".to_owned(),
-            );
+            return usage_error("Please don't specify both --bootstrap-server and --bootstrap-controller");
         }
         (false, false) if !options.has("zookeeper") => {
-            return refuse("Please specify either --bootstrap-server or --bootstrap-controller".to_owned());
+            return usage_error("Please specify either --bootstrap-server or --bootstrap-controller");
         }
         _ => {}
     }
@@ -95,21 +79,21 @@ fn check(options: &Options) -> Result<&'static str, Refusal> {
     let general = [*action, "bootstrap-server", "command-config", "zookeeper"];
     let fits = |name: &&str| [&general[..], required, possible].iter().any(|names| names.contains(name));
     match options.names().find(|name| !fits(name)) {
-        Some(name) => refuse(format!("Option \"[{name}]\" can't be used with action \"[{action}]\"")),
+        Some(name) => usage_error(format!("Option \"[{name}]\" can't be used with action \"[{action}]\"")),
         None => Ok(action),
     }
 }
 
 async fn act(options: &Options, action: &str) -> Thrown<()> {
     // Apache Kafka 2 needed both addresses to move replicas between directories.
-    let client = match options.value("zookeeper")?.filter(|_| !options.has("bootstrap-server")) {
+    let admin = match options.value("zookeeper")?.filter(|_| !options.has("bootstrap-server")) {
         Some(address) => {
-            connect::to_brokers(&Znodes::connect(address).await?.plain_addresses().await?, options)?
+            let servers = Znodes::connect(address).await?.plain_addresses().await?;
+            connect::with_addresses(connect::command_config(options)?, Some(&servers), None)?
         }
         None => connect::to_either(options)?,
     };
-    let admin = client.admin();
-    let assignment = || Assignment::read(options.value("reassignment-json-file")?.unwrap_or_default());
+    let assignment = || Assignment::read(options.text("reassignment-json-file")?);
     let keeps_throttles = options.has("preserve-throttles");
     match action {
         "generate" => generate::generate(options, &admin).await,
@@ -133,10 +117,10 @@ async fn list(admin: &Admin, mut listing: Listing) -> Thrown<()> {
     });
     for (partition, change) in moving {
         let part = |name: &str, ids: &[i32]| {
-            if ids.is_empty() { String::new() } else { format!(" {name}: {}.", assignment::list(ids)) }
+            if ids.is_empty() { String::new() } else { format!(" {name}: {}.", id_list(ids)) }
         };
         let (adding, removing) = (part("adding", &change.adding), part("removing", &change.removing));
-        let replicas = assignment::list(&change.replicas);
+        let replicas = id_list(&change.replicas);
         listing.add(format!("{partition}: replicas: {replicas}.{adding}{removing}"), || {
             json!({"topic": partition.topic, "partition": partition.partition, "replicas": change.replicas,
                    "addingReplicas": change.adding, "removingReplicas": change.removing})

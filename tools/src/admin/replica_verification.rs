@@ -10,10 +10,10 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use protocol::batch;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, exit_with};
 use crate::args::topic_filter::TopicFilter;
 use crate::args::usage::Usage;
-use crate::java::exception::{Exception, Thrown};
+use crate::java::exception::Thrown;
 use crate::java::time::log_time;
 use crate::output::screen;
 use crate::{connect, signals};
@@ -21,26 +21,21 @@ use crate::{connect, signals};
 pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-replica-verification.txt"));
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     screen::log("WARN", "This tool is deprecated and may be removed in a future major release.", CLASS);
     tokio::select! {
-        refusal = verify(&arguments) => refusal.print(USAGE),
-        code = signals::end() => code,
+        failed = verify(arguments) => failed,
+        code = signals::end() => exit_with(code),
     }
 }
 
 /// Compares the replicas until something makes that impossible.
-async fn verify(arguments: &[String]) -> Refusal {
-    let mut verification = match Verification::prepare(arguments).await {
-        Ok(verification) => verification,
-        Err(refusal) => return refusal,
-    };
+async fn verify(arguments: &[String]) -> Result<(), Refusal> {
+    let mut verification = Verification::prepare(arguments).await?;
     screen::out(format!("{}: verification process is started", now()));
     loop {
-        if let Err(refusal) = verification.round().await {
-            return refusal;
-        }
+        verification.round().await?;
     }
 }
 
@@ -65,12 +60,12 @@ impl Verification {
     async fn prepare(arguments: &[String]) -> Result<Self, Refusal> {
         let options = Options::read(USAGE, arguments)?;
         options.require(&["broker-list"])?;
-        let servers = options.value("broker-list")?.unwrap_or_default();
+        let servers = options.text("broker-list")?;
         connect::check_servers(servers)?;
         let filter = TopicFilter::new(options.value("topics-include")?.unwrap_or(".*"))?;
         let ms = |option| Thrown::Ok(Duration::from_millis(options.number(option)?.unwrap_or_default()));
-        let admin = connect::with_addresses(connect::Properties::new(), Some(servers), None)?.admin();
-        let topics = admin.list_topics().await.map_err(Exception::from)?;
+        let admin = connect::with_addresses(connect::Properties::new(), Some(servers), None)?;
+        let topics = admin.list_topics().await?;
         let chosen = topics.iter().filter(|topic| filter.fits(&topic.name));
         let replicas: BTreeMap<TopicPartition, Vec<i32>> = chosen
             .flat_map(|topic| {
@@ -90,7 +85,7 @@ impl Verification {
             Some(time) => OffsetAt::Time(time),
         };
         let places = replicas.keys().map(|partition| (partition.clone(), at));
-        let found = admin.list_offsets(places.collect::<Vec<_>>()).await.all().map_err(Exception::from)?;
+        let found = admin.list_offsets(places.collect::<Vec<_>>()).await.all()?;
         let offsets = found.into_iter().filter_map(|(partition, found)| Some((partition, found.offset?)));
         Ok(Self {
             offsets: offsets.collect(),

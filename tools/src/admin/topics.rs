@@ -9,7 +9,8 @@ use client::{Admin, NewTopic, messages};
 use protocol::parse_base64_id;
 use uuid::Uuid;
 
-use crate::args::jopt::{Options, Refusal, key_and_value, parts};
+use super::reassign_partitions::assignment::repeated;
+use crate::args::jopt::{Options, Refusal, key_and_value, parts, usage_error};
 use crate::args::topic_filter::{TopicFilter, is_internal};
 use crate::args::usage::Usage;
 use crate::connect;
@@ -24,38 +25,16 @@ const SEE_CONFIGS: &str = "(To alter topic configurations, the kafka-configs too
 const COLLISION: &str = "WARNING: Due to limitations in metric names, topics with a period ('.') or underscore ('_') \
                          could collide. To avoid issues it is best to use either, but not both.";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let prepared = prepare(&arguments);
-    let (options, admin) = match prepared {
-        Ok(prepared) => prepared,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    let done = match &admin {
-        Some(admin) => act(&options, admin).await,
-        None => in_zookeeper::act(&options).await,
-    };
-    match done {
-        Ok(()) => 0,
-        Err(exception) => {
-            screen::failure(format!("Error while executing topic command : {}", exception.message()));
-            advice::on(&exception);
-            screen::log_error(exception.unwrapped().trace(), CLASS);
-            1
-        }
-    }
-}
-
-/// With `--zookeeper`, there is no client.
-fn prepare(arguments: &[String]) -> Result<(Options, Option<Admin>), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments)?;
     check(&options)?;
-    if options.has("zookeeper") {
-        return Ok((options, None));
-    }
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
-    let client = connect::to_brokers(servers, &options)?;
-    Ok((options, Some(client.admin())))
+    let done = if options.has("zookeeper") {
+        in_zookeeper::act(&options).await
+    } else {
+        act(&options, &connect::to_brokers(&options)?).await
+    };
+    done.map_err(|exception| Refusal::logged(exception, "topic", CLASS))
 }
 
 /// The things that the tool can do.
@@ -70,10 +49,10 @@ const REPORTS: [&str; 4] = [
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Refusal> {
-    if ACTIONS.iter().filter(|action| options.has(action)).count() != 1 {
+    if options.count(&ACTIONS) != 1 {
         let message =
             "Command must include exactly one action: --list, --describe, --create, --alter or --delete";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     if options.has("delete-config") && !options.has("zookeeper") {
         screen::err(
@@ -92,7 +71,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
         && !options.has("topic-id")
     {
         let message = "--topic or --topic-id is required to describe a topic";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     if !options.has("list") && !options.has("describe") {
         options.require(&["topic"])?;
@@ -101,7 +80,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
         if options.has("config") {
             let options = "Option combination \"[[bootstrap-server], [config]]\"";
             let message = format!("{options} can't be used with option \"[alter]\" {SEE_CONFIGS}");
-            return Err(Refusal::Usage(message));
+            return usage_error(message);
         }
         options.require(&["partitions"])?;
     }
@@ -158,12 +137,8 @@ async fn act(options: &Options, admin: &Admin) -> Thrown<()> {
         let topics = match topic_id(options)? {
             Some(id) => describe::by_id(admin, id, !options.has("if-exists")).await?,
             None => {
-                describe::by_name(
-                    admin,
-                    &existing(options, chosen(options, admin).await?)?,
-                    page_size(options)?,
-                )
-                .await?
+                let names = existing(options, chosen(options, admin).await?)?;
+                describe::by_name(admin, &names, page_size(options)?).await?
             }
         };
         describe::print(options, admin, &topics).await
@@ -200,7 +175,7 @@ fn page_size(options: &Options) -> Thrown<i32> {
 }
 
 async fn create(options: &Options, admin: &Admin) -> Thrown<()> {
-    let name = options.value("topic")?.unwrap_or_default();
+    let name = options.text("topic")?;
     let assignment = assignment(options)?;
     let (partitions, replicas) = (options.number("partitions")?, options.number("replication-factor")?);
     if name.contains(['.', '_']) {
@@ -260,17 +235,10 @@ fn assignment(options: &Options) -> Thrown<Vec<Vec<i32>>> {
     };
     let mut partitions: Vec<Vec<i32>> = Vec::new();
     for partition in parts(text) {
-        let number = |broker: &str| {
-            let message = || format!("For input string: \"{broker}\"");
-            broker.trim().parse().map_err(|_| Exception::new("java.lang.NumberFormatException", message()))
-        };
+        let number = |broker: &str| broker.trim().parse().map_err(|_| Exception::number_format(broker));
         let brokers = partition.split(':').map(number).collect::<Thrown<Vec<i32>>>()?;
-        let mut repeated: Vec<i32> = brokers.clone();
-        repeated.retain(|broker| brokers.iter().filter(|other| *other == broker).count() > 1);
-        repeated.sort_unstable();
-        repeated.dedup();
-        if !repeated.is_empty() {
-            let list = repeated.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
+        let list = repeated(&brokers);
+        if !list.is_empty() {
             let message = format!("Partition replica lists may not contain duplicate entries: {list}");
             return Err(Exception::command_failed(message));
         }

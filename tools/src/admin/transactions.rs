@@ -14,7 +14,7 @@ use client::messages::{
     DescribeProducersRequest, DescribeTransactionsRequest, InitProducerIdRequest, ListTransactionsRequest,
     ProducerId, TopicName, TransactionalId, WriteTxnMarkersRequest,
 };
-use client::{Admin, ErrorCode, Target, TopicPartition};
+use client::{Admin, ErrorCode, Target, TopicPartition, TransactionListing};
 use jiff::Timestamp;
 use protocol::StrBytes;
 use serde_json::Value;
@@ -29,15 +29,8 @@ use crate::output::table::{Shown, Table};
 
 pub(crate) const COMMANDS: Commands = Commands::with_json(include_str!("../../usage/kafka-transactions.txt"));
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match act(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print_alone(),
-    }
-}
-
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let given = match COMMANDS.read(arguments) {
         Err(_) if arguments.iter().any(|word| word == "-v" || word == "--version") => {
             return Err(Refusal::Answer(crate::KAFKA_VERSION.to_owned()));
@@ -45,9 +38,8 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
         given => given?,
     };
     let servers = given.required("--bootstrap-server")?;
-    let properties =
-        given.value("--command-config").map(connect::properties).transpose()?.unwrap_or_default();
-    let admin = connect::with_addresses(properties, Some(servers), None)?.admin();
+    let properties = connect::properties(given.value("--command-config"))?;
+    let admin = connect::with_addresses(properties, Some(servers), None)?;
     match given.command {
         "list" => list(&given, &admin).await,
         "describe" => describe(&given, &admin).await,
@@ -73,10 +65,6 @@ fn failed(what: impl std::fmt::Display) -> impl FnOnce(Exception) -> Refusal {
 
 fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
-}
-
-fn number<N: std::str::FromStr>(given: &Given, option: &str) -> Result<Option<N>, Refusal> {
-    given.value(option).map(|_| given.required_number(option)).transpose()
 }
 
 /// The state as Apache Kafka's tools print it.
@@ -105,22 +93,14 @@ fn shown(value: &Value) -> String {
     }
 }
 
-/// One transaction in the answer of a coordinator.
-struct Listed {
-    coordinator: i32,
-    transactional_id: String,
-    producer_id: i64,
-    state: String,
-}
-
-async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<Listed>> {
+async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<TransactionListing>> {
     let mut all = Vec::new();
     for node in admin.describe_cluster().await?.nodes {
         let answer = admin.call(Target::Node(node.id), request).await?;
         Exception::check(answer.error_code, None)?;
-        all.extend(answer.transaction_states.into_iter().map(|listed| Listed {
+        all.extend(answer.transaction_states.into_iter().map(|listed| TransactionListing {
             coordinator: node.id,
-            transactional_id: listed.transactional_id.to_string(),
+            id: listed.transactional_id.to_string(),
             producer_id: listed.producer_id.0,
             state: listed.transaction_state.to_string(),
         }));
@@ -129,14 +109,14 @@ async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<
 }
 
 async fn list(given: &Given, admin: &Admin) -> Result<(), Refusal> {
-    let duration = number(given, "--duration-filter")?.unwrap_or(-1);
+    let duration = given.number("--duration-filter")?.unwrap_or(-1);
     let request = ListTransactionsRequest::default()
         .with_duration_filter(duration)
         .with_transactional_id_pattern(given.value("--transactional-id-pattern").map(text));
     let all = listed(admin, &request).await.map_err(failed("Failed to list transactions"))?;
-    let column = |cell: fn(&Listed) -> Value| all.iter().map(cell).collect();
+    let column = |cell: fn(&TransactionListing) -> Value| all.iter().map(cell).collect();
     let columns = vec![
-        ("TransactionalId", column(|listed| listed.transactional_id.clone().into())),
+        ("TransactionalId", column(|listed| listed.id.clone().into())),
         ("Coordinator", column(|listed| listed.coordinator.into())),
         ("ProducerId", column(|listed| listed.producer_id.into())),
         ("TransactionState", column(|listed| state(&listed.state).into())),
@@ -212,7 +192,7 @@ fn partition(given: &Given) -> Result<TopicPartition, Refusal> {
 }
 
 async fn describe_producers(given: &Given, admin: &Admin) -> Result<(), Refusal> {
-    let (broker, partition) = (number(given, "--broker-id")?, partition(given)?);
+    let (broker, partition) = (given.number("--broker-id")?, partition(given)?);
     let whom = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {partition} on {whom}");
     let found = producers(&partition, broker, admin).await.map_err(failed(what))?;
@@ -238,8 +218,8 @@ fn began_at(producers: Vec<ProducerState>, start: i64) -> Option<ProducerState> 
 
 async fn abort(given: &Given, admin: &Admin) -> Result<(), Refusal> {
     let partition = partition(given)?;
-    let start: Option<i64> = number(given, "--start-offset")?;
-    let producer_id: Option<i64> = number(given, "--producer-id")?;
+    let start: Option<i64> = given.number("--start-offset")?;
+    let producer_id: Option<i64> = given.number("--producer-id")?;
     let (producer_id, producer_epoch, coordinator_epoch): (i64, i16, i32) = match (start, producer_id) {
         (Some(start), _) => {
             let what = format!("Failed to validate producer state for partition {partition}");
@@ -253,10 +233,10 @@ async fn abort(given: &Given, admin: &Admin) -> Result<(), Refusal> {
             (producer.producer_id.0, epoch, producer.coordinator_epoch)
         }
         (None, Some(producer_id)) => {
-            let Some(epoch) = number(given, "--producer-epoch")? else {
+            let Some(epoch) = given.number("--producer-epoch")? else {
                 return terse("Missing required argument --producer-epoch");
             };
-            let Some(coordinator_epoch) = number(given, "--coordinator-epoch")? else {
+            let Some(coordinator_epoch) = given.number("--coordinator-epoch")? else {
                 return terse("Missing required argument --coordinator-epoch");
             };
             (producer_id, epoch, coordinator_epoch)
@@ -299,17 +279,17 @@ struct Open {
 }
 
 async fn find_hanging(given: &Given, admin: &Admin) -> Result<(), Refusal> {
-    let (broker, topic) = (number::<i32>(given, "--broker-id")?, given.value("--topic"));
+    let (broker, topic) = (given.number::<i32>("--broker-id")?, given.value("--topic"));
     if topic.is_none() && broker.is_none() {
         return terse(
             "The `find-hanging` command requires either --topic or --broker-id to limit the scope of the search",
         );
     }
-    let partition: Option<i32> = number(given, "--partition")?;
+    let partition: Option<i32> = given.number("--partition")?;
     if partition.is_some() && topic.is_none() {
         return terse("The --partition argument requires --topic to be provided");
     }
-    let limit_ms = i64::from(number::<i32>(given, "--max-transaction-timeout")?.unwrap_or(15)) * 60_000;
+    let limit_ms = i64::from(given.number::<i32>("--max-transaction-timeout")?.unwrap_or(15)) * 60_000;
     let partitions = match (topic, partition) {
         (Some(topic), Some(partition)) => vec![TopicPartition::new(topic, partition)],
         _ => searched(topic, broker, admin).await?,
@@ -371,7 +351,7 @@ async fn hanging(open: Vec<Open>, admin: &Admin) -> Result<Vec<Open>, Refusal> {
     let what = format!("Failed to list transactions for {} producers", producers.len());
     let mut expected: BTreeMap<i64, BTreeSet<TopicPartition>> = BTreeMap::new();
     for listed in listed(admin, &request).await.map_err(failed(what))? {
-        match described(&listed.transactional_id, admin).await {
+        match described(&listed.id, admin).await {
             Ok((_, found)) => drop(expected.insert(listed.producer_id, partitions(&found).collect())),
             Err(error) if error.is("TransactionalIdNotFoundException") => {}
             Err(error) => return Err(failed("Failed to describe 1 transactions")(error)),

@@ -5,12 +5,14 @@
 
 use std::str::FromStr;
 
+use client::Principal;
+
 use crate::args::newer_options;
 use crate::args::usage::{Kind, Known, Usage, Value};
 use crate::java::exception::{Exception, Thrown};
 use crate::output::{advice, screen};
 
-/// How a tool ends before its work begins.
+/// Why a tool exits early or fails.
 #[derive(Debug)]
 pub(crate) enum Refusal {
     /// The options do not fit together. The tool prints this message and its usage.
@@ -21,8 +23,10 @@ pub(crate) enum Refusal {
     Terse(String),
     /// An option is wrong by itself.
     Thrown(Exception),
-    /// The tool has said already why it ends.
+    /// The tool has already printed why it fails.
     Failed,
+    /// The same with any exit code, such as that for a signal.
+    Code(u8),
 }
 
 impl From<Exception> for Refusal {
@@ -31,7 +35,45 @@ impl From<Exception> for Refusal {
     }
 }
 
+impl From<client::Error> for Refusal {
+    fn from(error: client::Error) -> Self {
+        Refusal::Thrown(error.into())
+    }
+}
+
+/// Fails with a message, followed by the usage.
+pub(crate) fn usage_error<T>(message: impl Into<String>) -> Result<T, Refusal> {
+    Err(Refusal::Usage(message.into()))
+}
+
+/// The result of a tool that has determined its exit code.
+pub(crate) fn exit_with(code: u8) -> Result<(), Refusal> {
+    if code == 0 { Ok(()) } else { Err(Refusal::Code(code)) }
+}
+
 impl Refusal {
+    /// Prints an exception in the tool's own format.
+    pub(crate) fn reported(self, report: impl FnOnce(Exception)) -> Self {
+        let Refusal::Thrown(exception) = self else { return self };
+        report(exception);
+        Refusal::Failed
+    }
+
+    /// Prints an exception in the format of `kafka-topics` and the tools modeled on it.
+    pub(crate) fn logged(exception: Exception, command: &str, class: &str) -> Self {
+        screen::failure(format!("Error while executing {command} command : {}", exception.message()));
+        advice::on(&exception);
+        screen::log_error(exception.unwrapped().trace(), class);
+        Refusal::Failed
+    }
+
+    /// Makes `--help` exit with 1, as some of Apache Kafka's tools do.
+    pub(crate) fn failing_help(self) -> Self {
+        let Refusal::Answer(text) = self else { return self };
+        screen::out(text);
+        Refusal::Failed
+    }
+
     /// Makes the tool print its usage too, whatever is wrong with an option.
     pub(crate) fn with_usage(self) -> Self {
         match self {
@@ -72,6 +114,7 @@ impl Refusal {
                 1
             }
             Refusal::Failed => 1,
+            Refusal::Code(code) => code,
         }
     }
 }
@@ -211,6 +254,16 @@ impl Options {
         }
     }
 
+    /// Like [`Self::value`], but empty if there is none.
+    pub(crate) fn text(&self, name: &str) -> Thrown<&str> {
+        Ok(self.value(name)?.unwrap_or_default())
+    }
+
+    /// How many of these options were given.
+    pub(crate) fn count(&self, names: &[&str]) -> usize {
+        names.iter().filter(|name| self.has(name)).count()
+    }
+
     /// The number that was given for an option, or its default.
     pub(crate) fn number<N: FromStr + TryInto<i64> + Copy>(&self, name: &str) -> Thrown<Option<N>> {
         let Some(text) = self.value(name)? else { return Ok(None) };
@@ -219,10 +272,18 @@ impl Options {
             (Kind::Integer, Ok(number)) => i32::try_from(number).is_ok(),
             _ => true,
         };
-        text.parse().ok().filter(fits).map(Some).ok_or_else(|| {
-            let message = format!("Cannot parse argument '{text}' of option {name}");
-            Exception::new("joptsimple.OptionArgumentConversionException", message)
-        })
+        text.parse().ok().filter(fits).map(Some).ok_or_else(|| Exception::conversion(name, text))
+    }
+
+    /// The principals that an option names.
+    pub(crate) fn principals(&self, option: &str) -> Thrown<Vec<Principal>> {
+        let principal = |text: &str| {
+            Principal::parse(text.trim()).ok_or_else(|| {
+                let expected = "expected a string in format principalType:principalName";
+                Exception::illegal_argument(format!("{expected} but got {text}"))
+            })
+        };
+        self.values(option).into_iter().map(principal).collect()
     }
 
     /// Refuses the options if one of these is missing.
@@ -243,6 +304,11 @@ impl Options {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Refuses the options if more than one of these was given.
+    pub(crate) fn exclusive(&self, names: &[&str]) -> Result<(), Refusal> {
+        names.iter().enumerate().try_for_each(|(at, name)| self.exclude(name, &names[at + 1..]))
     }
 
     /// Refuses the options if one of `others` was given together with `name`.

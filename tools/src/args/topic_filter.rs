@@ -25,8 +25,7 @@ impl TopicFilter {
 
     /// Reads one expression, in which commas and spaces mean what they always mean.
     pub(crate) fn single(text: &str) -> Thrown<Self> {
-        let invalid =
-            |_| Exception::new("java.lang.RuntimeException", format!("{text} is an invalid regex."));
+        let invalid = |_| Exception::runtime(format!("{text} is an invalid regex."));
         let ours = from_java(text);
         // It must be valid alone: between our brackets, `a)|(.*` would choose every topic.
         Regex::new(&ours).map_err(invalid)?;

@@ -9,7 +9,7 @@ use client::{Client, Consumer, OffsetAt, Received, TopicPartition};
 use futures_util::FutureExt;
 
 use self::format::Formatter;
-use crate::args::jopt::{Options, Refusal, owned_pair};
+use crate::args::jopt::{Options, Refusal, exit_with, owned_pair, usage_error};
 use crate::args::newer_options;
 use crate::args::topic_filter::TopicFilter;
 use crate::args::usage::Usage;
@@ -25,20 +25,14 @@ const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 /// The output is written when it has so many bytes, or when no record is there.
 const OUTPUT_SIZE: usize = 64 * 1024;
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let task = match Task::new(&arguments).await {
-        Ok(task) => task,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    let mut consumer = match task.consumer().await {
-        Ok(consumer) => consumer,
-        Err(exception) => {
-            screen::log_error("Unknown error when running consumer: ", CLASS);
-            screen::err(exception);
-            return 1;
-        }
-    };
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let task = Task::new(arguments).await?;
+    let mut consumer = task.consumer().await.map_err(|exception| {
+        screen::log_error("Unknown error when running consumer: ", CLASS);
+        screen::err(exception);
+        Refusal::Failed
+    })?;
     let mut count = 0;
     let code = tokio::select! {
         code = task.print(&mut consumer, &mut count) => code,
@@ -49,7 +43,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         screen::err(Exception::from(error));
     }
     screen::err(format!("Processed a total of {count} messages"));
-    code
+    exit_with(code)
 }
 
 /// What the options ask for.
@@ -87,8 +81,7 @@ impl Task {
         let properties = consumer_properties(&options, file.properties.clone())?;
         let reads = Reads::new(&options)?;
         let client = file.connect(&properties, State::Offsets(&|topic| reads.includes(topic))).await?;
-        let formatter =
-            Formatter::new(options.value("formatter")?.unwrap_or_default(), &formatter_properties(&options)?);
+        let formatter = Formatter::new(options.text("formatter")?, &formatter_properties(&options)?);
         let limit = options.number::<i32>("max-messages")?;
         let timeout = options.number::<i64>("timeout-ms")?.and_then(|ms| u64::try_from(ms).ok());
         Ok(Self {
@@ -108,13 +101,8 @@ impl Task {
         let mut consumer = self.client.consumer()?;
         match &self.reads {
             Reads::Topic(topic) => consumer.subscribe([topic.as_str()])?,
-            // The client follows new topics. But it never reads internal ones, and its expressions cannot look ahead.
             Reads::Matching(text, filter) => {
-                if self.with_internal || consumer.subscribe_pattern(text).is_err() {
-                    let topics = self.client.admin().list_topics().await?.into_iter();
-                    let topics = topics.filter(|topic| self.with_internal || !topic.is_internal);
-                    consumer.subscribe(topics.map(|topic| topic.name).filter(|topic| filter.fits(topic)))?;
-                }
+                subscribe_matching(&self.client, &mut consumer, text, filter, self.with_internal).await?
             }
             Reads::From(partition, place) => {
                 tokio::spawn(warn_if_unavailable(self.client.clone(), partition.clone()));
@@ -184,6 +172,23 @@ impl Task {
     }
 }
 
+/// Subscribes to a regular expression, given as `text` and as `filter`.
+pub(super) async fn subscribe_matching(
+    client: &Client,
+    consumer: &mut Consumer,
+    text: &str,
+    filter: &TopicFilter,
+    with_internal: bool,
+) -> Thrown<()> {
+    // The client follows new topics. But it never reads internal ones, and its expressions cannot look ahead.
+    if with_internal || consumer.subscribe_pattern(text).is_err() {
+        let topics = client.admin().list_topics().await?.into_iter();
+        let topics = topics.filter(|topic| with_internal || !topic.is_internal);
+        consumer.subscribe(topics.map(|topic| topic.name).filter(|topic| filter.fits(topic)))?;
+    }
+    Ok(())
+}
+
 /// Says why no records arrive. The consumer keeps waiting, because the partition may still appear.
 async fn warn_if_unavailable(client: Client, wanted: TopicPartition) {
     // A topic that is being created is unavailable for a moment.
@@ -241,19 +246,18 @@ pub(crate) fn written(output: &mut Vec<u8>) -> bool {
 }
 
 fn check(options: &Options) -> Result<(), Refusal> {
-    let refuse = |message: &str| Err(Refusal::Usage(message.to_owned()));
     if options.has("topic") == options.has("include") {
-        return refuse("Exactly one of --include/--topic is required. ");
+        return usage_error("Exactly one of --include/--topic is required. ");
     }
     if options.has("partition") {
         if !options.has("topic") {
-            return refuse("The topic is required when partition is specified.");
+            return usage_error("The topic is required when partition is specified.");
         }
         if options.has("from-beginning") && options.has("offset") {
-            return refuse("Options from-beginning and offset cannot be specified together.");
+            return usage_error("Options from-beginning and offset cannot be specified together.");
         }
     } else if options.has("offset") {
-        return refuse("The partition is required when offset is specified.");
+        return usage_error("The partition is required when offset is specified.");
     }
     options.require(&["bootstrap-server"])
 }
@@ -269,7 +273,7 @@ impl Reads {
 
     fn new(options: &Options) -> Result<Self, Refusal> {
         let Some(topic) = options.value("topic")? else {
-            let text = options.value("include")?.unwrap_or_default();
+            let text = options.text("include")?;
             return Ok(Reads::Matching(text.to_owned(), TopicFilter::single(text)?));
         };
         let Some(partition) = options.number::<i32>("partition")? else {
@@ -295,7 +299,10 @@ impl Reads {
 
 fn consumer_properties(options: &Options, file: Properties) -> Result<Properties, Refusal> {
     let extra: Properties = options.values("consumer-property").into_iter().map(owned_pair).collect();
-    let group = group(options, [&file, &extra])?;
+    let group = group(options, [&file, &extra], "consumer.config")?;
+    if group.is_some() && options.has("partition") {
+        return usage_error("Options group and partition cannot be specified together.");
+    }
     let mut properties = file;
     properties.extend(extra);
     let reset = if options.has("from-beginning") { "earliest" } else { "latest" };
@@ -308,9 +315,9 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
         return Err(Refusal::Failed);
     }
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
-    set("bootstrap.servers", options.value("bootstrap-server")?.unwrap_or_default());
+    set("bootstrap.servers", options.text("bootstrap-server")?);
     if options.has("isolation-level") {
-        set("isolation.level", options.value("isolation-level")?.unwrap_or_default());
+        set("isolation.level", options.text("isolation-level")?);
     }
     let mut default = |key: &str, value: &str| {
         properties.entry(key.to_owned()).or_insert_with(|| value.to_owned());
@@ -328,29 +335,29 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
 }
 
 /// The group that was chosen. It can be named in several places, but must be the same everywhere.
-fn group(options: &Options, properties: [&Properties; 2]) -> Result<Option<String>, Refusal> {
+pub(super) fn group(
+    options: &Options,
+    properties: [&Properties; 2],
+    file_option: &str,
+) -> Result<Option<String>, Refusal> {
     let mut groups: Vec<&str> = options.value("group")?.into_iter().collect();
     groups.extend(properties.iter().filter_map(|properties| properties.get("group.id")).map(String::as_str));
     groups.sort_unstable();
     groups.dedup();
     if groups.len() > 1 {
         let list: Vec<String> = groups.iter().map(|group| format!("'{group}'")).collect();
-        return Err(Refusal::Usage(format!(
+        return usage_error(format!(
             "The group ids provided in different places (directly using '--group', via '--consumer-property', or via \
-             '--consumer.config') do not match. Detected group ids: {}",
+             '--{file_option}') do not match. Detected group ids: {}",
             list.join(", ")
-        )));
-    }
-    if !groups.is_empty() && options.has("partition") {
-        return Err(Refusal::Usage("Options group and partition cannot be specified together.".to_owned()));
+        ));
     }
     Ok(groups.first().map(|group| (*group).to_owned()))
 }
 
 /// What the options say about the formatter.
 pub(crate) fn formatter_properties(options: &Options) -> Thrown<Properties> {
-    let file = options.value("formatter-config")?.map(connect::properties).transpose()?;
-    let mut properties = file.unwrap_or_default();
+    let mut properties = connect::properties(options.value("formatter-config")?)?;
     for (option, key) in
         [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")]
     {

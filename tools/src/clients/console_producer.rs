@@ -11,7 +11,7 @@ use client::{Client, Delivery, ErrorCode, Producer, Record};
 
 use self::input::Piece;
 use self::lines::{Line, LineFormat};
-use crate::args::jopt::{Options, Refusal, owned_pair};
+use crate::args::jopt::{Options, Refusal, exit_with, owned_pair};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect::{self, Properties};
@@ -28,21 +28,14 @@ const OLD_LINE_READER: &str = "kafka.tools.ConsoleProducer$LineMessageReader";
 /// Records whose results nobody has looked at yet.
 const AHEAD: usize = 10_000;
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let done = async {
-        let task = Task::new(&arguments)?;
-        Result::<u8, Refusal>::Ok(task.run().await?)
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let report = |exception: Exception| {
+        advice::on(&exception);
+        screen::err(exception.trace());
     };
-    match done.await {
-        Ok(code) => code,
-        Err(Refusal::Thrown(exception)) => {
-            advice::on(&exception);
-            screen::err(exception.trace());
-            1
-        }
-        Err(refusal) => refusal.print(USAGE),
-    }
+    let done = async { exit_with(Task::new(arguments)?.run().await?) };
+    done.await.map_err(|refusal| refusal.reported(report))
 }
 
 /// What the options ask for.
@@ -59,20 +52,19 @@ impl Task {
     fn new(arguments: &[String]) -> Result<Self, Refusal> {
         let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
         options.require(&["topic"])?;
-        connect::check_servers(options.value("bootstrap-server")?.unwrap_or_default())?;
+        connect::check_servers(options.text("bootstrap-server")?)?;
         if !matches!(options.value("line-reader")?, Some(LINE_READER | OLD_LINE_READER)) {
             let message =
                 format!("--line-reader: minikafka loads no Java classes and supports only {LINE_READER}");
             return Err(Exception::new("java.lang.ClassNotFoundException", message).into());
         }
-        let mut format =
-            options.value("reader-config")?.map(connect::properties).transpose()?.unwrap_or_default();
+        let mut format = connect::properties(options.value("reader-config")?)?;
         format.extend(options.values("property").into_iter().map(owned_pair));
         let client = connect::connect(&producer_properties(&options)?)?;
         Ok(Self {
             format: LineFormat::new(&format)?,
-            producer: client.producer().map_err(Exception::from)?,
-            topic: options.value("topic")?.unwrap_or_default().to_owned(),
+            producer: client.producer()?,
+            topic: options.text("topic")?.to_owned(),
             in_step: options.has("sync"),
             client,
         })
@@ -238,10 +230,9 @@ const MERGED: [(&str, &str); 8] = [
 ];
 
 fn producer_properties(options: &Options) -> Thrown<Properties> {
-    let mut properties =
-        options.value("producer.config")?.map(connect::properties).transpose()?.unwrap_or_default();
+    let mut properties = connect::properties(options.value("producer.config")?)?;
     properties.extend(options.values("producer-property").into_iter().map(owned_pair));
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
+    let servers = options.text("bootstrap-server")?;
     let codec = match options.value("compression-codec")?.filter(|codec| !codec.is_empty()) {
         Some(codec) => codec,
         None if options.has("compression-codec") => "gzip",

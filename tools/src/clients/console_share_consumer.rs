@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use client::{Acknowledge, ShareConsumer, SharedRecord};
 
-use crate::args::jopt::{Options, Refusal, owned_pair};
+use crate::args::jopt::{Options, Refusal, exit_with, owned_pair, usage_error};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::clients::config_file::{ConfigFile, State};
 use crate::clients::console_consumer::format::Formatter;
-use crate::clients::console_consumer::{formatter_properties, written};
+use crate::clients::console_consumer::{formatter_properties, group, written};
 use crate::connect::Properties;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
@@ -20,12 +20,9 @@ pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-conso
 const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
 const GROUP: &str = "console-share-consumer";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let mut task = match Task::new(&arguments).await {
-        Ok(task) => task,
-        Err(refusal) => return refusal.print(USAGE),
-    };
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let mut task = Task::new(arguments).await?;
     let mut count = 0;
     let code = tokio::select! {
         code = task.print(&mut count) => code,
@@ -36,7 +33,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         screen::err(Exception::from(error));
     }
     screen::err(format!("Processed a total of {count} messages"));
-    code
+    exit_with(code)
 }
 
 /// What the options ask for.
@@ -56,13 +53,13 @@ impl Task {
     async fn new(arguments: &[String]) -> Result<Self, Refusal> {
         let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
         if !options.has("topic") {
-            return Err(Refusal::Usage("--topic is a required argument".to_owned()));
+            return usage_error("--topic is a required argument");
         }
         options.require(&["bootstrap-server"])?;
         let how = match (options.has("reject"), options.has("release")) {
             (true, true) => {
                 let message = "At most one of --reject and --release may be specified.";
-                return Err(Refusal::Usage(message.to_owned()));
+                return usage_error(message);
             }
             (true, false) => Acknowledge::Reject,
             (false, true) => Acknowledge::Release,
@@ -70,15 +67,14 @@ impl Task {
         };
         let file = ConfigFile::read(options.value("consumer-config")?)?;
         let properties = properties(&options, file.properties.clone())?;
-        let formatter =
-            Formatter::new(options.value("formatter")?.unwrap_or_default(), &formatter_properties(&options)?);
+        let formatter = Formatter::new(options.text("formatter")?, &formatter_properties(&options)?);
         let limit = options.number::<i32>("max-messages")?;
         let timeout = options.number::<i32>("timeout-ms")?.and_then(|ms| u64::try_from(ms).ok());
-        let topic = options.value("topic")?.unwrap_or_default();
+        let topic = options.text("topic")?;
         let client = file.connect(&properties, State::ShareOffsets(topic)).await?;
         Ok(Self {
             formatter: formatter.map_err(|exception| Refusal::Usage(exception.message()))?,
-            consumer: client.share_consumer([topic]).map_err(Exception::from)?,
+            consumer: client.share_consumer([topic])?,
             how,
             limit: limit.and_then(|limit| u64::try_from(limit).ok()),
             timeout: timeout.map_or(Duration::MAX, Duration::from_millis),
@@ -131,22 +127,10 @@ impl Task {
 
 fn properties(options: &Options, file: Properties) -> Result<Properties, Refusal> {
     let extra: Properties = options.values("consumer-property").into_iter().map(owned_pair).collect();
-    let mut groups: Vec<&str> = options.value("group")?.into_iter().collect();
-    groups.extend([&file, &extra].iter().filter_map(|given| given.get("group.id")).map(String::as_str));
-    groups.sort_unstable();
-    groups.dedup();
-    if groups.len() > 1 {
-        let list: Vec<String> = groups.iter().map(|group| format!("'{group}'")).collect();
-        return Err(Refusal::Usage(format!(
-            "The group ids provided in different places (directly using '--group', via '--consumer-property', or via \
-             '--consumer-config') do not match. Detected group ids: {}",
-            list.join(", ")
-        )));
-    }
-    let group = groups.first().copied().unwrap_or(GROUP).to_owned();
+    let group = group(options, [&file, &extra], "consumer-config")?.unwrap_or_else(|| GROUP.to_owned());
     let mut properties = file;
     properties.extend(extra);
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
+    let servers = options.text("bootstrap-server")?;
     properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
     properties.insert("group.id".to_owned(), group);
     properties.entry("client.id".to_owned()).or_insert_with(|| GROUP.to_owned());

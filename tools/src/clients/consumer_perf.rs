@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use client::Consumer;
 use jiff::Timestamp;
 
-use crate::args::jopt::{Options, Refusal, owned_pair};
+use super::console_consumer::subscribe_matching;
+use crate::args::jopt::{Options, Refusal, owned_pair, usage_error};
 use crate::args::newer_options;
 use crate::args::topic_filter::TopicFilter;
 use crate::args::usage::Usage;
@@ -22,30 +23,14 @@ const COLUMNS: &str = "data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.
 /// The metrics of a Java client, and formats of Java.
 const NOT_YET: [&str; 2] = ["print-metrics", "date-format"];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match measure(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
-    }
-}
-
-/// What the options ask for.
-struct Task {
-    count: u64,
-    /// The longest time between two records.
-    timeout: Duration,
-    interval: Duration,
-    is_detailed: bool,
-}
-
-async fn measure(arguments: &[String]) -> Result<(), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
     if !options.has("include") {
         options.require(&["topic"])?;
     } else if options.has("topic") {
         let message = "Exactly one of the following arguments is required: [topic], [include]";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     options.require(&["messages"])?;
     if let Some(option) = NOT_YET.into_iter().find(|option| options.has(option)) {
@@ -70,25 +55,34 @@ async fn measure(arguments: &[String]) -> Result<(), Refusal> {
     }
     let mut consumer = consumer(&options).await?;
     let total = task.consume(&mut consumer).await?;
-    consumer.close().await.map_err(Exception::from)?;
+    consumer.close().await?;
     if !task.is_detailed {
         screen::out(total);
     }
     Ok(())
 }
 
+/// What the options ask for.
+struct Task {
+    count: u64,
+    /// The longest time between two records.
+    timeout: Duration,
+    interval: Duration,
+    is_detailed: bool,
+}
+
 /// A consumer that has subscribed.
 async fn consumer(options: &Options) -> Thrown<Consumer> {
-    let mut properties = connect::config_file(options, "consumer.config")?;
+    let mut properties = connect::properties(options.value("consumer.config")?)?;
     properties.extend(options.values("command-property").into_iter().map(owned_pair));
     // The usage text has the group of one run, and each run has its own.
     let group = options.value("group")?.filter(|_| options.has("group")).map(str::to_owned);
     let group = group.unwrap_or_else(|| format!("perf-consumer-{}", getrandom::u32().unwrap_or(0) % 100_000));
     let begin = if options.has("from-latest") { "latest" } else { "earliest" };
     let pairs = [
-        ("bootstrap.servers", options.value("bootstrap-server")?.unwrap_or_default()),
+        ("bootstrap.servers", options.text("bootstrap-server")?),
         ("group.id", &group),
-        ("max.partition.fetch.bytes", options.value("fetch-size")?.unwrap_or_default()),
+        ("max.partition.fetch.bytes", options.text("fetch-size")?),
         ("auto.offset.reset", begin),
         ("check.crcs", "false"),
     ];
@@ -100,12 +94,7 @@ async fn consumer(options: &Options) -> Thrown<Consumer> {
         consumer.subscribe(options.value("topic")?)?;
         return Ok(consumer);
     };
-    let filter = TopicFilter::single(pattern)?;
-    // The client follows new topics, but its expressions cannot look ahead.
-    if consumer.subscribe_pattern(pattern).is_err() {
-        let topics = client.admin().list_topics().await?.into_iter().filter(|topic| !topic.is_internal);
-        consumer.subscribe(topics.map(|topic| topic.name).filter(|topic| filter.fits(topic)))?;
-    }
+    subscribe_matching(&client, &mut consumer, pattern, &TopicFilter::single(pattern)?, false).await?;
     Ok(consumer)
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use client::{Admin, Client, Consumer, Each, NewTopic, OffsetAt, Producer, Record, TopicPartition};
 use jiff::Timestamp;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::usage::Usage;
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
@@ -22,12 +22,26 @@ const ACKS: [&str; 2] = ["1", "all"];
 /// The longest wait for a record.
 const RECORD_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match measure(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print(USAGE),
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let has_options = arguments.first().is_some_and(|word| word.starts_with('-'));
+    let task = if has_options { Task::of_options(arguments) } else { Task::of_words(arguments) }?;
+    let Task { servers, topic, count, acks, file, sizes } = &task;
+    let mut properties = connect::properties(file.as_deref())?;
+    properties.insert("bootstrap.servers".to_owned(), servers.clone());
+    let client = client(properties, acks)?;
+    let mut consumer = client.consumer()?;
+    let producer = client.producer()?;
+    let partitions = partitions(&client.admin(), topic).await?;
+    consumer.assign(partitions.iter().map(|(partition, _)| partition));
+    for (partition, offset) in partitions {
+        consumer.seek(partition, offset)?;
     }
+    let mut path = Path { consumer, producer, topic };
+    let latencies = path.measure(*count, sizes).await?;
+    screen::out_text(&report(latencies));
+    path.consumer.commit().await?;
+    Ok(())
 }
 
 /// What the arguments ask for.
@@ -74,15 +88,15 @@ impl Task {
     fn of_options(arguments: &[String]) -> Result<Self, Refusal> {
         let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
         options.require(&["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"])?;
-        let text = |name| Thrown::Ok(options.value(name)?.unwrap_or_default().to_owned());
+        let text = |name| Thrown::Ok(options.text(name)?.to_owned());
         let acks = text("producer-acks")?;
         if !ACKS.contains(&acks.as_str()) {
             let why = "Latency testing requires synchronous acknowledgement. Please use '1' or 'all'.";
-            return Err(Refusal::Usage(format!("Invalid value for --producer-acks. {why}")));
+            return usage_error(format!("Invalid value for --producer-acks. {why}"));
         }
         let at_least = |name, least, what| match options.number::<i32>(name)?.unwrap_or_default() {
             number if number >= least => Ok(usize::try_from(number).ok()),
-            _ => Err(Refusal::Usage(format!("Value for --{name} must be a {what}."))),
+            _ => usage_error(format!("Value for --{name} must be a {what}.")),
         };
         let size = |name| at_least(name, 0, "non-negative integer").map(Option::unwrap_or_default);
         let count = at_least("num-records", 1, "positive integer")?.unwrap_or_default();
@@ -102,31 +116,9 @@ impl Task {
     }
 }
 
-async fn measure(arguments: &[String]) -> Result<(), Refusal> {
-    let has_options = arguments.first().is_some_and(|word| word.starts_with('-'));
-    let task = if has_options { Task::of_options(arguments) } else { Task::of_words(arguments) }?;
-    let Task { servers, topic, count, acks, file, sizes } = &task;
-    let mut properties = file.as_deref().map(connect::properties).transpose()?.unwrap_or_default();
-    properties.insert("bootstrap.servers".to_owned(), servers.clone());
-    let client = client(properties, acks)?;
-    let (mut consumer, producer) =
-        (client.consumer().map_err(Exception::from)?, client.producer().map_err(Exception::from)?);
-    let partitions = partitions(&client.admin(), topic).await?;
-    consumer.assign(partitions.iter().map(|(partition, _)| partition));
-    for (partition, offset) in partitions {
-        consumer.seek(partition, offset).map_err(Exception::from)?;
-    }
-    let mut path = Path { consumer, producer, topic };
-    let latencies = path.measure(*count, sizes).await?;
-    screen::out_text(&report(latencies));
-    path.consumer.commit().await.map_err(Exception::from)?;
-    Ok(())
-}
-
 fn number(text: &str) -> Thrown<usize> {
-    let invalid = || format!("For input string: \"{text}\"");
     let number = text.parse::<i32>().ok().and_then(|number| usize::try_from(number).ok());
-    number.ok_or_else(|| Exception::new("java.lang.NumberFormatException", invalid()))
+    number.ok_or_else(|| Exception::number_format(text))
 }
 
 fn client(mut properties: Properties, acks: &str) -> Thrown<Client> {
@@ -184,7 +176,7 @@ impl Path<'_> {
 
     /// Sends a record whose parts are all filled with this letter, and waits for it.
     async fn send(&mut self, letter: u8, sizes: &Sizes) -> Thrown<Duration> {
-        let failed = |message: String| Exception::new("java.lang.RuntimeException", message);
+        let failed = |message: String| Exception::runtime(message);
         let filled = |size| vec![letter; size];
         let (message, key) =
             (&filled(sizes.value)[..], Some(filled(sizes.key)).filter(|key| !key.is_empty()));

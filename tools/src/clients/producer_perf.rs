@@ -27,19 +27,10 @@ const TRANSACTIONAL_ID: &str = "transactional.id";
 /// How long a transaction takes if the arguments do not say it.
 const TRANSACTION_MS: u64 = 3_000;
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(mut arguments: Vec<String>) -> u8 {
-    if arguments.is_empty() {
-        arguments.push("--help".to_owned());
-    }
-    match measure(&arguments).await {
-        Ok(()) => 0,
-        Err(refusal) => refusal.print_alone(),
-    }
-}
-
-async fn measure(arguments: &[String]) -> Result<(), Refusal> {
-    let given = COMMANDS.read(arguments)?;
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let help = ["--help".to_owned()];
+    let given = COMMANDS.read(if arguments.is_empty() { &help } else { arguments })?;
     let topic = given.required("--topic")?;
     let count: u64 = given.required_number("--num-records")?;
     let throughput: f64 = given.required_number("--throughput")?;
@@ -55,10 +46,9 @@ async fn measure(arguments: &[String]) -> Result<(), Refusal> {
     let file = ConfigFile::read(given.value("--producer.config"))?;
     let mut properties = properties(&given, file.properties.clone())?;
     let mut transactions = Transactions::new(&given, &mut properties)?;
-    let producer =
-        file.connect(&properties, State::Transaction).await?.producer().map_err(Exception::from)?;
+    let producer = file.connect(&properties, State::Transaction).await?.producer()?;
     if transactions.is_some() {
-        producer.init_transactions().await.map_err(Exception::from)?;
+        producer.init_transactions().await?;
     }
     if warmup > 0 {
         screen::out(format!(
@@ -72,7 +62,7 @@ async fn measure(arguments: &[String]) -> Result<(), Refusal> {
         let (key, payload) = (keys.next(number), payloads.next(number));
         let sent_at = Instant::now();
         if let Some(transactions) = &mut transactions {
-            transactions.turn(&producer, sent_at).await.map_err(Exception::from)?;
+            transactions.turn(&producer, sent_at).await?;
         }
         let mut record = Record::to(topic).value(payload);
         if let Some(key) = &key {
@@ -89,10 +79,9 @@ async fn measure(arguments: &[String]) -> Result<(), Refusal> {
     drop(sender);
     producer.flush().await;
     if transactions.is_some() {
-        producer.commit().await.map_err(Exception::from)?;
+        producer.commit().await?;
     }
-    let (all, steady) =
-        counting.await.map_err(|error| Exception::new("java.lang.RuntimeException", error.to_string()))?;
+    let (all, steady) = counting.await.map_err(|error| Exception::runtime(error.to_string()))?;
     screen::out(all.total(start.elapsed()));
     if let Some((steady, since)) = steady {
         screen::out(steady.total(since.elapsed()).replacen(" records", " steady state records", 1));

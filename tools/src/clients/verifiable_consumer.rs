@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{Consumer, Received, TopicPartition};
 
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::Refusal;
+use crate::args::jopt::{Refusal, exit_with};
 use crate::args::newer_options;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::events::{self, text_or_null};
@@ -23,21 +23,12 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// How long the consumer may take to close, if the arguments do not say it.
 const CLOSE_MS: u32 = 30_000;
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     if arguments.is_empty() {
-        screen::out(COMMANDS.usage());
-        return 0;
+        return Err(Refusal::Answer(COMMANDS.usage().to_owned()));
     }
-    let mut task = match Task::new(&arguments) {
-        Ok(task) => task,
-        // Apache Kafka's tool fails then too.
-        Err(Refusal::Answer(text)) => {
-            screen::out(text);
-            return 1;
-        }
-        Err(refusal) => return refusal.print_alone(),
-    };
+    let mut task = Task::new(arguments).map_err(Refusal::failing_help)?;
     events::print("startup_complete", &[]);
     let code = tokio::select! {
         ended = task.consume() => {
@@ -59,7 +50,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
         events::print("partitions_revoked", &[("partitions", partitions(&owned))]);
     }
     events::print("shutdown_complete", &[]);
-    code
+    exit_with(code)
 }
 
 /// What the arguments ask for, and how far it is.
@@ -83,8 +74,8 @@ impl Task {
         given.required("--bootstrap-server")?;
         let close_ms = given.number("--close-timeout")?.unwrap_or(CLOSE_MS);
         let client = connect::connect(&properties(&given)?)?;
-        let mut consumer = client.consumer().map_err(Exception::from)?;
-        consumer.subscribe([given.required("--topic")?]).map_err(Exception::from)?;
+        let mut consumer = client.consumer()?;
+        consumer.subscribe([given.required("--topic")?])?;
         Ok(Self {
             consumer,
             limit: limit.transpose()?.and_then(|limit| usize::try_from(limit).ok()),
@@ -155,8 +146,7 @@ impl Task {
 }
 
 fn properties(given: &Given) -> Result<connect::Properties, Refusal> {
-    let mut properties =
-        given.value("--consumer.config").map(connect::properties).transpose()?.unwrap_or_default();
+    let mut properties = connect::properties(given.value("--consumer.config"))?;
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     let protocol = given.value("--group-protocol").unwrap_or("classic").to_lowercase();
     if protocol == "consumer" {

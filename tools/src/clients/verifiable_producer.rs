@@ -6,14 +6,13 @@ use client::{Delivery, Producer, Record};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
 
-use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::Refusal;
+use crate::args::argparse::Commands;
+use crate::args::jopt::{Refusal, exit_with};
 use crate::args::newer_options;
 use crate::java::exception::Exception;
 use crate::java::numbers::double;
 use crate::output::events::{self, text_or_null};
 use crate::output::json::text;
-use crate::output::screen;
 use crate::{connect, signals};
 
 pub(crate) const COMMANDS: Commands =
@@ -22,21 +21,12 @@ pub(crate) const COMMANDS: Commands =
 /// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after the last one.
 const AHEAD: usize = 10_000;
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     if arguments.is_empty() {
-        screen::out(COMMANDS.usage());
-        return 0;
+        return Err(Refusal::Answer(COMMANDS.usage().to_owned()));
     }
-    let task = match Task::new(&arguments) {
-        Ok(task) => task,
-        // Apache Kafka's tool fails then too.
-        Err(Refusal::Answer(text)) => {
-            screen::out(text);
-            return 1;
-        }
-        Err(refusal) => return refusal.print_alone(),
-    };
+    let task = Task::new(arguments).map_err(Refusal::failing_help)?;
     let start = Instant::now();
     let (results, sent) = mpsc::channel(AHEAD);
     let telling = tokio::spawn(tell(sent));
@@ -60,7 +50,7 @@ pub(crate) async fn run(arguments: Vec<String>) -> u8 {
             ("avg_throughput", double(speed)),
         ],
     );
-    code
+    exit_with(code)
 }
 
 /// What the arguments ask for.
@@ -90,7 +80,7 @@ impl Task {
     fn new(arguments: &[String]) -> Result<Self, Refusal> {
         let given = COMMANDS.read(arguments)?;
         let topic = given.required("--topic")?.to_owned();
-        let acks = number(&given, "--acks", -1)?;
+        let acks = given.number::<i32>("--acks")?.unwrap_or(-1);
         if !(-1..=1).contains(&acks) {
             return Err(
                 given.refuse(&format!("argument --acks: invalid choice: '{acks}' (choose from {{0,1,-1}})"))
@@ -101,19 +91,17 @@ impl Task {
         properties.insert("acks".to_owned(), acks.to_string());
         // Apache Kafka's tool repeats nothing, so it needs no producer id.
         properties.insert("retries".to_owned(), "0".to_owned());
-        if let Some(path) = given.value("--producer.config") {
-            properties.extend(connect::properties(path)?);
-        }
+        properties.extend(connect::properties(given.value("--producer.config"))?);
         properties.insert("bootstrap.servers".to_owned(), servers.to_owned());
-        let limit = number(&given, "--max-messages", -1)?;
-        let created_at: i64 = optional(&given, "--message-create-time")?.unwrap_or(-1);
+        let limit = given.number::<i32>("--max-messages")?.unwrap_or(-1);
+        let created_at: i64 = given.number("--message-create-time")?.unwrap_or(-1);
         Ok(Self {
-            throughput: number(&given, "--throughput", -1)?,
-            prefix: optional(&given, "--value-prefix")?,
-            keys: optional::<i32>(&given, "--repeating-keys")?.and_then(|keys| u64::try_from(keys).ok()),
+            throughput: given.number::<i32>("--throughput")?.unwrap_or(-1),
+            prefix: given.number("--value-prefix")?,
+            keys: given.number::<i32>("--repeating-keys")?.and_then(|keys| u64::try_from(keys).ok()),
             limit: u64::try_from(limit).ok(),
             created_at: Some(created_at).filter(|time| *time != -1),
-            producer: connect::connect(&properties)?.producer().map_err(Exception::from)?,
+            producer: connect::connect(&properties)?.producer()?,
             topic,
         })
     }
@@ -147,14 +135,6 @@ impl Task {
             }
         }
     }
-}
-
-fn optional<N: std::str::FromStr>(given: &Given, option: &str) -> Result<Option<N>, Refusal> {
-    given.value(option).map(|_| given.required_number(option)).transpose()
-}
-
-fn number(given: &Given, option: &str, default: i32) -> Result<i32, Refusal> {
-    Ok(optional(given, option)?.unwrap_or(default))
 }
 
 /// Tells what became of each record. Returns how many were written.

@@ -1,8 +1,11 @@
-//! What the tools for share groups and for streams groups do alike.
+//! Code shared by the tools for consumer, share and streams groups.
 
-use client::{Admin, GroupListing};
+use std::collections::BTreeMap;
 
-use crate::args::jopt::{Options, Refusal};
+use client::{Admin, ErrorCode, GroupListing, TopicPartition};
+
+use super::group_type;
+use crate::args::jopt::{Options, Refusal, exit_with, usage_error};
 use crate::args::usage::Usage;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
@@ -33,22 +36,17 @@ pub(super) fn error(message: impl std::fmt::Display) {
 }
 
 impl GroupTool {
-    /// Runs the tool. Returns its exit code.
+    /// Runs the tool.
     pub(super) async fn run(
         &self,
         arguments: &[String],
         act: impl AsyncFnOnce(&Options) -> Result<(), Refusal>,
-    ) -> u8 {
-        let options = match Options::read(self.usage, arguments)
-            .and_then(|options| (self.check)(&options).map(|()| options))
-        {
-            Ok(options) => options,
-            Err(refusal) => return refusal.print(self.usage),
-        };
+    ) -> Result<(), Refusal> {
+        let options = Options::read(self.usage, arguments)?;
+        (self.check)(&options)?;
         match act(&options).await {
-            Ok(()) => 0,
             Err(Refusal::Thrown(exception)) if (self.is_misuse)(&exception) => {
-                Refusal::Usage(exception.message()).print(self.usage)
+                usage_error(exception.message())
             }
             Err(Refusal::Thrown(exception)) => {
                 error(format!(
@@ -58,9 +56,9 @@ impl GroupTool {
                 ));
                 advice::on(&exception);
                 screen::err(exception.trace());
-                self.failure_code
+                exit_with(self.failure_code)
             }
-            Err(refusal) => refusal.print(self.usage),
+            other => other,
         }
     }
 
@@ -77,9 +75,68 @@ impl GroupTool {
         Ok(admin.list_groups().await?.into_iter().filter(|group| group.kind == self.kind).collect())
     }
 
+    /// Splits groups into those that can be deleted, and the reasons why the others cannot. `unknown` describes a missing group.
+    pub(super) async fn deletable<'a>(
+        &self,
+        admin: &Admin,
+        groups: &'a [String],
+        unknown: &str,
+    ) -> Thrown<(Vec<&'a str>, BTreeMap<String, Exception>)> {
+        let known = self.all(admin).await?;
+        let (mut empty, mut failed) = (Vec::new(), BTreeMap::new());
+        for group in groups {
+            let reason = match known.iter().find(|known| known.id == *group) {
+                Some(known) if known.state == "Empty" => {
+                    empty.push(group.as_str());
+                    continue;
+                }
+                Some(_) => {
+                    let message = format!("{} group '{group}' is not EMPTY.", group_type::name(self.kind));
+                    Exception::of_code(ErrorCode::NON_EMPTY_GROUP, Some(&message))
+                }
+                None => Exception::illegal_argument(format!("Group '{group}' {unknown}.")),
+            };
+            failed.insert(group.clone(), reason);
+        }
+        Ok((empty, failed))
+    }
+
+    /// Deletes groups, and prints the outcome together with the failures so far. Returns the deleted groups.
+    pub(super) async fn delete(
+        &self,
+        admin: &Admin,
+        groups: &[&str],
+        mut failed: BTreeMap<String, Exception>,
+    ) -> Vec<String> {
+        let mut deleted = Vec::new();
+        for (group, result) in admin.delete_groups(groups).await {
+            match result {
+                Ok(()) => deleted.push(group),
+                Err(error) => drop(failed.insert(group, error.into())),
+            }
+        }
+        self.print_deletion(&quoted(&deleted), failed.into_iter().collect());
+        deleted
+    }
+
+    pub(super) fn print_deletion(&self, deleted: &str, failed: Vec<(String, Exception)>) {
+        let kind = self.kind;
+        if failed.is_empty() {
+            return screen::out(format!("Deletion of requested {kind} groups ({deleted}) was successful."));
+        }
+        error(format!("Deletion of some {kind} groups failed:"));
+        for (group, reason) in failed {
+            screen::out(format!("* Group '{group}' could not be deleted due to: {reason}"));
+        }
+        if !deleted.is_empty() {
+            let period = if kind == "streams" { "." } else { "" };
+            screen::out(format!("\nThese {kind} groups were deleted successfully: {deleted}{period}"));
+        }
+    }
+
     /// `--list`.
     pub(super) async fn list(&self, options: &Options, admin: &Admin) -> Thrown<()> {
-        let wanted = options.value("state")?.unwrap_or_default();
+        let wanted = options.text("state")?;
         let find = |name: &str| {
             let state = self.states.iter().copied().find(|state| state.eq_ignore_ascii_case(name.trim()));
             let refuse =
@@ -103,4 +160,33 @@ impl GroupTool {
         listing.end();
         Ok(())
     }
+}
+
+/// Checks that `--describe` asks for at most one part of the description.
+pub(super) fn check_describe(options: &Options) -> Result<(), Refusal> {
+    let mut parts = vec!["members", "offsets", "state"];
+    parts.extend(options.names().find(|name| *name == "topology"));
+    if options.has("describe") && options.count(&parts) > 1 {
+        let parts = parts.join("], [");
+        return usage_error(format!("Option [describe] takes at most one of these options: [{parts}]"));
+    }
+    if options.has("describe") && options.value("state")?.is_some() {
+        return usage_error("Option [describe] does not take a value for [state]");
+    }
+    Ok(())
+}
+
+/// A list such as `'a', 'b'`.
+pub(super) fn quoted<'a>(groups: impl IntoIterator<Item = &'a String>) -> String {
+    groups.into_iter().map(|group| format!("'{group}'")).collect::<Vec<_>>().join(", ")
+}
+
+/// Partitions in short, such as `orders:0,1;payments:2`.
+pub(super) fn assignment(partitions: &[TopicPartition]) -> String {
+    let mut topics: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for partition in partitions {
+        topics.entry(&partition.topic).or_default().push(partition.partition.to_string());
+    }
+    let topics = topics.into_iter().map(|(topic, partitions)| format!("{topic}:{}", partitions.join(",")));
+    topics.collect::<Vec<_>>().join(";")
 }

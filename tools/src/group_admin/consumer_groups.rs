@@ -9,15 +9,16 @@ use client::{Admin, GroupListing, TopicPartition};
 use regex::Regex;
 
 use self::reset::{Kind, Movable};
-use crate::args::jopt::{Options, Refusal, parts};
+use super::common::{GroupTool, check_describe, error, quoted};
+use crate::args::jopt::{Options, Refusal, parts, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::group_admin::group_type;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
 use crate::output::listing::{JSON, Listing};
+use crate::output::screen;
 use crate::output::table::Table;
-use crate::output::{advice, screen};
 
 pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-consumer-groups.txt"));
 const DRY_RUN: &str = "WARN: No action will be performed as the --execute option is missing. In a future major release, the \
@@ -25,33 +26,27 @@ const DRY_RUN: &str = "WARN: No action will be performed as the --execute option
                        doing a dry run. You should add the --dry-run option explicitly if you are scripting this command \
                        and want to keep the current default behavior without prompting.";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let options = match Options::read(USAGE, &arguments).and_then(|options| check(&options).map(|()| options))
-    {
-        Ok(options) => options,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    match act(&options).await {
-        Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) if exception.is("IllegalArgumentException") => {
-            Refusal::Usage(exception.message()).print(USAGE)
-        }
-        // Apache Kafka's tool ends without an error too.
-        Err(Refusal::Thrown(exception)) => {
-            let message = exception.outer_message();
-            error(format!("Executing consumer group command failed due to {message}"));
-            advice::on(&exception);
-            screen::err(exception.trace());
-            0
-        }
-        Err(refusal) => refusal.print(USAGE),
-    }
-}
+const TOOL: GroupTool = GroupTool {
+    kind: "consumer",
+    usage: USAGE,
+    states: &[
+        "PreparingRebalance",
+        "CompletingRebalance",
+        "Stable",
+        "Dead",
+        "Empty",
+        "Assigning",
+        "Reconciling",
+    ],
+    check,
+    is_misuse: |exception| exception.is("IllegalArgumentException"),
+    // Apache Kafka's tool ends without an error too.
+    failure_code: 0,
+};
 
-/// Prints what went wrong. The tool goes on.
-fn error(message: impl std::fmt::Display) {
-    screen::failure(format!("\nError: {message}"));
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    TOOL.run(arguments, act).await
 }
 
 /// The things that the tool can do.
@@ -60,7 +55,6 @@ const ACTIONS: [&str; 6] =
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Refusal> {
-    let refuse = |message: String| Err(Refusal::Usage(message));
     options.only_with(&["members", "offsets", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.only_with(&["type"], &["list"])?;
@@ -73,30 +67,24 @@ fn check(options: &Options) -> Result<(), Refusal> {
             check_reset(options)?;
         }
         if options.has(action) && !has_group {
-            return refuse(format!("Option [{action}] takes one of these options: [all-groups], [group]"));
+            return usage_error(format!(
+                "Option [{action}] takes one of these options: [all-groups], [group]"
+            ));
         }
     }
-    if options.has("describe") {
-        if ["members", "offsets", "state"].iter().filter(|part| options.has(part)).count() > 1 {
-            let parts = "[members], [offsets], [state]";
-            return refuse(format!("Option [describe] takes at most one of these options: {parts}"));
-        }
-        if options.value("state")?.is_some() {
-            return refuse("Option [describe] does not take a value for [state]".to_owned());
-        }
-    }
+    check_describe(options)?;
     if options.has("delete") && options.has("topic") {
         let message = "The consumer does not support topic-specific offset deletion from a consumer group.";
-        return refuse(message.to_owned());
+        return usage_error(message);
     }
     if options.has("delete-offsets") && !(options.has("group") && options.has("topic")) {
-        return refuse("Option [delete-offsets] takes the following options: [topic], [group]".to_owned());
+        return usage_error("Option [delete-offsets] takes the following options: [topic], [group]");
     }
     options.exclude("group", &["all-groups", "list"])?;
     options.exclude("topic", &["describe", "list"])?;
-    if ACTIONS.iter().filter(|action| options.has(action)).count() != 1 {
+    if options.count(&ACTIONS) != 1 {
         let actions = ACTIONS.map(|action| format!("--{action}")).join(", ");
-        return refuse(format!("Command must include exactly one action: {actions}"));
+        return usage_error(format!("Command must include exactly one action: {actions}"));
     }
     Ok(())
 }
@@ -104,16 +92,12 @@ fn check(options: &Options) -> Result<(), Refusal> {
 fn check_reset(options: &Options) -> Result<(), Refusal> {
     if options.has("dry-run") && options.has("execute") {
         let message = "Option [reset-offsets] only accepts one of [execute] and [dry-run]";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     if !options.has("dry-run") && !options.has("execute") {
         screen::err(DRY_RUN);
     }
-    for name in reset::SCENARIOS {
-        let others: Vec<&str> = reset::SCENARIOS.into_iter().filter(|other| *other != name).collect();
-        options.exclude(name, &others)?;
-    }
-    Ok(())
+    options.exclusive(&reset::SCENARIOS)
 }
 
 async fn act(options: &Options) -> Result<(), Refusal> {
@@ -121,7 +105,7 @@ async fn act(options: &Options) -> Result<(), Refusal> {
         validate(expression);
         return Ok(());
     }
-    let admin = connect::to_groups(options)?.admin();
+    let admin = connect::to_groups(options)?;
     if options.has("list") {
         return Ok(list(options, &admin).await?);
     }
@@ -137,12 +121,7 @@ async fn act(options: &Options) -> Result<(), Refusal> {
     } else if options.has("reset-offsets") {
         reset::reset(options, &admin, movable(&admin, &groups).await?, Kind::Consumer).await?;
     } else {
-        delete_offsets::delete_offsets(
-            &admin,
-            options.value("group")?.unwrap_or_default(),
-            &options.values("topic"),
-        )
-        .await?;
+        delete_offsets::delete_offsets(&admin, options.text("group")?, &options.values("topic")).await?;
     }
     Ok(())
 }
@@ -184,7 +163,7 @@ async fn consumer_groups(admin: &Admin) -> Thrown<Vec<GroupListing>> {
 async fn list(options: &Options, admin: &Admin) -> Thrown<()> {
     let (with_type, with_state) = (options.has("type"), options.has("state"));
     let kinds = chosen(options, "type", "types", &group_type::OF_CONSUMERS)?;
-    let states = chosen(options, "state", "state", &STATES)?;
+    let states = chosen(options, "state", "state", TOOL.states)?;
     let is_wanted = |wanted: &[&str], value: &str| wanted.is_empty() || wanted.contains(&value);
     let mut groups = consumer_groups(admin).await?;
     groups.retain(|group| {
@@ -210,10 +189,6 @@ async fn list(options: &Options, admin: &Admin) -> Thrown<()> {
     Ok(())
 }
 
-/// The states that a group of consumers can have.
-const STATES: [&str; 7] =
-    ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty", "Assigning", "Reconciling"];
-
 fn state_name(state: &str) -> &str {
     if state.is_empty() { "Unknown" } else { state }
 }
@@ -237,22 +212,9 @@ async fn delete(admin: &Admin, groups: &[String]) {
     let ids: Vec<&str> = groups.iter().map(String::as_str).collect();
     let mut results: Vec<_> = admin.delete_groups(&ids).await.into_iter().collect();
     hash_order::sort(&mut results, hash_order::DEFAULT, |(group, _)| group.clone());
-    let deleted = results.iter().filter(|(_, result)| result.is_ok());
-    let deleted = deleted.map(|(group, _)| format!("'{group}'")).collect::<Vec<_>>().join(", ");
-    if results.iter().all(|(_, result)| result.is_ok()) {
-        screen::out(format!("Deletion of requested consumer groups ({deleted}) was successful."));
-        return;
-    }
-    error("Deletion of some consumer groups failed:");
-    for (group, result) in results {
-        if let Err(error) = result {
-            let error = Exception::from(error);
-            screen::out(format!("* Group '{group}' could not be deleted due to: {error}"));
-        }
-    }
-    if !deleted.is_empty() {
-        screen::out(format!("\nThese consumer groups were deleted successfully: {deleted}"));
-    }
+    let deleted = quoted(results.iter().filter(|(_, result)| result.is_ok()).map(|(group, _)| group));
+    let failed = results.into_iter().filter_map(|(group, result)| Some((group, result.err()?.into())));
+    TOOL.print_deletion(&deleted, failed.collect());
 }
 
 /// Reads `--topic orders:0,1`. `None`: all partitions of the topic are meant.

@@ -2,46 +2,29 @@
 
 use client::{Admin, GroupListing};
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::group_admin::group_type;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
 use crate::output::table::Table;
-use crate::output::{advice, screen};
 
 pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-groups.txt"));
 const CLASS: &str = "org.apache.kafka.tools.GroupsCommand";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let (wanted, admin, is_json) = match prepare(&arguments) {
-        Ok(prepared) => prepared,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    match list(&wanted, &admin, is_json).await {
-        Ok(()) => 0,
-        Err(exception) => {
-            screen::failure(format!("Error while executing groups command : {}", exception.message()));
-            advice::on(&exception);
-            screen::log_error(exception.unwrapped().trace(), CLASS);
-            1
-        }
-    }
-}
-
-fn prepare(arguments: &[String]) -> Result<(Wanted, Admin, bool), Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
     if !options.has("list") {
-        return Err(Refusal::Usage("Command must include exactly one action: --list.".to_owned()));
+        return usage_error("Command must include exactly one action: --list.");
     }
     let wanted = Wanted::read(&options)?;
     options.exclude("consumer", &["group-type", "protocol", "share", "streams"])?;
     options.exclude("share", &["consumer", "group-type", "protocol", "streams"])?;
     options.exclude("streams", &["consumer", "group-type", "protocol", "share"])?;
-    let servers = options.value("bootstrap-server")?.unwrap_or_default();
-    Ok((wanted, connect::to_brokers(servers, &options)?.admin(), options.has(JSON)))
+    let admin = connect::to_brokers(&options)?;
+    list(&wanted, &admin, options.has(JSON)).await.map_err(|error| Refusal::logged(error, "groups", CLASS))
 }
 
 /// The groups that the options ask for.

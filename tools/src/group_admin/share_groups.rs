@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use client::{Admin, ErrorCode, GroupDescription, TopicPartition};
+use client::{Admin, ErrorCode, GroupDescription};
 
-use super::common::{ACTIONS, GroupTool, error};
-use crate::args::jopt::{Options, Refusal};
+use super::common::{ACTIONS, GroupTool, assignment, check_describe, error};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect;
@@ -27,53 +27,43 @@ const TOOL: GroupTool = GroupTool {
     failure_code: 0,
 };
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    TOOL.run(&arguments, act).await
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    TOOL.run(arguments, act).await
 }
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Refusal> {
-    let refuse = |message: &str| Err(Refusal::Usage(message.to_owned()));
     options.only_with(&["members", "offsets", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.require(&["bootstrap-server"])?;
     let has_group = options.has("group") || options.has("all-groups");
-    if options.has("describe") {
-        if !has_group {
-            return refuse("Option [describe] takes one of these options: [all-groups], [group]");
-        }
-        if ["members", "offsets", "state"].iter().filter(|part| options.has(part)).count() > 1 {
-            return refuse(
-                "Option [describe] takes at most one of these options: [members], [offsets], [state]",
-            );
-        }
-        if options.value("state")?.is_some() {
-            return refuse("Option [describe] does not take a value for [state]");
-        }
+    if options.has("describe") && !has_group {
+        return usage_error("Option [describe] takes one of these options: [all-groups], [group]");
     }
+    check_describe(options)?;
     if options.has("delete") {
         if !has_group {
-            return refuse("Option [delete] takes the options [group] or [all-groups]");
+            return usage_error("Option [delete] takes the options [group] or [all-groups]");
         }
         if options.has("group") && options.has("all-groups") {
-            return refuse("Option [delete] takes either [group] or [all-groups], not both.");
+            return usage_error("Option [delete] takes either [group] or [all-groups], not both.");
         }
         if options.has("topic") {
-            return refuse("Option [delete] does not take the option: [topic]");
+            return usage_error("Option [delete] does not take the option: [topic]");
         }
     }
     if options.has("delete-offsets") && !(options.has("group") && options.has("topic")) {
-        return refuse("Option [delete-offsets] takes the following options: [topic], [group]");
+        return usage_error("Option [delete-offsets] takes the following options: [topic], [group]");
     }
     if options.has("reset-offsets") {
         check_reset(options)?;
     }
     options.exclude("group", &["all-groups", "list"])?;
     options.exclude("topic", &["describe", "list"])?;
-    if ACTIONS.iter().filter(|action| options.has(action)).count() != 1 {
+    if options.count(&ACTIONS) != 1 {
         let actions = ACTIONS.map(|action| format!("--{action}")).join(", ");
-        return Err(Refusal::Usage(format!("Command must include exactly one action: {actions}.")));
+        return usage_error(format!("Command must include exactly one action: {actions}."));
     }
     Ok(())
 }
@@ -82,7 +72,7 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
     const SCOPES: &[&str] = &["all-topics", "from-file", "topic"];
     const PLACES: &[&str] =
         &["from-file", "to-current", "to-datetime", "to-earliest", "to-latest", "to-offset"];
-    let refuse = |what: &str| Err(Refusal::Usage(format!("Option [reset-offsets] {what}")));
+    let refuse = |what: &str| usage_error(format!("Option [reset-offsets] {what}"));
     match (options.has("execute"), options.has("dry-run")) {
         (true, true) => return refuse("only accepts one of [execute] and [dry-run]"),
         (false, false) => return refuse("takes the option: [execute] or [dry-run]"),
@@ -101,12 +91,12 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
 }
 
 async fn act(options: &Options) -> Result<(), Refusal> {
-    let admin = connect::to_groups(options)?.admin();
+    let admin = connect::to_groups(options)?;
     if options.has("list") {
         return Ok(TOOL.list(options, &admin).await?);
     }
     if options.has("reset-offsets") {
-        let id = options.value("group")?.unwrap_or_default();
+        let id = options.text("group")?;
         let described = admin.describe_share_groups(&[id]).await.into_iter();
         let movable = described.map(|(id, group)| Movable::new(id, group.map(|group| group.state), None));
         return reset::reset(options, &admin, movable.collect::<Thrown<_>>()?, Kind::Share).await;
@@ -115,9 +105,10 @@ async fn act(options: &Options) -> Result<(), Refusal> {
     if options.has("describe") {
         describe(options, &admin, &groups).await?;
     } else if options.has("delete") {
-        delete(&admin, &groups).await?;
+        let (empty, failed) = TOOL.deletable(&admin, &groups, "is not a share group").await?;
+        TOOL.delete(&admin, &empty, failed).await;
     } else {
-        delete_offsets(&admin, options.value("group")?.unwrap_or_default(), &options.values("topic")).await?;
+        delete_offsets(&admin, options.text("group")?, &options.values("topic")).await?;
     }
     Ok(())
 }
@@ -196,16 +187,6 @@ fn members(group: &GroupDescription, is_verbose: bool) -> Table {
     table
 }
 
-/// Partitions in short, such as `orders:0,1;payments:2`.
-fn assignment(partitions: &[TopicPartition]) -> String {
-    let mut topics: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for partition in partitions {
-        topics.entry(&partition.topic).or_default().push(partition.partition.to_string());
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| format!("{topic}:{}", partitions.join(",")));
-    topics.collect::<Vec<_>>().join(";")
-}
-
 fn state(group: &GroupDescription, coordinator: Option<Shown<i32>>, is_verbose: bool) -> Table {
     let mut table = Table::default();
     table.column("GROUP", 15, [&group.id]);
@@ -217,49 +198,6 @@ fn state(group: &GroupDescription, coordinator: Option<Shown<i32>>, is_verbose: 
     }
     table.column("#MEMBERS", 0, [group.members.len()]);
     table
-}
-
-async fn delete(admin: &Admin, groups: &[String]) -> Thrown<()> {
-    let known: BTreeMap<String, String> =
-        TOOL.all(admin).await?.into_iter().map(|group| (group.id, group.state)).collect();
-    let mut failed: BTreeMap<&str, String> = BTreeMap::new();
-    let mut wanted: Vec<&str> = Vec::new();
-    for group in groups {
-        let class = "org.apache.kafka.common.errors.GroupNotEmptyException";
-        match known.get(group).map(String::as_str) {
-            None => {
-                let reason =
-                    format!("java.lang.IllegalArgumentException: Group '{group}' is not a share group.");
-                failed.insert(group, reason);
-            }
-            Some("Empty") => wanted.push(group),
-            Some(_) => drop(failed.insert(group, format!("{class}: Share group '{group}' is not EMPTY."))),
-        }
-    }
-    let results = admin.delete_groups(&wanted).await;
-    let mut deleted: Vec<String> = Vec::new();
-    for (group, result) in results {
-        match result {
-            Ok(()) => deleted.push(format!("'{group}'")),
-            Err(error) => {
-                let group = wanted.iter().find(|wanted| **wanted == group).copied().unwrap_or_default();
-                failed.insert(group, Exception::from(error).to_string());
-            }
-        }
-    }
-    let deleted = deleted.join(", ");
-    if failed.is_empty() {
-        screen::out(format!("Deletion of requested share groups ({deleted}) was successful."));
-        return Ok(());
-    }
-    error("Deletion of some share groups failed:");
-    for (group, reason) in failed {
-        screen::out(format!("* Group '{group}' could not be deleted due to: {reason}"));
-    }
-    if !deleted.is_empty() {
-        screen::out(format!("\nThese share groups were deleted successfully: {deleted}"));
-    }
-    Ok(())
 }
 
 async fn delete_offsets(admin: &Admin, group: &str, topics: &[&str]) -> Thrown<()> {

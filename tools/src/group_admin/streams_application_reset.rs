@@ -29,41 +29,26 @@ const INTERNAL: [&str; 4] =
 const NUMBERED: [&str; 2] =
     ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    let options = match read(&arguments) {
-        Ok(options) => options,
-        Err(refusal) => return refusal.print(USAGE),
-    };
-    match reset(&options).await {
-        Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) => {
-            let trace = exception.trace();
-            screen::err(format!("ERROR: {}", trace.lines().next().unwrap_or_default()));
-            advice::on(&exception);
-            screen::err(trace);
-            1
-        }
-        Err(refusal) => refusal.print_alone(),
-    }
-}
-
-fn read(arguments: &[String]) -> Result<Options, Refusal> {
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
-    for place in PLACES {
-        let others: Vec<&str> = PLACES.into_iter().filter(|other| *other != place).collect();
-        options.exclude(place, &others)?;
-    }
-    Ok(options)
+    options.exclusive(&PLACES)?;
+    let report = |exception: Exception| {
+        let trace = exception.trace();
+        screen::err(format!("ERROR: {}", trace.lines().next().unwrap_or_default()));
+        advice::on(&exception);
+        screen::err(trace);
+    };
+    reset(&options).await.map_err(|refusal| refusal.reported(report))
 }
 
 async fn reset(options: &Options) -> Result<(), Refusal> {
-    let group = options.value("application-id")?.unwrap_or_default();
-    let properties = connect::config_file(options, "config-file")?;
+    let group = options.text("application-id")?;
+    let properties = connect::properties(options.value("config-file")?)?;
     let servers = options.value("bootstrap-server")?.unwrap_or("localhost:9092");
-    let admin = connect::with_addresses(properties, Some(servers), None)?.admin();
+    let admin = connect::with_addresses(properties, Some(servers), None)?;
     dismiss(&admin, group, options.has("force")).await?;
-    let known = admin.list_topics().await.map_err(Exception::from)?;
+    let known = admin.list_topics().await?;
     let known: Vec<&str> =
         known.iter().filter(|topic| !topic.is_internal).map(|topic| &*topic.name).collect();
     if options.has("dry-run") {
@@ -146,7 +131,7 @@ async fn move_group(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<
     if input.is_empty() && intermediate.is_empty() {
         return Ok(all_exist);
     }
-    let group = options.value("application-id")?.unwrap_or_default();
+    let group = options.text("application-id")?;
     let mut offsets: BTreeMap<TopicPartition, i64> = BTreeMap::new();
     if !input.is_empty() {
         screen::out(format!("Following input topics offsets will be reset to (for consumer group {group})"));
@@ -221,7 +206,7 @@ async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Th
     let wanted: Offsets = if let Some(offset) = options.number::<i64>("to-offset")? {
         input.iter().map(|partition| (partition.clone(), offset)).collect()
     } else if let Some(count) = options.number::<i64>("shift-by")? {
-        let group = options.value("application-id")?.unwrap_or_default();
+        let group = options.text("application-id")?;
         let committed = admin.committed(group, Some(input)).await?;
         // Without an offset, a consumer begins at the end.
         let ends = found(admin, input, OffsetAt::Latest).await?;
@@ -229,7 +214,7 @@ async fn place(options: &Options, admin: &Admin, input: &[TopicPartition]) -> Th
             |partition| committed.get(partition).map_or_else(|| ends[partition], |found| found.offset);
         input.iter().map(|partition| (partition.clone(), position(partition).saturating_add(count))).collect()
     } else if let Some(path) = options.value("from-file")? {
-        let plan = plan(&files::text(path)?, path, options.value("application-id")?.unwrap_or_default())?;
+        let plan = plan(&files::text(path)?, path, options.text("application-id")?)?;
         check_plan(&plan, input)?;
         plan
     } else {
@@ -290,7 +275,7 @@ fn check_plan(plan: &Offsets, input: &[TopicPartition]) -> Thrown<()> {
 
 /// Deletes the topics that the application has created for itself.
 async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Thrown<()> {
-    let prefix = format!("{}-", options.value("application-id")?.unwrap_or_default());
+    let prefix = format!("{}-", options.text("application-id")?);
     let named = [options.listed("input-topics"), options.listed("intermediate-topics")].concat();
     let is_own = |topic: &&str| !named.contains(topic) && topic.starts_with(&prefix) && is_internal(topic);
     let mut inferred: Vec<&str> = known.iter().copied().filter(is_own).collect();
@@ -319,7 +304,7 @@ async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Th
         }
         if !is_done {
             let message = "Encountered an error deleting one or more topics";
-            return Err(Exception::new("java.lang.RuntimeException", message));
+            return Err(Exception::runtime(message));
         }
     }
     screen::out("Done.");
@@ -327,7 +312,7 @@ async fn delete_internal(options: &Options, admin: &Admin, known: &[&str]) -> Th
 }
 
 /// Whether a name looks like that of a topic which an application creates for itself.
-fn is_internal(topic: &str) -> bool {
+pub(super) fn is_internal(topic: &str) -> bool {
     let is_numbered = |part: &str| {
         let number = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once(part));
         number.is_some_and(|(before, number)| {

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 use client::{Admin, StreamsGroupDescription};
 
-use super::common::{ACTIONS, GroupTool, error};
-use crate::args::jopt::{Options, Refusal};
+use super::common::{ACTIONS, GroupTool, check_describe, error};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect;
@@ -31,14 +31,13 @@ const TOOL: GroupTool = GroupTool {
     failure_code: 1,
 };
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    TOOL.run(&arguments, act).await
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    TOOL.run(arguments, act).await
 }
 
 /// Checks that the options fit together.
 fn check(options: &Options) -> Result<(), Refusal> {
-    let refuse = |message: &str| Err(Refusal::Usage(message.to_owned()));
     options.only_with(&["members", "offsets", "topology", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.require(&["bootstrap-server"])?;
@@ -46,33 +45,28 @@ fn check(options: &Options) -> Result<(), Refusal> {
     let has_topic = options.has("input-topic") || options.has("all-input-topics");
     for action in ["describe", "delete", "reset-offsets"] {
         if options.has(action) && !has_group {
-            return refuse(&format!("Option [{action}] takes one of these options: [all-groups], [group]"));
+            return usage_error(format!(
+                "Option [{action}] takes one of these options: [all-groups], [group]"
+            ));
         }
     }
-    if options.has("describe") {
-        if ["members", "offsets", "state", "topology"].iter().filter(|part| options.has(part)).count() > 1 {
-            let newer = if options.has("topology") { ", [topology]" } else { "" };
-            let parts = "[members], [offsets], [state]";
-            return refuse(&format!("Option [describe] takes at most one of these options: {parts}{newer}"));
-        }
-        if options.value("state")?.is_some() {
-            return refuse("Option [describe] does not take a value for [state]");
-        }
-    }
+    check_describe(options)?;
     if options.has("delete") && has_topic {
-        return refuse("Kafka Streams does not support topic-specific offset deletion from a streams group.");
+        return usage_error(
+            "Kafka Streams does not support topic-specific offset deletion from a streams group.",
+        );
     }
     if options.has("delete-offsets") {
         if !has_topic || !options.has("group") {
             let topics = "[all-input-topics], [input-topic]";
-            return refuse(&format!(
+            return usage_error(format!(
                 "Option [delete-offsets] takes the [group] and one of these options: {topics}"
             ));
         }
         let groups = options.values("group");
         if groups.len() > 1 {
             let found = groups.join(", ");
-            return refuse(&format!(
+            return usage_error(format!(
                 "Option [delete-offsets] supports only one [group] at a time, but found: [{found}]"
             ));
         }
@@ -80,8 +74,8 @@ fn check(options: &Options) -> Result<(), Refusal> {
     check_reset(options)?;
     options.exclude("group", &["all-groups", "list"])?;
     options.exclude("input-topic", &["describe", "list"])?;
-    if ACTIONS.iter().filter(|action| options.has(action)).count() != 1 {
-        return refuse(
+    if options.count(&ACTIONS) != 1 {
+        return usage_error(
             "Command must include exactly one action: --list, --describe, --delete, --reset-offsets, or --delete-offsets.",
         );
     }
@@ -89,23 +83,19 @@ fn check(options: &Options) -> Result<(), Refusal> {
 }
 
 fn check_reset(options: &Options) -> Result<(), Refusal> {
-    let refuse = |message: &str| Err(Refusal::Usage(message.to_owned()));
     let (resets, executes) = (options.has("reset-offsets"), options.has("execute"));
     if resets && options.has("dry-run") == executes {
-        return refuse(match executes {
+        return usage_error(match executes {
             true => "Option [reset-offsets] only accepts one of [execute] and [dry-run]",
             false => "Option [reset-offsets] takes the option: [execute] or [dry-run]",
         });
     }
     if !resets && (executes || options.has("dry-run")) {
-        return refuse("Only Option [reset-offsets] accepts [execute] or [dry-run]");
+        return usage_error("Only Option [reset-offsets] accepts [execute] or [dry-run]");
     }
-    for name in SCENARIOS {
-        let others: Vec<&str> = SCENARIOS.into_iter().filter(|other| *other != name).collect();
-        options.exclude(name, &others)?;
-    }
+    options.exclusive(&SCENARIOS)?;
     if options.has("delete-all-internal-topics") && !options.has("delete") && !(resets && executes) {
-        return refuse(match resets {
+        return usage_error(match resets {
             true => "Option [delete-all-internal-topics] takes [execute] when [reset-offsets] is used.",
             false => {
                 "Option [delete-all-internal-topics] takes one of these options: [delete], [reset-offsets]"
@@ -113,20 +103,19 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
         });
     }
     if options.has("delete-internal-topic") && !(resets && executes) {
-        return refuse("Option [delete-internal-topic] takes [reset-offsets] when [execute] is used.");
+        return usage_error("Option [delete-internal-topic] takes [reset-offsets] when [execute] is used.");
     }
     Ok(())
 }
 
 async fn act(options: &Options) -> Result<(), Refusal> {
-    let client = connect::to_groups(options)?;
-    let admin = client.admin();
+    let admin = connect::to_groups(options)?;
     if options.has("list") {
         return Ok(TOOL.list(options, &admin).await?);
     }
     let groups = TOOL.chosen(options, &admin).await?;
     if options.has("topology") {
-        if !topology::describe(&client, &groups, Listing::new(options.has(JSON))).await? {
+        if !topology::describe(admin.client(), &groups, Listing::new(options.has(JSON))).await? {
             return Err(Refusal::Failed);
         }
     } else if options.has("describe") {

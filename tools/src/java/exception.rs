@@ -41,6 +41,27 @@ impl Exception {
         Self::new("java.lang.IllegalArgumentException", message)
     }
 
+    /// A failure without a more specific class.
+    pub(crate) fn runtime(message: impl Into<String>) -> Self {
+        Self::new(UNEXPECTED, message)
+    }
+
+    /// A failure whose message is printed without a stack trace.
+    pub(crate) fn terse(message: impl Into<String>) -> Self {
+        Self::new("org.apache.kafka.tools.TerseException", message)
+    }
+
+    /// A text that is not a number.
+    pub(crate) fn number_format(text: &str) -> Self {
+        Self::new("java.lang.NumberFormatException", format!("For input string: \"{text}\""))
+    }
+
+    /// A value that does not have the type of its option.
+    pub(crate) fn conversion(option: &str, value: &str) -> Self {
+        let message = format!("Cannot parse argument '{value}' of option {option}");
+        Self::new("joptsimple.OptionArgumentConversionException", message)
+    }
+
     /// The work of an administrator that cannot be done.
     pub(crate) fn command_failed(message: impl Into<String>) -> Self {
         Self::new("org.apache.kafka.tools.AdminCommandFailedException", message)

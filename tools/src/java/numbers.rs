@@ -21,6 +21,11 @@ pub(crate) fn float(number: f32) -> String {
     double(number.to_string().parse().unwrap_or(f64::NAN))
 }
 
+/// Broker ids or partition numbers, separated by commas.
+pub(crate) fn id_list(ids: &[i32]) -> String {
+    ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,16 +22,9 @@ pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-dump-
 /// What needs Java classes, and the records of a topic that minikafka does not have.
 const NOT_YET: [&str; 3] = ["key-decoder-class", "remote-log-metadata-decoder", "value-decoder-class"];
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match dump(&arguments) {
-        Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) => {
-            screen::err(exception.trace());
-            1
-        }
-        Err(refusal) => refusal.print(USAGE),
-    }
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    dump(arguments).map_err(|refusal| refusal.reported(|exception| screen::err(exception.trace())))
 }
 
 fn dump(arguments: &[String]) -> Result<(), Refusal> {

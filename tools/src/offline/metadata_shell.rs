@@ -26,22 +26,13 @@ use crate::output::screen;
 pub(crate) const COMMANDS: Commands = Commands::new(include_str!("../../usage/kafka-metadata-shell.txt"));
 const PROMPT: &str = ">> ";
 
-/// Runs the tool. Returns its exit code.
-pub(crate) async fn run(arguments: Vec<String>) -> u8 {
-    match act(&arguments) {
-        Ok(()) => 0,
-        Err(Refusal::Thrown(exception)) => {
-            screen::err(format!("Unexpected error: {}", exception.message()));
-            screen::err(exception.trace());
-            1
-        }
-        // Apache Kafka's tool fails then too.
-        Err(Refusal::Answer(text)) => {
-            screen::out(text);
-            1
-        }
-        Err(refusal) => refusal.print_alone(),
-    }
+/// Runs the tool.
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+    let report = |exception: Exception| {
+        screen::err(format!("Unexpected error: {}", exception.message()));
+        screen::err(exception.trace());
+    };
+    act(arguments).map_err(|refusal| refusal.reported(report).failing_help())
 }
 
 fn act(arguments: &[String]) -> Result<(), Refusal> {
@@ -90,7 +81,7 @@ fn lock(path: &Path) -> Thrown<Option<File>> {
              proceeding.",
             directory.display()
         );
-        Exception::new("java.lang.RuntimeException", message)
+        Exception::runtime(message)
     })?;
     Ok(Some(lock))
 }

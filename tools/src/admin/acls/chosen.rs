@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use protocol::Principal;
 use protocol::acl::{ANY, CLUSTER, MATCH, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use serde_json::{Value, json};
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::java::exception::{Exception, Thrown};
 
 /// A pattern for resources, or a filter for such patterns.
@@ -93,12 +92,12 @@ pub(super) fn to_add(options: &Options) -> Result<Chosen, Refusal> {
     if PatternType::from_code(pattern).is_none() {
         let name = if pattern == ANY { "ANY" } else { "MATCH" };
         let message = format!("A '--resource-pattern-type' value of '{name}' is not valid when adding acls.");
-        return Err(Refusal::Usage(message));
+        return usage_error(message);
     }
     let chosen = to_remove(options)?;
     if chosen.values().any(BTreeSet::is_empty) {
         let message = "You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     Ok(chosen)
 }
@@ -113,7 +112,7 @@ pub(super) fn to_remove(options: &Options) -> Result<Chosen, Refusal> {
     if resources.is_empty() {
         let message = "You must provide at least one resource: --topic <topic> or --cluster or --group <group> or \
                        --delegation-token <Delegation Token ID>";
-        return Err(Refusal::Usage(message.to_owned()));
+        return usage_error(message);
     }
     let mut chosen = Chosen::new();
     let mut choose = |kinds: &[ResourceType], operations: &[i8]| -> Thrown<()> {
@@ -160,7 +159,7 @@ fn check_operations(chosen: &Chosen) -> Result<(), Refusal> {
             let names = kind.operations().iter().chain(&[Operation::All]).map(|o| o.constant());
             let names = names.collect::<Vec<_>>().join(", ");
             let message = format!("ResourceType {} only supports operations [{names}]", kind.constant());
-            return Err(Refusal::Usage(message));
+            return usage_error(message);
         }
     }
     Ok(())
@@ -173,10 +172,10 @@ fn entries(options: &Options, operations: &[i8]) -> Thrown<BTreeSet<Entry>> {
         ("deny-principal", "deny-host", Permission::Deny),
     ] {
         let hosts = if options.has(hosts) { options.values(hosts) } else { vec![WILDCARD] };
-        for principal in principals(options, option)? {
+        for principal in options.principals(option)? {
             entries.extend(operations.iter().flat_map(|operation| {
                 hosts.iter().map(|host| Entry {
-                    principal: principal.clone(),
+                    principal: principal.to_string(),
                     host: host.trim().to_owned(),
                     operation: *operation,
                     permission: permission.code(),
@@ -185,17 +184,6 @@ fn entries(options: &Options, operations: &[i8]) -> Thrown<BTreeSet<Entry>> {
         }
     }
     Ok(entries)
-}
-
-/// The principals that an option names.
-pub(super) fn principals(options: &Options, option: &str) -> Thrown<Vec<String>> {
-    let principal = |text: &str| match Principal::parse(text.trim()) {
-        Some(principal) => Ok(principal.to_string()),
-        None => Err(Exception::illegal_argument(format!(
-            "expected a string in format principalType:principalName but got {text}"
-        ))),
-    };
-    options.values(option).into_iter().map(principal).collect()
 }
 
 /// The resources that the options name.
@@ -232,16 +220,13 @@ fn cluster() -> Resource {
 
 /// The code of `--resource-pattern-type`.
 fn pattern(options: &Options) -> Thrown<i8> {
-    let name = options.value("resource-pattern-type")?.unwrap_or_default();
+    let name = options.text("resource-pattern-type")?;
     match name.to_uppercase().as_str() {
         "ANY" => Ok(ANY),
         "MATCH" => Ok(MATCH),
         upper => {
             let word = PatternType::ALL_WORDS.iter().find(|word| word.constant() == upper);
-            word.map(|word| word.code()).ok_or_else(|| {
-                let message = format!("Cannot parse argument '{name}' of option resource-pattern-type");
-                Exception::new("joptsimple.OptionArgumentConversionException", message)
-            })
+            word.map(|word| word.code()).ok_or_else(|| Exception::conversion("resource-pattern-type", name))
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::ToSocketAddrs;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::java::exception::{Exception, Thrown};
 
 /// What has a configuration.
@@ -61,7 +61,7 @@ impl Entities {
     pub(super) fn check(options: &Options) -> Result<Self, Refusal> {
         if options.has("alter") == options.has("describe") {
             let message = "Command must include exactly one action: --describe, --alter";
-            return Err(Refusal::Usage(message.to_owned()));
+            return usage_error(message);
         }
         options.exclude("describe", &["alter", "add-config", "delete-config"])?;
         let entities = Self::read(options)?;
@@ -107,7 +107,7 @@ impl Entities {
         for (kind, _, one, default) in KINDS {
             if options.has(one) {
                 kinds.push(kind);
-                names.push(options.value(one)?.unwrap_or_default().to_owned());
+                names.push(options.text(one)?.to_owned());
             }
             if default.is_some_and(|default| options.has(default)) {
                 kinds.push(kind);

@@ -1,10 +1,9 @@
 //! Quotas of users, clients and addresses.
 
-use client::messages::alter_client_quotas_request::{self as altering, EntryData, OpData};
+use client::messages::DescribeClientQuotasRequest;
 use client::messages::describe_client_quotas_request::ComponentData;
 use client::messages::describe_client_quotas_response::{EntityData, EntryData as Found};
-use client::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
-use client::{Admin, ErrorCode, Target};
+use client::{Admin, Target};
 use protocol::StrBytes;
 use serde_json::{Map, Value, json};
 
@@ -112,28 +111,14 @@ pub(super) async fn alter(admin: &Admin, entities: &Entities, changes: &Changes)
         let class = "org.apache.kafka.common.errors.InvalidConfigurationException";
         return Err(Exception::new(class, format!("Invalid config(s): {}", invalid.join(","))));
     }
-    let text = |text: &str| StrBytes::from_string(text.to_owned());
     let entity = entities.kinds.iter().zip(&entities.names).map(|(kind, name)| {
-        altering::EntityData::default()
-            .with_entity_type(text(of_kind(*kind).0))
-            .with_entity_name(Some(text(name)).filter(|name| !name.is_empty()))
+        (of_kind(*kind).0.to_owned(), Some(name.clone()).filter(|name| !name.is_empty()))
     });
     let added = changes.added.iter().map(|(key, value)| {
         let invalid = || format!("Cannot parse quota configuration value for {key}: {value}");
-        let number = value.parse().map_err(|_| Exception::illegal_argument(invalid()))?;
-        Ok(OpData::default().with_key(text(key)).with_value(number))
+        Ok((key.as_str(), Some(value.parse().map_err(|_| Exception::illegal_argument(invalid()))?)))
     });
-    let deleted =
-        changes.deleted.iter().map(|key| Ok(OpData::default().with_key(text(key)).with_remove(true)));
-    let ops = added.chain(deleted).collect::<Thrown<_>>()?;
-    let entry = EntryData::default().with_entity(entity.collect()).with_ops(ops);
-    let answer = admin
-        .call(Target::Controller, &AlterClientQuotasRequest::default().with_entries(vec![entry]))
-        .await?;
-    answer.entries.iter().try_for_each(|entry| {
-        if entry.error_code == 0 {
-            return Ok(());
-        }
-        Err(Exception::of_code(ErrorCode(entry.error_code), entry.error_message.as_deref()))
-    })
+    let deleted = changes.deleted.iter().map(|key| Ok((key.as_str(), None)));
+    let quotas: Vec<_> = added.chain(deleted).collect::<Thrown<_>>()?;
+    Ok(admin.alter_quotas(&entity.collect(), &quotas).await?)
 }

@@ -2,6 +2,7 @@
 
 use client::messages::ListConfigResourcesRequest;
 use client::{Admin, Alteration, ConfigEntry, Resource, Target};
+use metadata::image::resource_type;
 use serde_json::{Value, json};
 
 use super::Changes;
@@ -127,12 +128,6 @@ async fn entries(admin: &Admin, kind: Kind, name: &str, source: Option<i8>) -> T
 
 /// The names of all resources of this kind.
 async fn all(admin: &Admin, kind: Kind) -> Thrown<Vec<String>> {
-    let resources = async |kind: i8| {
-        let request = ListConfigResourcesRequest::default().with_resource_types(vec![kind]);
-        let answer = admin.call(Target::Any, &request).await?;
-        Exception::check(answer.error_code, None)?;
-        Thrown::Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name.to_string()))
-    };
     let mut names: Vec<String> = match kind {
         Kind::Topic => {
             if !admin.client().config().bootstrap_controllers.is_empty() {
@@ -146,11 +141,11 @@ async fn all(admin: &Admin, kind: Kind) -> Thrown<Vec<String>> {
             let ids = admin.describe_cluster().await?.nodes.into_iter().map(|node| node.id.to_string());
             return Ok(ids.chain([String::new()]).collect());
         }
-        Kind::ClientMetrics => resources(16).await?.collect(),
+        Kind::ClientMetrics => resource_names(admin, resource_type::CLIENT_METRICS).await?,
         _ => {
             let groups = admin.list_groups().await?.into_iter().map(|group| group.id);
             // Older brokers do not list groups that only have a configuration.
-            match resources(32).await {
+            match resource_names(admin, resource_type::GROUP).await {
                 Ok(configured) => groups.chain(configured).collect(),
                 Err(_) => groups.collect(),
             }
@@ -181,4 +176,12 @@ pub(super) async fn alter(admin: &Admin, kind: Kind, name: &str, changes: &Chang
     let added = changes.added.iter().map(|(key, value)| (key.clone(), Alteration::Set(value.clone())));
     admin.alter_configs(&[(resource(kind, name), deleted.chain(added).collect())]).await?.all()?;
     Ok(())
+}
+
+/// The names of the resources of this type that have a configuration.
+pub(crate) async fn resource_names(admin: &Admin, kind: i8) -> Thrown<Vec<String>> {
+    let request = ListConfigResourcesRequest::default().with_resource_types(vec![kind]);
+    let answer = admin.call(Target::Any, &request).await?;
+    Exception::check(answer.error_code, None)?;
+    Ok(answer.config_resources.into_iter().map(|resource| resource.resource_name.to_string()).collect())
 }

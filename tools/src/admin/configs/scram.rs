@@ -15,12 +15,9 @@ use super::Changes;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::Listing;
 
-/// The mechanisms with their numbers in the protocol.
-const MECHANISMS: [(&str, i8); 2] = [("SCRAM-SHA-256", 1), ("SCRAM-SHA-512", 2)];
-
 /// The number of a mechanism; `None` if there is none with this name.
 pub(super) fn mechanism(name: &str) -> Option<i8> {
-    MECHANISMS.iter().find(|(known, _)| *known == name).map(|(_, number)| *number)
+    ScramMechanism::from_name(name).map(ScramMechanism::code)
 }
 
 /// Prints the mechanisms for which these users have credentials, or all users.
@@ -42,8 +39,10 @@ pub(super) async fn describe(admin: &Admin, users: &[String], listing: &mut List
             continue;
         }
         let infos = user.credential_infos.iter().map(|info| {
-            let name = MECHANISMS.iter().find(|(_, number)| *number == info.mechanism);
-            (name.map_or("UNKNOWN", |(name, _)| *name), info.iterations)
+            (
+                ScramMechanism::from_code(info.mechanism).map_or("UNKNOWN", ScramMechanism::name),
+                info.iterations,
+            )
         });
         let text = infos.clone().map(|(name, iterations)| format!("{name}=iterations={iterations}"));
         let text = text.collect::<Vec<_>>().join(", ");
@@ -120,8 +119,7 @@ impl Salted {
             )));
         }
         let mut salt = [0; 24];
-        getrandom::fill(&mut salt)
-            .map_err(|error| Exception::new("java.lang.RuntimeException", error.to_string()))?;
+        getrandom::fill(&mut salt).map_err(|error| Exception::runtime(error.to_string()))?;
         Ok(Self {
             mechanism,
             iterations,

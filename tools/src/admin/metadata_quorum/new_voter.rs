@@ -6,7 +6,8 @@ use metadata::config::listeners::split_listener;
 use protocol::{StrBytes, base64_id, parse_base64_id};
 use uuid::Uuid;
 
-use crate::connect::{self, Properties};
+use crate::connect::Properties;
+use crate::files;
 
 /// How long the leader waits until the new voter has its log.
 const TIMEOUT_MS: i32 = 30_000;
@@ -49,7 +50,7 @@ pub(super) fn endpoint(name: &str, host: &str, port: u16) -> String {
 fn directory_id(config: &Properties) -> Result<Uuid, String> {
     let dir = config.get("metadata.log.dir").map(|dir| dir.trim()).or(entries(config, "log.dirs").next());
     let dir = dir.ok_or_else(|| invalid("Neither metadata.log.dir nor log.dirs were found"))?;
-    let meta = connect::properties(&format!("{dir}/meta.properties"))
+    let meta = files::properties(&format!("{dir}/meta.properties"))
         .map_err(|_| format!("Unable to read meta.properties from {dir}"))?;
     let id = meta.get("directory.id").and_then(|id| parse_base64_id(id));
     id.ok_or_else(|| format!("No directory id found in {dir}"))

@@ -7,6 +7,7 @@ use client::TopicPartition;
 use serde::Deserialize;
 
 use crate::java::exception::{Exception, Thrown};
+use crate::java::numbers::id_list;
 use crate::output::json;
 
 /// Stands for any log directory of a broker.
@@ -88,7 +89,7 @@ impl Assignment {
 }
 
 /// Those things that occur more than once, with commas between them.
-pub(super) fn repeated<T: Ord + ToString>(all: impl IntoIterator<Item = T>) -> String {
+pub(crate) fn repeated<T: Ord + ToString>(all: impl IntoIterator<Item = T>) -> String {
     let mut seen = BTreeSet::new();
     let repeated: BTreeSet<T> = all.into_iter().filter_map(|thing| seen.replace(thing)).collect();
     repeated.iter().map(T::to_string).collect::<Vec<_>>().join(",")
@@ -118,11 +119,6 @@ impl TryFrom<File> for Assignment {
     }
 }
 
-/// Ids with commas between them.
-pub(super) fn list(ids: &[i32]) -> String {
-    ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",")
-}
-
 /// The JSON for these replicas, in the form that [`Assignment::read`] takes.
 pub(super) fn to_json(
     replicas: &BTreeMap<TopicPartition, Vec<i32>>,
@@ -131,7 +127,7 @@ pub(super) fn to_json(
     let partitions = replicas.iter().map(|(key @ TopicPartition { topic, partition }, replicas)| {
         let dir = |broker| dirs.get(&Replica { broker, partition: key.clone() }).map_or(ANY, String::as_str);
         let (topic, dirs) = (json::text(topic), json::array(replicas.iter().map(|id| json::text(dir(*id)))));
-        let replicas = list(replicas);
+        let replicas = id_list(replicas);
         format!(r#"{{"topic":{topic},"partition":{partition},"replicas":[{replicas}],"log_dirs":{dirs}}}"#)
     });
     format!(r#"{{"version":1,"partitions":{}}}"#, json::array(partitions))

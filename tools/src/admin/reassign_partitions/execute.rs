@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{Admin, ErrorCode, Reassignment, TopicPartition};
 
 use super::assignment::{Assignment, to_json};
-use super::{moves, terse, throttles};
+use super::{moves, throttles};
 use crate::args::jopt::Options;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
@@ -55,7 +55,7 @@ pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &How) -
     assignment.check()?;
     let moving = admin.list_reassignments(None).await?;
     if !how.is_additional && !moving.is_empty() {
-        return Err(terse(IS_MOVING));
+        return Err(Exception::terse(IS_MOVING));
     }
     check_brokers(admin, assignment).await?;
     let current = current_replicas(admin, assignment).await?;
@@ -123,7 +123,7 @@ async fn alter(
     let errors =
         errors.map(|(partition, error)| format!("\n{partition}: {}", Exception::from(error).message()));
     let errors: String = errors.collect();
-    if errors.is_empty() { Ok(()) } else { Err(terse(format!("{failed}{errors}"))) }
+    if errors.is_empty() { Ok(()) } else { Err(Exception::terse(format!("{failed}{errors}"))) }
 }
 
 async fn check_brokers(admin: &Admin, assignment: &Assignment) -> Thrown<()> {
@@ -185,7 +185,7 @@ fn check_partitions(
         };
         if keeps_count && current.len() != replicas.len() {
             let (old, new) = (current.len(), replicas.len());
-            return Err(terse(format!(
+            return Err(Exception::terse(format!(
                 "Error reassigning partition(s):\n{partition}: The replication factor is changed from {old} to {new}"
             )));
         }

@@ -25,16 +25,14 @@ struct TopicToMove {
 
 /// Prints the current replicas and a proposal.
 pub(super) async fn generate(options: &Options, admin: &Admin) -> Thrown<()> {
-    let brokers = parts(options.value("broker-list")?.unwrap_or_default()).map(|id| {
-        let invalid = || format!("For input string: \"{id}\"");
-        id.parse().map_err(|_| Exception::new("java.lang.NumberFormatException", invalid()))
-    });
+    let brokers =
+        parts(options.text("broker-list")?).map(|id| id.parse().map_err(|_| Exception::number_format(id)));
     let brokers: Vec<i32> = brokers.collect::<Thrown<_>>()?;
     let twice = repeated(&brokers);
     if !twice.is_empty() {
         return Err(Exception::command_failed(format!("Broker list contains duplicate entries: [{twice}]")));
     }
-    let file: ToMove = json::file(options.value("topics-to-move-json-file")?.unwrap_or_default())?;
+    let file: ToMove = json::file(options.text("topics-to-move-json-file")?)?;
     let topics: Vec<&str> = file.topics.iter().map(|topic| topic.topic.as_str()).collect();
     let twice = repeated(&topics);
     if !twice.is_empty() {

@@ -3,13 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use client::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
-use client::messages::{AlterReplicaLogDirsRequest, TopicName};
-use client::{Admin, ErrorCode, Target, TopicPartition};
-use protocol::StrBytes;
+use client::{Admin, Error, ErrorCode, TopicPartition};
 
 use super::assignment::Replica;
-use super::terse;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 
@@ -133,7 +129,7 @@ pub(super) async fn start(
             let replicas = dirs.keys().map(Replica::to_string).collect::<Vec<_>>().join(",");
             let message =
                 format!("Timed out before log directory move{ending} could be started for: {replicas}");
-            return Err(terse(message));
+            return Err(Exception::terse(message));
         }
         tokio::time::sleep(PAUSE).await;
     }
@@ -143,25 +139,16 @@ pub(super) async fn start(
 async fn try_to_start(admin: &Admin, dirs: &BTreeMap<Replica, String>) -> Thrown<Vec<Replica>> {
     let mut started = Vec::new();
     for (replica, dir) in dirs {
-        let topic = AlterReplicaLogDirTopic::default()
-            .with_name(TopicName(StrBytes::from_string(replica.partition.topic.clone())))
-            .with_partitions(vec![replica.partition.partition]);
-        let dir = AlterReplicaLogDir::default()
-            .with_path(StrBytes::from_string(dir.clone()))
-            .with_topics(vec![topic]);
-        let request = AlterReplicaLogDirsRequest::default().with_dirs(vec![dir]);
-        let answer = admin.call(Target::Node(replica.broker), &request).await?;
-        let codes =
-            answer.results.iter().flat_map(|topic| &topic.partitions).map(|p| ErrorCode(p.error_code));
-        match codes.into_iter().find(|code| *code != ErrorCode::NONE) {
-            None => started.push(replica.clone()),
-            Some(ErrorCode::REPLICA_NOT_AVAILABLE) => {}
-            Some(code) => {
+        match admin.alter_log_dir(replica.broker, &replica.partition, dir).await {
+            Ok(()) => started.push(replica.clone()),
+            Err(Error::Refused { code: ErrorCode::REPLICA_NOT_AVAILABLE, .. }) => {}
+            Err(Error::Refused { code, .. }) => {
                 let reason = Exception::of_code(code, None);
                 return Err(Exception::command_failed(format!(
                     "Failed to alter dir for {replica}: {reason}"
                 )));
             }
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(started)

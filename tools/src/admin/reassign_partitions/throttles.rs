@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Admin, Alteration, Reassignment, Resource, TopicPartition};
 
-use super::assignment::{Assignment, list};
+use super::assignment::Assignment;
 use crate::java::exception::Thrown;
 use crate::java::hash_order;
+use crate::java::numbers::id_list;
 use crate::output::screen;
 
 /// The limits of a broker in bytes per second.
@@ -30,7 +31,7 @@ pub(super) async fn clear(admin: &Admin, assignment: &Assignment) -> Thrown<()> 
     screen::out(format!(
         "Clearing broker-level throttles on broker{} {}",
         ending(brokers.len()),
-        list(&brokers)
+        id_list(&brokers)
     ));
     let deleted = |keys: &[&str]| keys.iter().map(|key| ((*key).to_owned(), Alteration::Delete)).collect();
     let changes = brokers.iter().map(|id| (Resource::Broker(Some(*id)), deleted(&OF_BROKER)));

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use client::{Admin, TopicPartition};
 
-use super::assignment::{Assignment, list};
+use super::assignment::Assignment;
 use super::execute::current_replicas;
 use super::{moves, throttles};
 use crate::java::exception::Thrown;
+use crate::java::numbers::id_list;
 use crate::output::screen;
 
 /// Prints the state of each partition and of each replica that needs a certain directory.
@@ -35,8 +36,8 @@ fn state(partition: &TopicPartition, wanted: &[i32], current: Option<&[i32]>) ->
         Some(current) if current == wanted => format!("Reassignment of partition {partition} is completed."),
         Some(current) => format!(
             "There is no active reassignment of partition {partition}, but replica set is {} rather than {}.",
-            list(current),
-            list(wanted)
+            id_list(current),
+            id_list(wanted)
         ),
     }
 }

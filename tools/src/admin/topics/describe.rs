@@ -15,6 +15,7 @@ use super::topic_name;
 use crate::args::jopt::Options;
 use crate::java::exception::{Exception, Thrown};
 use crate::java::hash_order;
+use crate::java::numbers::id_list;
 use crate::output::listing::{JSON, Listing};
 use crate::znodes::Znodes;
 
@@ -67,9 +68,7 @@ pub(super) async fn by_name(admin: &Admin, names: &[String], page_size: i32) -> 
             Err(error) => return Err(error.into()),
         };
         for topic in answer.topics {
-            if topic.error_code != 0 {
-                return Err(Exception::of_code(ErrorCode(topic.error_code), None));
-            }
+            Exception::check(topic.error_code, None)?;
             let name = topic.name.map(|name| name.to_string()).unwrap_or_default();
             let id = topic.topic_id;
             let described = topics.entry(name).or_insert_with_key(|name| Described {
@@ -378,11 +377,14 @@ fn partition_line(
     moved: Option<&Reassignment>,
     with_elr: bool,
 ) -> String {
-    let list = |ids: &[i32]| ids.iter().map(i32::to_string).collect::<Vec<_>>().join(",");
-    let known = |ids: &Option<Vec<i32>>| ids.as_deref().map_or_else(|| "N/A".to_owned(), list);
+    let known = |ids: &Option<Vec<i32>>| ids.as_deref().map_or_else(|| "N/A".to_owned(), id_list);
     let leader = partition.leader.map_or_else(|| "none".to_owned(), |leader| leader.to_string());
     let moving = moved.map(|moved| {
-        format!("\tAdding Replicas: {}\tRemoving Replicas: {}", list(&moved.adding), list(&moved.removing))
+        format!(
+            "\tAdding Replicas: {}\tRemoving Replicas: {}",
+            id_list(&moved.adding),
+            id_list(&moved.removing)
+        )
     });
     let elr = with_elr.then(|| {
         format!("\tElr: {}\tLastKnownElr: {}", known(&partition.elr), known(&partition.last_known_elr))
@@ -390,8 +392,8 @@ fn partition_line(
     format!(
         "\tTopic: {topic}\tPartition: {}\tLeader: {leader}\tReplicas: {}\tIsr: {}{}{}\n",
         partition.index,
-        list(&partition.replicas),
-        list(&partition.isr),
+        id_list(&partition.replicas),
+        id_list(&partition.isr),
         moving.unwrap_or_default(),
         elr.unwrap_or_default(),
     )

@@ -25,7 +25,7 @@ fn refuse<T>(class: &str, message: impl Into<String>) -> Thrown<T> {
 
 /// Does what the options ask for.
 pub(super) async fn act(options: &Options) -> Thrown<()> {
-    let znodes = Znodes::connect(options.value("zookeeper")?.unwrap_or_default()).await?;
+    let znodes = Znodes::connect(options.text("zookeeper")?).await?;
     let all = znodes.children("/brokers/topics").await?;
     if options.has("create") {
         return create(options, &znodes, &all).await;
@@ -51,7 +51,7 @@ pub(super) async fn act(options: &Options) -> Thrown<()> {
 }
 
 async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown<()> {
-    let name = options.value("topic")?.unwrap_or_default();
+    let name = options.text("topic")?;
     if name.contains(['.', '_']) {
         screen::out(COLLISION);
     }
@@ -88,8 +88,7 @@ async fn create(options: &Options, znodes: &Znodes, others: &[String]) -> Thrown
         replicas = place(&brokers, others.len(), partition_count(options)?, factor)?;
     }
     let mut id = [0; 16];
-    getrandom::fill(&mut id)
-        .map_err(|error| Exception::new("java.lang.RuntimeException", error.to_string()))?;
+    getrandom::fill(&mut id).map_err(|error| Exception::runtime(error.to_string()))?;
     // The text of an id must not begin with a dash.
     id[0] &= 0x7f;
     let topic_id: Uuid = uuid::Builder::from_random_bytes(id).into_uuid();

@@ -7,6 +7,7 @@ use client::{Admin, Committed, GroupDescription, GroupMember, Node, OffsetAt, To
 use serde_json::Value;
 
 use crate::args::jopt::Options;
+use crate::group_admin::common::assignment;
 use crate::group_admin::leaders;
 use crate::java::exception::Thrown;
 use crate::java::hash_order;
@@ -151,23 +152,8 @@ fn members(group: &GroupDescription, is_verbose: bool) -> Table {
 }
 
 fn assigned(partitions: &[TopicPartition]) -> Shown<Value> {
-    Shown(assignment(partitions), json::by_topic(partitions))
-}
-
-/// Partitions in short, such as `orders:0,1;payments:2`.
-fn assignment(partitions: &[TopicPartition]) -> String {
-    if partitions.is_empty() {
-        return "-".to_owned();
-    }
-    let mut topics: BTreeMap<&str, BTreeSet<i32>> = BTreeMap::new();
-    for partition in partitions {
-        topics.entry(&partition.topic).or_default().insert(partition.partition);
-    }
-    let topics = topics.into_iter().map(|(topic, partitions)| {
-        let partitions: Vec<String> = partitions.iter().map(i32::to_string).collect();
-        format!("{topic}:{}", partitions.join(","))
-    });
-    topics.collect::<Vec<_>>().join(";")
+    let text = if partitions.is_empty() { "-".to_owned() } else { assignment(partitions) };
+    Shown(text, json::by_topic(partitions))
 }
 
 fn state(group: &GroupDescription, coordinator: Option<&Node>, is_verbose: bool) -> Table {

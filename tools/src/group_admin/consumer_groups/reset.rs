@@ -6,7 +6,7 @@ use client::{Admin, Committed, Each, ErrorCode, FoundOffset, OffsetAt, TopicPart
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 use super::{error, partitions_of, plan};
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Options, Refusal, usage_error};
 use crate::files;
 use crate::group_admin::leaders;
 use crate::java::exception::{Exception, Thrown};
@@ -156,7 +156,7 @@ impl Topics {
         if options.has("from-file") {
             return Ok(Topics::Planned);
         }
-        Err(Refusal::Usage(format!("One of the reset scopes should be defined: --{all}, --{one}.")))
+        usage_error(format!("One of the reset scopes should be defined: --{all}, --{one}."))
     }
 }
 
@@ -203,7 +203,7 @@ impl To {
         } else {
             let scenarios = SCENARIOS.map(|name| format!("[{name}]")).join(", ");
             let message = "Option '[reset-offsets]' requires one of the following scenarios";
-            Err(Refusal::Usage(format!("{message}: [{scenarios}]")))
+            usage_error(format!("{message}: [{scenarios}]"))
         }
     }
 }

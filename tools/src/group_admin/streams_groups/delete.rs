@@ -6,57 +6,21 @@ use client::{Admin, StreamsGroupDescription};
 
 use super::{TOOL, error};
 use crate::args::jopt::Options;
-use crate::java::exception::{Exception, Thrown};
+use crate::group_admin::common::quoted;
+use crate::group_admin::streams_application_reset;
+use crate::java::exception::Thrown;
 use crate::output::screen;
 
 /// Deletes these groups, and says what happened to each.
 pub(super) async fn delete(options: &Options, admin: &Admin, groups: &[String]) -> Thrown<()> {
-    let known: BTreeMap<String, String> =
-        TOOL.all(admin).await?.into_iter().map(|group| (group.id, group.state)).collect();
-    let mut failed: BTreeMap<String, String> = BTreeMap::new();
-    let mut wanted: Vec<&str> = Vec::new();
-    for group in groups {
-        let reason = match known.get(group).map(String::as_str) {
-            Some("Empty") => {
-                wanted.push(group);
-                continue;
-            }
-            None => format!(
-                "java.lang.IllegalArgumentException: Group '{group}' does not exist or is not a streams group."
-            ),
-            Some(_) => format!(
-                "org.apache.kafka.common.errors.GroupNotEmptyException: Streams group '{group}' is not EMPTY."
-            ),
-        };
-        failed.insert(group.clone(), reason);
-    }
+    let (wanted, failed) = TOOL.deletable(admin, groups, "does not exist or is not a streams group").await?;
     let mut internal: BTreeMap<String, Vec<String>> = BTreeMap::new();
     if options.has("delete-all-internal-topics") {
         let described = admin.describe_streams_groups(&wanted).await.all()?.into_iter();
         internal.extend(described.map(|(id, group)| (id, internal_topics(&group))));
     }
-    let mut deleted: Vec<String> = Vec::new();
-    for (group, result) in admin.delete_groups(&wanted).await {
-        match result {
-            Ok(()) => deleted.push(group),
-            Err(error) => drop(failed.insert(group, Exception::from(error).to_string())),
-        }
-    }
+    let deleted = TOOL.delete(admin, &wanted, failed).await;
     internal.retain(|group, topics| deleted.contains(group) && !topics.is_empty());
-    let names =
-        |groups: Vec<&String>| groups.into_iter().map(|id| format!("'{id}'")).collect::<Vec<_>>().join(", ");
-    let all = names(deleted.iter().collect());
-    if failed.is_empty() {
-        screen::out(format!("Deletion of requested streams groups ({all}) was successful."));
-    } else {
-        error("Deletion of some streams groups failed:");
-        for (group, reason) in failed {
-            screen::out(format!("* Group '{group}' could not be deleted due to: {reason}"));
-        }
-        if !deleted.is_empty() {
-            screen::out(format!("\nThese streams groups were deleted successfully: {all}."));
-        }
-    }
     if internal.is_empty() {
         return Ok(());
     }
@@ -69,7 +33,7 @@ pub(super) async fn delete(options: &Options, admin: &Admin, groups: &[String]) 
         }
     }
     if left.is_empty() {
-        let groups = names(internal.keys().collect());
+        let groups = quoted(internal.keys());
         screen::out(format!(
             "Deletion of associated internal topics of the streams groups ({groups}) was successful."
         ));
@@ -96,17 +60,8 @@ pub(super) fn internal_topics(group: &StreamsGroupDescription) -> Vec<String> {
 
 /// Whether the name of a topic is one that Kafka Streams makes for an application.
 fn is_internal(topic: &str, application: &str) -> bool {
-    const ENDINGS: [&str; 4] =
-        ["-changelog", "-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
-    let has_number = |kind: &str| {
-        let ending = topic.strip_suffix("-topic").and_then(|rest| rest.rsplit_once(kind));
-        ending
-            .is_some_and(|(_, number)| !number.is_empty() && number.bytes().all(|byte| byte.is_ascii_digit()))
-    };
     topic.strip_prefix(application).is_some_and(|rest| rest.starts_with('-'))
-        && (ENDINGS.iter().any(|ending| topic.ends_with(ending))
-            || has_number("-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-")
-            || has_number("-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"))
+        && streams_application_reset::is_internal(topic)
 }
 
 /// Deletes topics. The error is the first one.
