@@ -25,9 +25,13 @@ pub use self::cluster::*;
 pub use self::duration::Span;
 pub use self::problem::Problem;
 
-/// A cluster whose nodes have not started. Its connections are accepted on `ports`, and HTTP is served on `http`. Each
-/// runtime has one thread, so that a slow response delays no Kafka client.
-pub fn cluster(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
+/// A cluster whose nodes have not started. It accepts connections and serves HTTP on `runtime`, which has one thread.
+pub fn cluster(setup: Setup, runtime: &Handle) -> Arc<Cluster> {
+    cluster_with_runtimes(setup, runtime, runtime)
+}
+
+/// Like [`cluster()`], but with a separate runtime for HTTP, so that a slow response delays no Kafka client.
+pub fn cluster_with_runtimes(setup: Setup, ports: &Handle, http: &Handle) -> Arc<Cluster> {
     let (sender, visits) = mpsc::channel(setup.connections_per_stage());
     let cluster = Cluster::new(setup, ports.clone(), sender);
     http.spawn(http::serve(cluster.clone(), visits));

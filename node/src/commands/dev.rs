@@ -166,7 +166,7 @@ impl DevCluster {
                 .map_err(NodeError::from)
         };
         let (runtime, ports) = (thread("minikafka-steering")?, thread("minikafka-ports")?);
-        let steering = steering::cluster(setup, ports.handle(), runtime.handle());
+        let steering = steering::cluster_with_runtimes(setup, ports.handle(), runtime.handle());
         zookeeper.iter().for_each(|server| server.join(&steering));
         Ok(Self {
             steering,
