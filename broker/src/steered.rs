@@ -3,7 +3,6 @@
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 
 mod clock;
-pub mod erased;
 pub mod journal;
 pub mod reads;
 pub mod refusals;

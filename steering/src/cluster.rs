@@ -1,6 +1,7 @@
 //! The cluster: its nodes, and the state of each area of the control API.
 
 mod access;
+mod changes;
 mod clock;
 mod disks;
 mod events;

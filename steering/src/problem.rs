@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use broker::reads::RequestError;
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -55,6 +56,12 @@ impl fmt::Display for Problem {
 }
 
 impl std::error::Error for Problem {}
+
+impl From<RequestError> for Problem {
+    fn from(error: RequestError) -> Self {
+        Self::conflict(error.to_string())
+    }
+}
 
 /// Says that `name` is not what it should be, such as "not a Kafka error", and names the nearest of the known ones.
 pub(crate) fn unknown<S: AsRef<str>>(name: &str, is: &str, known: impl IntoIterator<Item = S>) -> String {

@@ -36,6 +36,29 @@ pub struct SeenTransaction {
     pub timeout_ms: i32,
 }
 
+/// Why [`BrokerService::request`] got no response.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    /// The request cannot be encoded, or the response decoded.
+    #[error("{0}")]
+    Codec(String),
+    /// The broker would have closed the connection for this reason.
+    #[error("{0}")]
+    Closed(String),
+    /// A forwarded request has failed.
+    #[error("the controller does not respond")]
+    NoController,
+    /// It is a Produce request with acks=0.
+    #[error("the request has no response")]
+    NoResponse,
+}
+
+impl RequestError {
+    fn codec(error: impl ToString) -> Self {
+        Self::Codec(error.to_string())
+    }
+}
+
 /// Whether a topic is one of Kafka's own.
 pub fn is_internal(topic: &str) -> bool {
     metadata_cache::is_internal(topic)
@@ -56,22 +79,21 @@ impl BrokerService {
     ///
     /// # Errors
     ///
-    /// A client would have lost its connection. The text says why.
+    /// A client would have lost its connection.
     pub async fn request<Q: Request + Encodable>(
         &self,
         version: i16,
         request: Q,
-    ) -> Result<Q::Response, String> {
+    ) -> Result<Q::Response, RequestError> {
         let mut frame = BytesMut::new();
         RequestHeader::put(Q::KEY, version, 0, Some("steering"), &mut frame);
-        request.encode(&mut frame, version).map_err(|error| error.to_string())?;
+        request.encode(&mut frame, version).map_err(RequestError::codec)?;
         let response = self.respond(frame).await?;
-        let (_, body) =
-            parse_response_header(Q::KEY, version, &response).map_err(|error| error.to_string())?;
-        guard::decode_response::<Q>(version, response.slice(body..)).map_err(|error| error.to_string())
+        let (_, body) = parse_response_header(Q::KEY, version, &response).map_err(RequestError::codec)?;
+        guard::decode_response::<Q>(version, response.slice(body..)).map_err(RequestError::codec)
     }
 
-    async fn respond(&self, mut frame: BytesMut) -> Result<Bytes, String> {
+    async fn respond(&self, mut frame: BytesMut) -> Result<Bytes, RequestError> {
         let here = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let principal = Arc::new(Principal::anonymous());
         let info = ConnectionInfo { listener: "".into(), peer: here, local: here, principal };
@@ -86,10 +108,10 @@ impl BrokerService {
                 RequestOutcome::Pending(later)
                 | RequestOutcome::Exclusive(later)
                 | RequestOutcome::Last(later) => {
-                    break later.await.ok_or("the controller does not respond")?;
+                    break later.await.ok_or(RequestError::NoController)?;
                 }
-                RequestOutcome::Unanswered => return Err("the request has no response".to_owned()),
-                RequestOutcome::Close(reason) => return Err(reason),
+                RequestOutcome::Unanswered => return Err(RequestError::NoResponse),
+                RequestOutcome::Close(reason) => return Err(RequestError::Closed(reason)),
             }
         };
         Ok(Bytes::from(std::mem::take(out.buffer())).split_off(size_of::<i32>()))

@@ -80,9 +80,9 @@ impl Cluster {
             }
             before
         };
+        slot.faults.wake_writers();
         let disk = self.disk(node)?;
         self.note_event(format!("The disk of node {node} is {}", serde_json::json!(disk)));
-        self.changed.notify_waiters();
         if disk.full || disk.failing {
             return Ok(disk);
         }
@@ -102,7 +102,10 @@ impl Cluster {
 
     /// Lifts the faults of all disks. It starts no node.
     pub fn reset_disks(&self) {
-        self.slots.iter().for_each(|slot| *slot.faults.disk.lock() = DiskFaults::default());
+        for slot in &self.slots {
+            *slot.faults.disk.lock() = DiskFaults::default();
+            slot.faults.wake_writers();
+        }
     }
 
     fn is_only_controller_of_others(&self, node: i32) -> bool {

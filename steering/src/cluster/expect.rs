@@ -18,10 +18,11 @@ use utoipa::ToSchema;
 pub use self::expectation::{Amount, Expectation};
 use self::expectation::{Found, Subject};
 use super::Cluster;
+use super::changes::Changes;
 use super::groups::{GroupOffset, Reading, lag_in, total};
 use super::records::walk::count_committed;
 use super::route::{NoParameters, Route};
-use super::topics::asking::{Changes, aside, check_partition, topic_in};
+use super::topics::asking::{aside, check_partition, topic_in};
 use crate::duration::Span;
 use crate::problem::Problem;
 

@@ -23,8 +23,8 @@ use utoipa::ToSchema;
 use self::exchange::{Event, Injection, LOG_EXTENSION, PLAN_FILE, Plan, Progress, VARIABLE, WHOLE_COMMAND};
 use self::observe::{Origin, Work};
 use super::Cluster;
+use super::changes::Changes;
 use super::route::{NoParameters, Route};
-use super::topics::asking::Changes;
 use crate::problem::Problem;
 
 /// A PUT or POST to one of these routes shows that a test injects faults itself.

@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use metadata::MetadataImage;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::Cluster;
+use super::changes::Changes;
 use super::node_state::NodeState;
 use super::slot::Slot;
 use crate::problem::Problem;
@@ -22,6 +23,7 @@ impl Cluster {
     /// Waits for the failover that `began`. Returns a warning if other faults have kept it from completing, which the test may
     /// well intend.
     pub(super) async fn wait_for_failover(&self, began: Instant) -> Result<Option<String>, Problem> {
+        let mut changes = Changes::within(self, TIMEOUT);
         while self.brokers().next().is_some() && !self.has_failed_over() {
             let waited = began.elapsed();
             if !self.may_have_controller() {
@@ -35,7 +37,7 @@ impl Cluster {
                     "the node's state has changed, but the new leaders do not accept writes after {TIMEOUT:?}. Check the server log"
                 )));
             }
-            sleep(Duration::from_millis(1).max(waited / 20)).await;
+            changes.next_or_unreported().await;
         }
         Ok(None)
     }

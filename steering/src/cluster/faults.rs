@@ -6,12 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use net::process::Process;
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-/// A write to a slow disk looks this often whether the fault is lifted, or its node ends.
-const LOOK: Duration = Duration::from_millis(5);
 /// The errors of a disk, which have the same numbers on Linux and macOS.
 const EIO: i32 = 5;
 const ENOSPC: i32 = 28;
@@ -20,6 +18,8 @@ const ENOSPC: i32 = 28;
 #[derive(Default)]
 pub(super) struct NodeFaults {
     pub(super) disk: Mutex<DiskFaults>,
+    /// Writes to a slow disk wait here.
+    writers: Condvar,
     /// The nodes that are kept out of the ISR, by topic id and partition. All slots have the same.
     pub(super) kept_out: Mutex<HashMap<(Uuid, i32), Vec<i32>>>,
 }
@@ -49,6 +49,12 @@ impl DiskFaults {
 }
 
 impl NodeFaults {
+    /// Call this after changing the latency, and after stopping or killing the node.
+    pub(super) fn wake_writers(&self) {
+        let _disk = self.disk.lock();
+        self.writers.notify_all();
+    }
+
     /// Whether the node may lose its log directories, and end by itself.
     pub(super) fn may_end_node(&self) -> bool {
         !self.disk.lock().is_healthy()
@@ -64,9 +70,10 @@ impl NodeFaults {
 impl Run {
     fn wait_for_disk(&self) {
         let began = Instant::now();
+        let mut disk = self.faults.disk.lock();
         while !self.stop.is_cancelled() && !self.process.as_ref().is_some_and(|process| process.is_killed()) {
-            let Some(left) = self.faults.disk.lock().latency.checked_sub(began.elapsed()) else { return };
-            std::thread::sleep(left.min(LOOK));
+            let Some(left) = disk.latency.checked_sub(began.elapsed()) else { return };
+            self.faults.writers.wait_for(&mut disk, left);
         }
     }
 

@@ -4,6 +4,7 @@
 //! answer NOT_COORDINATOR. This is part of the setting `waitForAutoCreatedTopics`.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use broker::reads::{GROUPS_TOPIC, TRANSACTIONS_TOPIC};
@@ -14,7 +15,6 @@ use protocol::versions::ApiKey;
 use tokio::time::Instant;
 
 use super::Cluster;
-use super::nodes::pause_after;
 
 /// The APIs with which a client begins at a coordinator.
 const FIRST_REQUESTS: [i16; 7] = [
@@ -62,12 +62,17 @@ impl FirstCoordinators {
 
 impl Cluster {
     /// Holds the request of a client if it may be too early for its coordinator.
-    pub(super) fn hold_for_coordinators(&self, frame: &[u8]) -> Option<RequestOutcome> {
+    pub(super) fn hold_for_coordinators(self: &Arc<Self>, frame: &[u8]) -> Option<RequestOutcome> {
         let is_early = self.first_coordinators.is_holding.load(Ordering::Acquire)
             && FIRST_REQUESTS.iter().any(|api| frame.starts_with(&api.to_be_bytes()))
             && !self.are_coordinators_up();
-        let began = || self.first_coordinators.state.lock().since.unwrap_or_else(Instant::now);
-        is_early.then(|| RequestOutcome::Early(Box::pin(pause_after(began()))))
+        is_early.then(|| {
+            let cluster = self.clone();
+            let timeout = self.links.network.leniency().request_wait();
+            RequestOutcome::Early(Box::pin(async move {
+                cluster.wait_until(timeout, || cluster.are_coordinators_up()).await;
+            }))
+        })
     }
 
     fn are_coordinators_up(&self) -> bool {

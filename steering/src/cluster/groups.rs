@@ -11,6 +11,7 @@ use broker::BrokerService;
 use broker::reads::{
     GROUPS_TOPIC, LedLog, SeenGroup, SeenMember, SeenTransaction, TRANSACTIONS_TOPIC, partition_of_id,
 };
+use broker::selector::NamePattern;
 use futures_util::future::join_all;
 use hyper::Method;
 use protocol::messages::share_groups::describe_share_group_offsets::DescribeShareGroupOffsetsRequestGroup;
@@ -24,9 +25,10 @@ use utoipa::{IntoParams, ToSchema};
 pub use self::offsets::{LogPosition, NewOffset, NewOffsets, TargetOffset};
 pub(super) use self::reading::Reading;
 use super::Cluster;
+use super::changes::Changes;
 use super::records::walk::has_records_from;
 use super::route::{NoParameters, Route};
-use super::topics::asking::{Changes, LOOK_TIMEOUT, ORDER_TIMEOUT, aside};
+use super::topics::asking::{LOOK_TIMEOUT, ORDER_TIMEOUT, aside};
 use super::topics::check_code;
 use crate::problem::{Problem, unknown};
 
@@ -268,10 +270,7 @@ impl Cluster {
             return Err(Problem::conflict("the group has members; stop its consumers first"));
         }
         let request = DeleteGroupsRequest::default().with_groups_names(vec![GroupId(id.to_owned().into())]);
-        let asked = self.ask_node(group.coordinator, ORDER_TIMEOUT, |broker| async move {
-            broker.request(2, request).await
-        });
-        for result in asked.await?.map_err(Problem::conflict)?.results {
+        for result in self.request_at(group.coordinator, 2, request).await?.results {
             check_code(result.error_code, None)?;
         }
         self.note_group_event(id, "deleted", &format!("Group {id} was deleted"));
@@ -282,9 +281,8 @@ impl Cluster {
     pub async fn expire(&self, group: &str, member: Option<&str>) -> Result<ExpiredMembers, Problem> {
         let (coordinator, seen) = self.seen_group(group).await?;
         let pattern = member.unwrap_or("*");
-        let is_meant =
-            |name: &str| pattern.strip_suffix('*').map_or(name == pattern, |start| name.starts_with(start));
-        let meant = seen.members.iter().filter(|member| names(member).any(|name| is_meant(name)));
+        let selected = NamePattern(pattern.to_owned());
+        let meant = seen.members.iter().filter(|member| names(member).any(|name| selected.matches(name)));
         let expired: Vec<String> = meant.map(|member| member.id.clone()).collect();
         if seen.members.is_empty() {
             return Err(Problem::conflict(NO_MEMBERS));
@@ -313,11 +311,7 @@ impl Cluster {
             .with_transaction_timeout_ms(seen.timeout_ms);
         let mut changes = Changes::within(self, ORDER_TIMEOUT);
         loop {
-            let request = request.clone();
-            let asked = self.ask_node(coordinator, ORDER_TIMEOUT, |broker| async move {
-                broker.request(4, request).await
-            });
-            let response = asked.await?.map_err(Problem::conflict)?;
+            let response = self.request_at(coordinator, 4, request.clone()).await?;
             if response.error_code != ErrorCode::CONCURRENT_TRANSACTIONS.code() {
                 check_code(response.error_code, None)?;
                 return Ok(FencedProducer {

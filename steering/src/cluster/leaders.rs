@@ -17,19 +17,18 @@ use parking_lot::Mutex;
 use protocol::ErrorCode;
 use serde::{Deserialize, Deserializer, Serialize};
 use tokio::sync::OwnedMutexGuard;
-use tokio::time::Instant;
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
 use super::Cluster;
+use super::changes::Changes;
 use super::route::Route;
-use super::slot::Slot;
-use crate::problem::{Problem, unknown};
+use super::topics::PartitionInPath;
+use super::topics::asking::topic_in;
+use crate::problem::Problem;
 
 /// The longest wait for each step of an order.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The shortest pause between two looks of a wait.
-const LOOK: Duration = Duration::from_millis(1);
 
 /// The id of a topic, and the number of a partition.
 type Key = (Uuid, i32);
@@ -118,15 +117,6 @@ struct GroupWish {
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
-struct PartitionPath {
-    /// The name of the topic.
-    topic: String,
-    /// The partition number.
-    partition: i32,
-}
-
-#[derive(Deserialize, IntoParams)]
-#[serde(deny_unknown_fields)]
 struct GroupPath {
     /// The id of the group. It need not exist yet.
     group: String,
@@ -137,7 +127,7 @@ pub(super) fn routes() -> Vec<Route> {
         Route::with_body(
             (Method::PUT, "/v1/topics/{topic}/partitions/{partition}"),
             "Move the leader, elect an unclean leader, or shrink the ISR",
-            |cluster, path: PartitionPath, wish: PartitionChange| async move {
+            |cluster, path: PartitionInPath, wish: PartitionChange| async move {
                 cluster.change_partition(&path.topic, path.partition, wish).await
             },
         ),
@@ -264,7 +254,7 @@ impl Cluster {
             let elected = self.ask_controller(request, &[]).await?;
             kept_out.retain(|id| *id != leader);
             self.wait_until_shown(key, &elected).await?;
-            let served = until(|| async { serves().then_some(()) }).await;
+            let served = self.wait_until(MOVE_TIMEOUT, serves).await.then_some(());
             served.ok_or_else(|| late(&format!("node {leader} does not accept writes"), "Clear its faults"))
         };
         let result = election.await;
@@ -278,14 +268,17 @@ impl Cluster {
 
     /// Makes a node the coordinator of a group, which need not exist yet. The answer comes when it has loaded the group.
     pub async fn set_coordinator(&self, group: &str, node: i32) -> Result<CoordinatorMove, Problem> {
-        let slot = self.slot(node).map_err(|problem| Problem::not_found("coordinator", problem.detail))?;
+        self.slot(node).map_err(|problem| Problem::not_found("coordinator", problem.detail))?;
         self.check_present(node)?;
         self.controllers_image().await?;
-        let found = until(|| {
-            let group = group.to_owned();
-            let found = on_node(slot, |broker| async move { broker.partition_of_group(&group).await });
-            async { found.await.flatten() }
-        });
+        let found =
+            self.retry(|| {
+                let group = group.to_owned();
+                let found = self.ask_node(node, MOVE_TIMEOUT, |broker| async move {
+                    broker.partition_of_group(&group).await
+                });
+                async { found.await.ok()? }
+            });
         let (topic, partition) = found.await.ok_or_else(|| {
             late(
                 "__consumer_offsets has not been created",
@@ -294,10 +287,11 @@ impl Cluster {
         })?;
         let (_, before) = self.find_partition(topic, partition).await?;
         self.set_partition(topic, partition, PartitionWish { leader: Some(node), isr: None }).await?;
-        let loaded = until(|| {
+        let loaded = self.retry(|| {
             let group = group.to_owned();
-            let beside = on_node(slot, |broker| async move { broker.groups_beside(&group) });
-            async { beside.await.flatten() }
+            let beside =
+                self.ask_node(node, MOVE_TIMEOUT, |broker| async move { broker.groups_beside(&group) });
+            async { beside.await.ok()? }
         });
         let beside = loaded
             .await
@@ -328,7 +322,7 @@ impl Cluster {
                 "this operation needs an active controller, but too few controllers are running. Start their nodes first",
             ));
         }
-        until(|| async { self.image_now() }).await.ok_or_else(no_controller)
+        self.retry(|| async { self.image_now() }).await.ok_or_else(no_controller)
     }
 
     async fn find_partition(
@@ -336,11 +330,7 @@ impl Cluster {
         topic: &str,
         partition: i32,
     ) -> Result<(Key, PartitionRegistration), Problem> {
-        let image = self.controllers_image().await?;
-        let Some(known) = image.topics.by_name(topic) else {
-            let names = image.topics.iter().map(|topic| topic.name.as_str());
-            return Err(Problem::not_found("topic", unknown(topic, "not a known topic", names)));
-        };
+        let known = topic_in(&*self.controllers_image().await?, topic)?;
         let state = known.partition(partition).ok_or_else(|| {
             let last = known.partitions.len().saturating_sub(1);
             Problem::not_found("partition", format!("{topic} only has partitions 0 to {last}"))
@@ -446,11 +436,12 @@ impl Cluster {
             let isr = image.topics.partition(key.0, key.1).map_or(members, |state| &state.isr);
             Some(members.iter().copied().filter(|id| !isr.contains(id)).collect::<Vec<_>>())
         };
-        let joined = until(|| async {
+        let joined = self.retry(|| async {
             let missing = missing()?;
-            for slot in self.slots.iter().filter(|slot| missing.contains(&slot.id())) {
+            for &node in &missing {
                 // A replica joins with a fetch, and its next one may be a second away.
-                on_node(slot, move |broker| async move { broker.follow_at_once(key.0, key.1) }).await;
+                let follow = async move |broker: Arc<BrokerService>| broker.follow_at_once(key.0, key.1);
+                let _ = self.ask_node(node, MOVE_TIMEOUT, follow).await;
             }
             missing.is_empty().then_some(())
         });
@@ -461,7 +452,7 @@ impl Cluster {
                 "They must be able to reach a running leader, and their disks must keep up",
             ));
         }
-        let decided = until(|| async {
+        let decided = self.retry(|| async {
             let controller = self.controller()?.running()?.controller;
             let (response, _) = controller.submit(0, request.clone().into()).await;
             let decided = SteerPartitionResponse::try_from(response).ok()?.0;
@@ -469,6 +460,22 @@ impl Cluster {
         });
         let decided = decided.await.ok_or_else(no_controller)?;
         decided.map_err(|error| Problem::conflict(error.message.unwrap_or_default()))
+    }
+
+    /// Repeats an attempt after each change in the cluster, until it has a result or [`MOVE_TIMEOUT`] is over.
+    async fn retry<T, F: Future<Output = Option<T>>>(&self, attempt: impl Fn() -> F) -> Option<T> {
+        let mut changes = Changes::within(self, MOVE_TIMEOUT);
+        let attempts = async move {
+            loop {
+                if let Some(result) = attempt().await {
+                    return Some(result);
+                }
+                if !changes.next_or_unreported().await {
+                    return None;
+                }
+            }
+        };
+        tokio::time::timeout(MOVE_TIMEOUT, attempts).await.ok()?
     }
 
     /// Waits until the brokers in the cluster have this state or a later one. A broker that is cut off never hears of it.
@@ -480,14 +487,13 @@ impl Cluster {
                 brokers.find(|(_, broker)| broker.image().topics.partition(key.0, key.1).is_some_and(is_old));
             found.map(|(slot, _)| slot.id())
         };
-        let shown = until(|| async {
+        let shown = self.retry(|| async {
             if behind().is_some() {
                 return None;
             }
-            let Ok(leader) = self.slot(wanted.leader) else { return Some(()) };
-            let takes_over =
-                on_node(leader, move |broker| async move { broker.is_taking_over(key.0, key.1) });
-            (takes_over.await != Some(true)).then_some(())
+            let check = async move |broker: Arc<BrokerService>| broker.is_taking_over(key.0, key.1);
+            // An error must mean that the leader is not running, so only the caller's deadline applies.
+            (self.ask_node(wanted.leader, Duration::MAX, check).await != Ok(true)).then_some(())
         });
         shown.await.ok_or_else(|| {
             let node = behind().unwrap_or(wanted.leader);
@@ -495,30 +501,6 @@ impl Cluster {
             late(&what, "Clear any network and disk faults")
         })
     }
-}
-
-/// Starts `work` in the runtime of a node. The result is `None` if the node is not running, or ends meanwhile.
-fn on_node<F, W>(slot: &Slot, work: W) -> impl Future<Output = Option<F::Output>> + use<F, W>
-where
-    W: FnOnce(Arc<BrokerService>) -> F,
-    F: Future<Output: Send + 'static> + Send + 'static,
-{
-    let task = slot.running().map(|running| running.runtime.spawn(work(running.broker)));
-    async { task?.await.ok() }
-}
-
-/// Looks again and again, until there is a result or [`MOVE_TIMEOUT`] is over. Each look asks anew which nodes run.
-async fn until<T, F: Future<Output = Option<T>>>(look: impl Fn() -> F) -> Option<T> {
-    let began = Instant::now();
-    let looks = async move {
-        loop {
-            if let Some(found) = look().await {
-                return found;
-            }
-            tokio::time::sleep(LOOK.max(began.elapsed() / 20)).await;
-        }
-    };
-    tokio::time::timeout(MOVE_TIMEOUT, looks).await.ok()
 }
 
 fn late(what: &str, remedy: &str) -> Problem {

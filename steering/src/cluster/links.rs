@@ -132,7 +132,6 @@ impl Cluster {
         let nodes: Vec<i32> = self.slots.iter().map(|slot| slot.id()).collect();
         self.links.network.set(cuts(&wanted, &nodes, &self.listening_ports()));
         self.note_event(format!("The link of node {node} is {}", serde_json::json!(link)));
-        self.changed.notify_waiters();
         Ok(link)
     }
 

@@ -240,7 +240,7 @@ impl Cluster {
         started.warning = self.wait_for_leaders(slot).await?;
         // A slow disk hinders a node, but not from taking its roles.
         let own = || self.brokers().filter(|(other, _)| other.id() == node && !has_offline_dir(other));
-        wait_for_roles(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
+        self.wait_until(LONE_START_TIMEOUT, || own().all(|(_, broker)| broker.serves_all_it_leads())).await;
         self.catch_up_with_clock().await;
         Ok(started)
     }
@@ -306,6 +306,7 @@ impl Cluster {
         } else {
             thaw(slot);
             slot.life.lock().stop.cancel();
+            slot.faults.wake_writers();
             let _ = slot.state.subscribe().wait_for(|state| state.is_down()).await;
         }
         if heeds_stop { wait_for_threads(slot).await } else { Ok(()) }
@@ -417,24 +418,6 @@ impl Cluster {
         let voters = self.slots.iter().take(self.setup.controllers);
         2 * voters.filter(|slot| takes_part(slot)).count() > self.setup.controllers
     }
-}
-
-/// The pause before the next look at what is awaited since `began`. It grows, because the looks of many clusters would take the
-/// processors from the work that they wait for.
-pub(super) fn pause_after(began: tokio::time::Instant) -> tokio::time::Sleep {
-    tokio::time::sleep((began.elapsed() / 8).clamp(Duration::from_millis(1), Duration::from_millis(200)))
-}
-
-/// Waits until brokers have taken their roles, as `is_so` finds. False if they have not after `patience`. In ZooKeeper mode a
-/// broker may hear of its roles after the metadata, and nothing tells when a coordinator has read its log. So this polls.
-pub(super) async fn wait_for_roles(patience: Duration, is_so: impl Fn() -> bool) -> bool {
-    let began = tokio::time::Instant::now();
-    let served = async {
-        while !is_so() {
-            pause_after(began).await;
-        }
-    };
-    tokio::time::timeout(patience, served).await.is_ok()
 }
 
 fn view(slot: &Slot) -> NodeView {

@@ -10,7 +10,6 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hyper::Method;
 use serde::de::{DeserializeOwned, Error, SeqAccess, Visitor};
@@ -70,10 +69,8 @@ impl Route {
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
         let call: Call = Box::new(move |cluster, query, body| {
-            if !is_empty(body) {
-                tracing::warn!("Ignoring the body of a request to {path}, which does not take one");
-            }
-            Ok(handle(cluster, parse_query(query)?).map(json).boxed())
+            ignore_body(path, body);
+            Ok(respond(Box::pin(handle(cluster, parse_query(query)?))))
         });
         let answer = (JSON, Some(describe::<A> as Describe));
         Self { method, path, summary, parameters: parameters::<P>, body: None, answer, call }
@@ -92,7 +89,7 @@ impl Route {
         F: Future<Output = Result<A, Problem>> + Send + 'static,
     {
         let call: Call = Box::new(move |cluster, query, body| {
-            Ok(handle(cluster, parse_query(query)?, parse_body(body)?).map(json).boxed())
+            Ok(respond(Box::pin(handle(cluster, parse_query(query)?, parse_body(body)?))))
         });
         let answer = (JSON, Some(describe::<A> as Describe));
         Self { method, path, summary, parameters: parameters::<P>, body: Some(describe::<B>), answer, call }
@@ -127,10 +124,14 @@ pub(crate) fn describe<T: ToSchema>(components: &mut Components) -> RefOr<Schema
     T::schema()
 }
 
-fn json<A: Serialize>(answer: Result<A, Problem>) -> Result<Bytes, Problem> {
-    let mut text = serde_json::to_vec(&answer?).map_err(|error| Problem::new(500, error.to_string()))?;
-    text.push(b'\n');
-    Ok(text.into_boxed_slice().into())
+/// Takes a boxed handler, so that it is compiled once per response type rather than once per route.
+fn respond<A: Serialize + 'static>(handler: BoxFuture<'static, Result<A, Problem>>) -> Answer {
+    Box::pin(async {
+        let mut text =
+            serde_json::to_vec(&handler.await?).map_err(|error| Problem::new(500, error.to_string()))?;
+        text.push(b'\n');
+        Ok(text.into_boxed_slice().into())
+    })
 }
 
 pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem> {
@@ -141,17 +142,21 @@ pub(crate) fn parse_query<P: DeserializeOwned>(query: &str) -> Result<P, Problem
     serde_path_to_error::deserialize(pairs).map_err(|error| refusal(error.path(), &error.inner().to_string()))
 }
 
-/// Whether a body says nothing. Some clients send an empty JSON value with every request.
-fn is_empty(body: &[u8]) -> bool {
-    matches!(body.trim_ascii(), b"" | b"\"\"") || parse_json::<Option<NoParameters>>(body).is_ok()
+/// Warns unless the body is empty. Some clients send an empty JSON value with every request.
+fn ignore_body(path: &str, body: &[u8]) {
+    if !matches!(body.trim_ascii(), b"" | b"\"\"") && parse_json::<Option<NoParameters>>(body).is_err() {
+        tracing::warn!("Ignoring the body of a request to {path}, which does not take one");
+    }
 }
 
 fn parse_body<B: DeserializeOwned>(body: &[u8]) -> Result<B, Problem> {
-    let parsed = parse_json(body)?;
+    parse_json(body).inspect(|_| warn_of_duplicate_keys(body))
+}
+
+fn warn_of_duplicate_keys(body: &[u8]) {
     if parse_json::<UniqueKeys>(body).is_err() {
         tracing::warn!("A request to the control API gives a key several values. The last one is used");
     }
-    Ok(parsed)
 }
 
 /// No body means the same as `{}`.

@@ -226,17 +226,9 @@ impl Cluster {
             rules.iter().filter(|rule| rule.rule.at == At::Answer).map(|rule| rule.number).collect();
         let answered = async {
             // One that has just missed the rule cannot be hurried yet.
-            while self.rules.arriving_fetches.try_write().is_none() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
+            self.wait_until(HURRY_TIMEOUT, || self.rules.arriving_fetches.try_write().is_some()).await;
             let hurried = self.journal.hurry(selector, &running, &spared);
-            loop {
-                let changed = self.changed.notified();
-                if !self.journal.has_waiting(&hurried) {
-                    return;
-                }
-                changed.await;
-            }
+            self.wait_until(HURRY_TIMEOUT, || !self.journal.has_waiting(&hurried)).await;
         };
         let _ = tokio::time::timeout(HURRY_TIMEOUT, answered).await;
     }

@@ -164,6 +164,7 @@ impl Slot {
     }
 
     pub(super) fn enter(&self, state: NodeState) {
+        self.faults.wake_writers();
         if self.state.send_replace(state) != state
             && let Some(cluster) = self.cluster.upgrade()
         {
@@ -188,8 +189,8 @@ impl Front for Slot {
     ) {
         let Some(cluster) = self.cluster.upgrade() else { return };
         cluster.observe_groups(&broker);
-        let service = SteeredService { cluster, node: self.id, broker: broker.clone() };
-        broker::erased::Erased::new(service, broker).serve(listener, name, bounds, tasks);
+        let service = Arc::new(SteeredService { cluster, node: self.id, broker });
+        tasks.spawn(listener.serve(name, service, bounds, tasks.clone()));
     }
 
     fn leniency(&self) -> net::Leniency {

@@ -73,11 +73,11 @@ pub(super) struct TopicInPath {
 
 #[derive(Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
-struct PartitionInPath {
+pub(super) struct PartitionInPath {
     /// The name of the topic.
-    topic: String,
+    pub(super) topic: String,
     /// The partition number.
-    partition: i32,
+    pub(super) partition: i32,
 }
 
 pub(super) fn routes() -> Vec<Route> {

@@ -149,11 +149,11 @@ impl Cluster {
 
     /// Waits until the registration that `node` had in the metadata `before` has ended.
     async fn wait_until_noticed(&self, node: i32, controller: i32, before: &MetadataImage) {
-        // The controller may be another one meanwhile, so there is no single channel to listen to.
-        while self.known_to_controller().is_none_or(|(_, now)| epoch_of(&now, node) == epoch_of(before, node))
-        {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
+        let has_ended = |now: &MetadataImage| epoch_of(now, node) != epoch_of(before, node);
+        self.wait_until(SETTLE_TIMEOUT, || {
+            self.known_to_controller().is_some_and(|(_, now)| has_ended(&now))
+        })
+        .await;
         // A new controller may find the node registered again, and then changes no partition.
         if node != controller {
             let hearing = self.brokers().filter(|(slot, _)| self.links.are_up(controller, slot.id()));

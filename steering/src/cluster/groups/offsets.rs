@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::BrokerService;
-use broker::reads::{GROUPS_TOPIC, SeenGroup};
+use broker::reads::{GROUPS_TOPIC, RequestError, SeenGroup};
 use protocol::ErrorCode;
 use protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
@@ -18,7 +18,8 @@ use utoipa::ToSchema;
 
 use super::GroupView;
 use crate::cluster::Cluster;
-use crate::cluster::topics::asking::{Changes, Logs, ORDER_TIMEOUT, check_partition, topic_in};
+use crate::cluster::changes::Changes;
+use crate::cluster::topics::asking::{Logs, ORDER_TIMEOUT, check_partition, topic_in};
 use crate::cluster::topics::check_code;
 use crate::problem::Problem;
 
@@ -88,7 +89,7 @@ impl Cluster {
                 self.refuse_stale_commits(id);
             }
             let write = |broker| write_offsets(broker, id.to_owned(), seen, offsets.clone());
-            let error = self.ask_node(coordinator, ORDER_TIMEOUT, write).await?.map_err(Problem::conflict)?;
+            let error = self.ask_node(coordinator, ORDER_TIMEOUT, write).await??;
             let has_new_member = matches!(error, ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP);
             if !(has_new_member && changes.next().await) {
                 check_code(error.code(), None)?;
@@ -156,9 +157,7 @@ impl Cluster {
             let node = self.brokers().next().map(|(slot, _)| slot.id());
             let node = node.ok_or_else(|| Problem::conflict("no node is running; start one"))?;
             let request = FindCoordinatorRequest::default().with_key(id.to_owned().into());
-            let asked =
-                self.ask_node(node, ORDER_TIMEOUT, |broker| async move { broker.request(3, request).await });
-            asked.await?.map_err(Problem::conflict)?;
+            self.request_at(node, 3, request).await?;
             if !changes.next().await {
                 return Err(Problem::conflict(format!(
                     "{GROUPS_TOPIC} could not be created; start all nodes"
@@ -174,7 +173,7 @@ async fn write_offsets(
     id: String,
     seen: SeenGroup,
     offsets: Offsets,
-) -> Result<ErrorCode, String> {
+) -> Result<ErrorCode, RequestError> {
     let members: Vec<String> = seen.members.into_iter().map(|member| member.id).collect();
     if let Err(error) = broker.expire_members(&id, &members).await {
         return Ok(error);

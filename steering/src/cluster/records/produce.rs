@@ -17,7 +17,7 @@ use utoipa::ToSchema;
 use super::view::RecordHeader;
 use crate::cluster::Cluster;
 use crate::cluster::route::at_most;
-use crate::cluster::topics::asking::{ORDER_TIMEOUT, check_partition, topic_in};
+use crate::cluster::topics::asking::{check_partition, topic_in};
 use crate::cluster::topics::check_code;
 use crate::problem::Problem;
 
@@ -276,11 +276,8 @@ impl Cluster {
             .with_partition_data(vec![data]);
         let request =
             ProduceRequest::default().with_acks(-1).with_timeout_ms(TIMEOUT_MS).with_topic_data(vec![data]);
-        let asked =
-            self.ask_node(leader, ORDER_TIMEOUT, |broker| async move { broker.request(9, request).await });
         let unknown = |problem| (Outcome::Unknown, problem);
-        let response =
-            asked.await.and_then(|response| response.map_err(Problem::conflict)).map_err(unknown)?;
+        let response = self.request_at(leader, 9, request).await.map_err(unknown)?;
         let result = response.responses.iter().flat_map(|topic| &topic.partition_responses).next();
         let result = result.ok_or_else(|| unknown(Problem::conflict("missing from the Produce response")))?;
         let of_record =

@@ -12,15 +12,12 @@ use tokio::time::{Instant, sleep};
 
 use crate::cluster::Cluster;
 use crate::cluster::groups::Reading;
-use crate::cluster::nodes::pause_after;
 use crate::problem::Problem;
 
 /// How long a coordinator may take to assign all partitions: three heartbeats at the default interval.
 const ASSIGN_TIMEOUT: Duration = Duration::from_secs(16);
 /// How long members may then take. One that has paused a partition never fetches it.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
-/// The time between two looks, and so between two fetches of a member that still lacks a partition.
-const LOOK_PAUSE: Duration = Duration::from_millis(5);
 
 impl Cluster {
     /// Waits until the members have joined again, and returns their groups. Parked fetches end early meanwhile, because kafkajs
@@ -32,7 +29,7 @@ impl Cluster {
         loop {
             tokio::select! {
                 groups = self.snapshots.members.wait_for_return() => return groups,
-                _ = async { tokio::join!(sleep(LOOK_PAUSE), pause_after(began)) } => {}
+                () = sleep(fetch_interval(began)) => {}
             }
             self.journal.hurry(&fetches, &nodes, &[]);
         }
@@ -58,8 +55,13 @@ impl Cluster {
                 }
                 // A client adds a partition to its fetch only when the one before has ended.
                 self.journal.hurry(&selector, &nodes, &[]);
-                tokio::join!(sleep(LOOK_PAUSE), pause_after(began));
+                sleep(fetch_interval(began)).await;
             }
         }
     }
+}
+
+/// How long a fetch stays parked before it is ended early. The client fetches again at once, so this limits its request rate.
+fn fetch_interval(began: Instant) -> Duration {
+    (began.elapsed() / 8).clamp(Duration::from_millis(5), Duration::from_millis(200))
 }

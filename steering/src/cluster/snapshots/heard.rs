@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use broker::reads::TRANSACTIONS_TOPIC;
 use controller::ResetEpochs;
 use metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
 use tokio::sync::Barrier;
 use uuid::Uuid;
 
-pub(super) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// The most names whose ids are remembered. Beyond it, the cluster begins to remember anew.
 const NAMES_MAX: usize = 100_000;
 

@@ -9,6 +9,7 @@ use std::fmt::Write;
 use std::path::Path;
 use std::{fs, io};
 
+use broker::reads::TRANSACTIONS_TOPIC;
 use metadata::image::{ConfigResource, TopicImage};
 use metadata::partition::NO_LEADER;
 use metadata::snapshot::partition_record_version;
@@ -22,7 +23,7 @@ use storage::dirs::{CLUSTER_METADATA_DIR, Checkpoint, CleanShutdown, MetaPropert
 use uuid::Uuid;
 use zookeeper::Znodes;
 
-use super::heard::{Highest, TRANSACTIONS_TOPIC};
+use super::heard::Highest;
 use super::saved_log::SavedLog;
 use super::snapshot::Snapshot;
 

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::positions::{self, Restored};
 use super::snapshot::{BYTES_MAX, Snapshot};
 use crate::cluster::node_state::NodeState;
-use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_roles, wait_for_threads};
+use crate::cluster::nodes::{ClusterView, signal_kill, thaw, wait_for_threads};
 use crate::cluster::{Cluster, Launcher};
 use crate::problem::Problem;
 
@@ -172,7 +172,7 @@ impl Cluster {
         let (requests, _) = self.journal.find(&Query { selector, ..Query::default() });
         let in_flight = requests.iter().filter(|request| request.ending.is_none() && request.from.is_none());
         let in_flight: Vec<u64> = in_flight.map(|request| request.seq).collect();
-        wait_for_roles(DRAIN_TIMEOUT, || !self.journal.has_waiting(&in_flight)).await
+        self.wait_until(DRAIN_TIMEOUT, || !self.journal.has_waiting(&in_flight)).await
     }
 
     async fn resign(&self, roles: fn(&BrokerService)) {
@@ -232,7 +232,7 @@ impl Cluster {
 
     /// Waits until all brokers know of each other, and have taken their roles.
     async fn wait_until_all_serve(&self) -> Result<(), Problem> {
-        if wait_for_roles(KNOWN_TIMEOUT, || self.do_all_serve()).await {
+        if self.wait_until(KNOWN_TIMEOUT, || self.do_all_serve()).await {
             return Ok(());
         }
         Err(Problem::conflict("the brokers did not become ready in time. Reset again"))
@@ -267,15 +267,11 @@ impl Cluster {
         let written = self.slots.iter().map(|slot| {
             let (node, dir) = (slot.id(), slot.dir().to_owned());
             let (snapshot, metadata) = (snapshot.clone(), metadata.clone());
-            blocking(move || snapshot.write_node(node, &dir, metadata.as_deref()))
+            spawn_blocking(move || snapshot.write_node(node, &dir, metadata.as_deref()))
         });
-        join_all(written).await.into_iter().try_for_each(|written| written.map_err(failed))
+        join_all(written).await.into_iter().try_for_each(|written| written?).map_err(failed)
     }
 }
 
 const KEPT: &str = "this would destroy the cluster's persistent data. Start it without --data, log.dirs or an external \
                     ZooKeeper; to copy the data, take a snapshot and load it with --from";
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
-    spawn_blocking(work).await?
-}

@@ -8,13 +8,13 @@ use std::sync::{Arc, OnceLock};
 
 use broker::BrokerService;
 use broker::group::OFFSETS_TOPIC;
+use broker::reads::TRANSACTIONS_TOPIC;
 use bytes::Bytes;
 use metadata::MetadataImage;
 use serde::{Deserialize, Serialize};
 use storage::{Log, TopicPartition};
 use zookeeper::Znodes;
 
-use super::heard::TRANSACTIONS_TOPIC;
 use super::saved_log::SavedLog;
 use super::{stored_members, stored_transactions};
 use crate::cluster::Settings;

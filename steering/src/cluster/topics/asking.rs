@@ -1,20 +1,20 @@
-//! Asks the running brokers, and waits for their changes.
+//! Runs queries and Kafka requests on the running brokers.
 //!
 //! Invariant: a node that is frozen or killed meanwhile ends the wait for its response at once.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use broker::BrokerService;
-use broker::reads::{LedLog, News};
-use futures_util::future::join_all;
+use broker::reads::LedLog;
+use futures_util::future::{BoxFuture, join_all};
 use metadata::MetadataImage;
 use metadata::image::TopicImage;
-use tokio::sync::Semaphore;
-use tokio::sync::futures::Notified;
-use tokio::time::{Instant, sleep, sleep_until};
+use protocol::{Encodable, Request};
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::sleep;
 use uuid::Uuid;
 
 use crate::cluster::{Cluster, NodeState};
@@ -58,14 +58,41 @@ impl Cluster {
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        let gone = || Problem::conflict(format!("node {node} is not running"));
-        let slot = self.slot(node).map_err(|_| gone())?;
-        let mut task = slot.running().map(|node| node.runtime.spawn(work(node.broker))).ok_or_else(gone)?;
-        let mut state = slot.state.subscribe();
+        let (sender, result) = oneshot::channel();
+        let running = || self.slot(node).ok()?.running().map(|node| (node.runtime, node.broker));
+        let (runtime, broker) = running().ok_or_else(|| not_running(node))?;
+        let work = work(broker);
+        self.run_on(node, runtime, patience, Box::pin(async move { drop(sender.send(work.await)) })).await?;
+        result.await.map_err(|_| not_running(node))
+    }
+
+    /// Sends a Kafka request to a node, without a connection and without authorization.
+    pub(in crate::cluster) async fn request_at<Q>(
+        &self,
+        node: i32,
+        version: i16,
+        request: Q,
+    ) -> Result<Q::Response, Problem>
+    where
+        Q: Request<Response: Send> + Encodable + Send + 'static,
+    {
+        let send = async move |broker: Arc<BrokerService>| broker.request(version, request).await;
+        Ok(self.ask_node(node, ORDER_TIMEOUT, send).await??)
+    }
+
+    async fn run_on(
+        &self,
+        node: i32,
+        runtime: Handle,
+        patience: Duration,
+        work: BoxFuture<'static, ()>,
+    ) -> Result<(), Problem> {
+        let mut task = runtime.spawn(work);
+        let mut state = self.slot(node)?.state.subscribe();
         let answer = tokio::select! {
             biased;
-            done = &mut task => done.map_err(|_| gone()),
-            _ = state.wait_for(|state| *state != NodeState::Running) => Err(gone()),
+            done = &mut task => done.map_err(|_| not_running(node)),
+            _ = state.wait_for(|state| *state != NodeState::Running) => Err(not_running(node)),
             () = sleep(patience) => Err(Problem::conflict(format!(
                 "node {node} has not responded within {patience:?}; it may be waiting for a frozen or disconnected node"
             ))),
@@ -107,6 +134,10 @@ impl Cluster {
     }
 }
 
+fn not_running(node: i32) -> Problem {
+    Problem::conflict(format!("node {node} is not running"))
+}
+
 /// A topic that a request names.
 pub(in crate::cluster) fn topic_in(image: &MetadataImage, name: &str) -> Result<Arc<TopicImage>, Problem> {
     image.topics.by_name(name).cloned().ok_or_else(|| {
@@ -134,41 +165,4 @@ pub(in crate::cluster) async fn aside<T: Send + 'static>(
         work()
     };
     tokio::task::spawn_blocking(work).await.map_err(|error| Problem::new(500, error.to_string()))
-}
-
-/// A wait for some state: look, and then call [`Changes::next`]. No change after the creation is missed.
-pub(in crate::cluster) struct Changes<'a> {
-    cluster: &'a Cluster,
-    news: News,
-    coming: [Pin<Box<Notified<'a>>>; 2],
-    look_began: Instant,
-    deadline: Instant,
-}
-
-impl<'a> Changes<'a> {
-    pub(in crate::cluster) fn within(cluster: &'a Cluster, limit: Duration) -> Self {
-        let (news, now) = (News::subscribe(), Instant::now());
-        let coming = [news.coming(), cluster.changed.notified()].map(Box::pin);
-        Self { cluster, news, coming, look_began: now, deadline: now + limit }
-    }
-
-    /// Waits until another look is worthwhile. The last one is at the deadline, and after it this returns false.
-    pub(in crate::cluster) async fn next(&mut self) -> bool {
-        let now = Instant::now();
-        if now >= self.deadline {
-            return false;
-        }
-        // Under load there are always news. Looks then take at most a quarter of the time.
-        let rested = now + (3 * (now - self.look_began)).clamp(Duration::from_millis(1), LOOK_TIMEOUT);
-        let [of_brokers, of_steering] = &mut self.coming;
-        tokio::select! {
-            () = of_brokers => {}
-            () = of_steering => {}
-            () = sleep_until(self.deadline) => {}
-        }
-        sleep_until(rested.min(self.deadline)).await;
-        self.coming = [self.news.coming(), self.cluster.changed.notified()].map(Box::pin);
-        self.look_began = Instant::now();
-        true
-    }
 }

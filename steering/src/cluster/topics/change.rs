@@ -17,7 +17,7 @@ use protocol::{Encodable, ErrorCode, Request, StrBytes};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::asking::{Changes, ORDER_TIMEOUT};
+use super::asking::ORDER_TIMEOUT;
 use crate::cluster::Cluster;
 use crate::problem::{Problem, unknown};
 
@@ -229,19 +229,9 @@ impl Cluster {
         Q: Request + Encodable + Send + 'static,
         Q::Response: Send,
     {
-        let mut changes = Changes::within(self, CHANGE_TIMEOUT);
-        let node = loop {
-            match self.controller() {
-                Some(slot) => break slot.id(),
-                None if changes.next().await => {}
-                None => {
-                    return Err(Problem::conflict("no controller is active; start its node or ZooKeeper"));
-                }
-            }
-        };
-        let asked = self
-            .ask_node(node, ORDER_TIMEOUT, |broker| async move { broker.request(version, request).await });
-        asked.await?.map_err(Problem::conflict)
+        self.wait_until(CHANGE_TIMEOUT, || self.controller().is_some()).await;
+        let missing = || Problem::conflict("no controller is active; start its node or ZooKeeper");
+        self.request_at(self.controller().ok_or_else(missing)?.id(), version, request).await
     }
 
     /// Waits until the running brokers have metadata that `is_wanted`. One that is cut off never has.

@@ -1,0 +1,78 @@
+//! Waits for a state of the cluster, by checking it again after each change.
+//!
+//! Brokers report changes to their metadata, logs and coordinators. The cluster reports requests, node states and faults.
+
+use std::pin::Pin;
+use std::time::Duration;
+
+use broker::reads::News;
+use tokio::sync::futures::Notified;
+use tokio::time::{Instant, sleep_until};
+
+use super::Cluster;
+
+/// The bounds of the pause between two checks.
+const MIN_CHECK_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How soon a wait notices what nobody reports: a stalled disk responds again, or an elected controller becomes active.
+const UNREPORTED_CHANGE_DELAY: Duration = Duration::from_millis(100);
+
+impl Cluster {
+    /// Waits until a condition holds. Returns false if it does not within `timeout`.
+    pub(super) async fn wait_until(&self, timeout: Duration, holds: impl Fn() -> bool) -> bool {
+        let mut changes = Changes::within(self, timeout);
+        while !holds() {
+            if !changes.next_or_unreported().await {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+/// A subscription to changes: check the state, and then call [`Changes::next`]. No change after its creation is missed.
+pub(super) struct Changes<'a> {
+    cluster: &'a Cluster,
+    news: News,
+    coming: [Pin<Box<Notified<'a>>>; 2],
+    check_began: Instant,
+    deadline: Instant,
+}
+
+impl<'a> Changes<'a> {
+    pub(super) fn within(cluster: &'a Cluster, timeout: Duration) -> Self {
+        let news = News::subscribe();
+        let coming = [news.coming(), cluster.changed.notified()].map(Box::pin);
+        let now = Instant::now();
+        Self { cluster, news, coming, check_began: now, deadline: now + timeout }
+    }
+
+    /// Waits until another check is worthwhile. The last one is at the deadline, and after it this returns false.
+    pub(super) async fn next(&mut self) -> bool {
+        self.next_by(self.deadline).await
+    }
+
+    /// Like [`Self::next`], for a state that also depends on a disk or on the controller.
+    pub(super) async fn next_or_unreported(&mut self) -> bool {
+        self.next_by(self.deadline.min(Instant::now() + UNREPORTED_CHANGE_DELAY)).await
+    }
+
+    async fn next_by(&mut self, latest: Instant) -> bool {
+        let now = Instant::now();
+        if now >= self.deadline {
+            return false;
+        }
+        // Under load something always changes. Checks then take at most a quarter of the time.
+        let earliest = now + (3 * (now - self.check_began)).clamp(MIN_CHECK_INTERVAL, MAX_CHECK_INTERVAL);
+        let [of_brokers, of_cluster] = &mut self.coming;
+        tokio::select! {
+            () = of_brokers => {}
+            () = of_cluster => {}
+            () = sleep_until(latest) => {}
+        }
+        sleep_until(earliest.min(latest)).await;
+        self.coming = [self.news.coming(), self.cluster.changed.notified()].map(Box::pin);
+        self.check_began = Instant::now();
+        true
+    }
+}
