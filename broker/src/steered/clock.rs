@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use coordinator::dev::DevClock;
 use coordinator::transaction::Survivors;
@@ -16,6 +16,7 @@ use protocol::{ErrorCode, Principal};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
+use super::reads::News;
 use crate::blocking::blocking;
 use crate::clock;
 use crate::clock::advances::{Ages, SavedAges};
@@ -26,8 +27,6 @@ use crate::replica::partition::Partition;
 use crate::server::BrokerService;
 use crate::tasks::{cleaner, maintenance};
 
-/// The pause between two looks at work that a job waits for.
-const PAUSE: Duration = Duration::from_millis(1);
 /// How long a broker waits for the log starts of its leaders, which it may not reach, and for a cleaning that is under way.
 const JOB_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -152,7 +151,7 @@ impl BrokerService {
             AgeJob::Retention => blocking(move || age_led_logs(&ctx.replicas, &report)).await,
             AgeJob::Prepare(limit) => {
                 // Lets the runtime notice connections that were closed just before the call.
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(Duration::from_millis(1)).await;
                 let all_back = ctx.groups.members_reconnected();
                 let ended = ctx.transactions.markers_written();
                 let _ = tokio::time::timeout(limit, async { tokio::join!(all_back, ended) }).await;
@@ -175,20 +174,21 @@ impl BrokerService {
                 report.lock().compacted.extend(compacted);
             }
             AgeJob::Files => {
-                blocking(move || age_followed_logs(&ctx, &report)).await;
+                let _ = tokio::time::timeout(JOB_TIMEOUT, log_starts_replicated(&ctx, &report)).await;
+                blocking(move || age_followed_logs(&ctx.replicas)).await;
                 self.ctx.replicas.remove_now().await;
             }
             AgeJob::Tokens => age_tokens(&ctx, &report).await,
         }
     }
 
-    /// Rolls and compacts a replica. A follower first waits until it knows that `end` is committed. Returns the number of
-    /// records that a leader has removed, or the reason for a failure.
-    pub async fn compact(
-        self: Arc<Self>,
-        (topic, index): (Uuid, i32),
-        end: i64,
-    ) -> Result<u64, &'static str> {
+    /// The high watermark of a replica, whether it leads or follows.
+    pub fn high_watermark(&self, (topic, index): (Uuid, i32)) -> Option<i64> {
+        Some(self.ctx.replicas.by_id(topic, index).ok()?.high_watermark())
+    }
+
+    /// Rolls and compacts a replica. Returns the number of records that a leader has removed, or the reason for a failure.
+    pub async fn compact(self: Arc<Self>, (topic, index): (Uuid, i32)) -> Result<u64, &'static str> {
         const UNAVAILABLE: &str = "its log is offline, damaged or being moved; see the cluster's log";
         let ctx = self.ctx.clone();
         if !ctx.settings().log_cleaner_enable {
@@ -201,10 +201,6 @@ impl BrokerService {
                 return Err("the topic's cleanup.policy does not include compact");
             }
             partition.waiters.tell_followers();
-            let deadline = Instant::now() + JOB_TIMEOUT;
-            while partition.high_watermark() < end && Instant::now() < deadline {
-                std::thread::sleep(PAUSE);
-            }
             cleaner::roll_and_clean(ctx, cancel, &partition).ok_or(UNAVAILABLE)
         };
         cancellable(compact).await
@@ -260,18 +256,27 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
 }
 
 /// A follower may not know yet that its last records are committed. It would keep them, and show them if it leads next.
-fn age_followed_logs(ctx: &Context, report: &Report) {
-    let (replicas, deadline) = (&ctx.replicas, Instant::now() + JOB_TIMEOUT);
-    for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| !state.is_leader())) {
-        let wanted = report.lock().log_starts.get(&(partition.topic_id, partition.name.partition)).copied();
-        let is_behind = |start| {
-            partition.enter().is_ok_and(|state| {
-                state.isr.contains(&ctx.config.node_id) && state.log.log_start_offset() < start
-            })
-        };
-        while wanted.is_some_and(is_behind) && Instant::now() < deadline {
-            std::thread::sleep(PAUSE);
+async fn log_starts_replicated(ctx: &Context, report: &Report) {
+    let news = News::subscribe();
+    let log_starts = report.lock().log_starts.clone();
+    for ((topic, index), start) in log_starts {
+        let Ok(partition) = ctx.replicas.by_id(topic, index) else { continue };
+        loop {
+            let changed = news.coming();
+            let is_done = partition.is_offline()
+                || partition.try_enter().is_some_and(|state| {
+                    !state.isr.contains(&ctx.config.node_id) || state.log.log_start_offset() >= start
+                });
+            if is_done {
+                break;
+            }
+            changed.await;
         }
+    }
+}
+
+fn age_followed_logs(replicas: &ReplicaManager) {
+    for partition in replicas.all().iter().filter(|p| p.enter().is_ok_and(|state| !state.is_leader())) {
         age_log(replicas, partition);
     }
 }

@@ -1,5 +1,7 @@
 //! Compacts a topic on request, without waiting for its active segments to roll or for its dirty ratio.
 
+use std::time::Duration;
+
 use hyper::Method;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -9,6 +11,9 @@ use crate::cluster::route::Route;
 use crate::cluster::topics::TopicInPath;
 use crate::cluster::topics::asking::{ORDER_TIMEOUT, topic_in};
 use crate::problem::Problem;
+
+/// How long a follower gets to learn the high watermark. Its leader may be unreachable.
+const HIGH_WATERMARK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The result of compacting a topic.
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -45,8 +50,13 @@ impl Cluster {
         }
         let mut records_removed = 0;
         for (node, index, end) in replicas {
-            let removed =
-                self.ask_node(node, ORDER_TIMEOUT, |broker| broker.compact((topic.id, index), end)).await?;
+            let key = (topic.id, index);
+            let knows_end = || {
+                self.brokers()
+                    .all(|(slot, broker)| slot.id() != node || broker.high_watermark(key) >= Some(end))
+            };
+            self.wait_until(HIGH_WATERMARK_TIMEOUT, knows_end).await;
+            let removed = self.ask_node(node, ORDER_TIMEOUT, |broker| broker.compact(key)).await?;
             records_removed += removed.map_err(|why| {
                 Problem::conflict(format!("node {node} cannot compact {name}-{index}: {why}"))
             })?;
