@@ -1,4 +1,4 @@
-//! What steering may see of a broker and do to it. Under `minikafka start` nothing here is called.
+//! The broker's side of the control API of `dev`. Nothing here is called under `minikafka start`.
 //!
 //! Each area adds its methods to [`BrokerService`] in a module of this one.
 

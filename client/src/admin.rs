@@ -1,6 +1,6 @@
-//! The calls of administrators.
+//! The admin client.
 //!
-//! A call about many things returns a result for each of them ([`Each`]). What has no method here can be sent with
+//! A batch call returns a result for each item ([`Each`]). Requests that have no method here can be sent with
 //! [`Client::call`].
 
 mod acls;

@@ -1,7 +1,7 @@
-//! Who of a group reads which partitions.
+//! The partition assignors of the classic consumer protocol.
 //!
-//! One member decides for all of them, with a strategy that every member knows. The names and the rules are those of
-//! Apache Kafka, so that members in other languages can be in the same group.
+//! The group leader runs a strategy that every member supports. Names and results match Apache Kafka's, so that other clients
+//! can be in the same group.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::iter::successors;

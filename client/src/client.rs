@@ -1,7 +1,7 @@
-//! The way from a request to its response: find the node, send, and try again where that helps.
+//! Routes a request to its node: a partition leader, a coordinator, the controller or any broker.
 //!
-//! [`Metadata`] knows where things are. This file asks for what is missing there, and notes what turned out to be
-//! wrong. Callers who miss the same thing at the same time wait for one answer.
+//! [`Metadata`] is the cache. This module refreshes missing entries and invalidates stale ones. Concurrent callers that miss
+//! the same entry share one request.
 
 mod call;
 
@@ -305,7 +305,7 @@ impl Client {
 
     /// Sends a request until it is accepted or refused for good, with this version or an earlier one. A coordinator refuses
     /// changes for a moment while it ends the previous transaction.
-    pub(crate) async fn call_patiently<Q: Ask>(
+    pub(crate) async fn call_until_accepted<Q: Ask>(
         &self,
         target: Target<'_>,
         max: i16,
@@ -365,14 +365,14 @@ impl Client {
     }
 
     /// Forgets where the target is, so that the next attempt asks again.
-    pub(crate) fn doubt(&self, target: Target<'_>) {
+    pub(crate) fn invalidate(&self, target: Target<'_>) {
         let forget = |kind: i8, name: &str| {
             self.shared.coordinators.lock().remove(&(kind, name.to_owned()));
         };
         match target {
             Target::Any => {}
-            Target::Node(_) | Target::Controller => self.metadata().doubt_controller(),
-            Target::Leader(topic, _) => self.metadata().doubt(topic),
+            Target::Node(_) | Target::Controller => self.metadata().invalidate_controller(),
+            Target::Leader(topic, _) => self.metadata().invalidate(topic),
             Target::Group(group) => forget(0, group),
             Target::Transaction(id) => forget(1, id),
         }

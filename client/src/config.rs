@@ -1,8 +1,8 @@
-//! The configuration: Kafka's keys, their types and their defaults, in one table.
+//! The client's configuration properties, with their types and defaults, in one table.
 //!
-//! Each key is a method of [`ClientBuilder`], and most are a field of [`Config`]. It can also be set by
-//! its name and a text, as in a properties file. An unknown key, and a value that would have no effect, are errors.
-//! The keys of Java's clients that this one lacks are in `java_keys.rs`.
+//! Each property is a method of [`ClientBuilder`], and most are a field of [`Config`]. It can also be set by name, as in a
+//! properties file. An unknown property, or a value that would have no effect, is an error. The Java properties that this
+//! client lacks are in `java_keys.rs`.
 
 pub(crate) mod error;
 pub(crate) mod java_keys;

@@ -1,7 +1,7 @@
 //! One connection to each node, opened when it is first needed.
 //!
-//! Callers who need the same node at the same time wait for one attempt. A broken connection is replaced by the next
-//! call. Brokers answer in the order of the requests, so a request that may wait long needs connections of its own.
+//! Concurrent callers share one connection attempt. A broken connection is replaced by the next call. Brokers respond in
+//! request order, so a request that may block for long needs its own connections.
 
 pub(crate) mod mismatch;
 

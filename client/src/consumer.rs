@@ -1,8 +1,8 @@
 //! Reads records from topics, alone or as a member of a group.
 //!
 //! ```text
-//!   recv ◀─ Chunk (one answer for one partition) ◀─ fetches ─▶ leaders
-//!              Positions: where each partition goes on
+//!   recv ◀─ Chunk (one response for one partition) ◀─ fetches ─▶ leaders
+//!              Positions: the next offset of each partition
 //!              Group: a task that keeps the membership ─▶ coordinator
 //! ```
 //! Everything that waits runs in tasks of its own. So a call to [`Consumer::recv`] can be dropped at any time, and
@@ -815,7 +815,7 @@ impl Consumer {
     /// A new position takes the id that is known of its topic. With the id of a deleted one, the next look at the cluster
     /// would reset it again.
     fn begin_anew(&self, partition: &TopicPartition) {
-        self.client.metadata().doubt(&partition.topic);
+        self.client.metadata().invalidate(&partition.topic);
     }
 
     /// Begins where `auto.offset.reset` says.

@@ -1,4 +1,4 @@
-//! What can go wrong. Each error says whether another attempt may help, and names the broker if there is one.
+//! The client's errors. Each says whether it is retriable, and names the broker if there is one.
 
 use std::sync::Arc;
 use std::time::Duration;

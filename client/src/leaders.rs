@@ -1,4 +1,4 @@
-//! Questions about many partitions: one request for each leader, and again for what moved in the meantime.
+//! Splits a request for many partitions by leader, and retries the partitions whose leader has moved.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +64,7 @@ impl Client {
             let pause = self.pause(&mut attempts, last.clone()).await;
             let now = Instant::now();
             for (partition, error) in failed {
-                self.doubt(Target::Leader(&partition.topic, partition.partition));
+                self.invalidate(Target::Leader(&partition.topic, partition.partition));
                 match &pause {
                     Ok(()) if !attempts.is_final(&error, now) => {}
                     _ => {

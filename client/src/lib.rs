@@ -1,8 +1,8 @@
 //! A client for Apache Kafka and minikafka. It needs no librdkafka, but a C compiler: TLS and zstd are C libraries
 //! (aws-lc and zstd), which cargo compiles with it.
 //!
-//! A [`Client`] knows one cluster: it finds brokers, the controller and the leaders of partitions, and tries again
-//! where that helps. [`Producer`] sends records, [`Consumer`] reads them, and [`Admin`] has the calls of administrators.
+//! A [`Client`] knows one cluster: it finds brokers, the controller and the leaders of partitions, and retries
+//! where that helps. [`Producer`] sends records, [`Consumer`] reads them, and [`Admin`] manages the cluster.
 //!
 //! The rules (what is known about the cluster, when a call tries again) are plain data types that take the time as an
 //! argument. Only thin shells around them wait and send.

@@ -1,8 +1,8 @@
-//! What the client knows about the cluster: nodes, the controller, and where partitions are.
+//! The metadata cache: brokers, the controller and partition leaders.
 //!
-//! [`Metadata`] does no IO. It learns from answers, forgets what turned out to be wrong, and says what must be asked.
+//! [`Metadata`] does no IO. It is updated from responses, invalidated after errors, and reports what must be refreshed.
 //!
-//! Invariant: of two answers about a partition, the one with the higher leader epoch wins, whichever comes last.
+//! Invariant: of two responses about a partition, the one with the higher leader epoch wins, regardless of their order.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -195,12 +195,12 @@ impl Metadata {
     }
 
     /// Notes that the controller is not where it was.
-    pub(crate) fn doubt_controller(&mut self) {
+    pub(crate) fn invalidate_controller(&mut self) {
         self.read_at = None;
     }
 
     /// Notes that a partition of this topic is not where it was.
-    pub(crate) fn doubt(&mut self, topic: &str) {
+    pub(crate) fn invalidate(&mut self, topic: &str) {
         if let Some(known) = self.topics.get_mut(topic) {
             known.read_at = None;
         }
@@ -326,8 +326,8 @@ mod tests {
         metadata.learn(&answer(1, 0), now);
         assert_eq!(leader(&metadata, now + AGE), None);
         assert_eq!(metadata.controller(now).unwrap().id, 2);
-        metadata.doubt("orders");
-        metadata.doubt_controller();
+        metadata.invalidate("orders");
+        metadata.invalidate_controller();
         assert_eq!((leader(&metadata, now), metadata.controller(now)), (None, None));
     }
 
@@ -348,7 +348,7 @@ mod tests {
         let mut found = answer(1, 0);
         found.topics[0].topic_id = Uuid::from_u128(7);
         metadata.learn(&found, Instant::now());
-        metadata.doubt("orders");
+        metadata.invalidate("orders");
         assert_eq!(metadata.name_of(Uuid::from_u128(7)).as_deref(), Some("orders"));
     }
 

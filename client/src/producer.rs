@@ -39,7 +39,7 @@ use crate::error::{Error, Result};
 use crate::retry::random;
 
 /// Idempotent batches of one partition that may be on their way. The broker remembers the last five.
-const REMEMBERED: usize = 5;
+const MAX_IDEMPOTENT_IN_FLIGHT: usize = 5;
 
 /// A record to be written. It refers to the bytes of the caller.
 ///
@@ -154,8 +154,8 @@ impl Client {
 fn rules(config: &Config) -> Result<Rules> {
     let is_idempotent = config.enable_idempotence && config.acks == Acks::All && config.later().retries > 0;
     let max_in_flight = config.max_in_flight_requests_per_connection;
-    if max_in_flight == 0 || (is_idempotent && max_in_flight > REMEMBERED) {
-        let reason = format!("must be between 1 and {REMEMBERED} with enable.idempotence");
+    if max_in_flight == 0 || (is_idempotent && max_in_flight > MAX_IDEMPOTENT_IN_FLIGHT) {
+        let reason = format!("must be between 1 and {MAX_IDEMPOTENT_IN_FLIGHT} with enable.idempotence");
         let key = "max.in.flight.requests.per.connection";
         return Err(ConfigError::Value { key, value: max_in_flight.to_string(), reason }.into());
     }

@@ -1,5 +1,4 @@
-//! The records in the response to a fetch. Their bytes stay where they are: in the response, or where a batch was
-//! decompressed to.
+//! Decodes the records of a Fetch response. They point into the response or the decompressed batch, without a copy.
 //!
 //! With `isolation.level=read_committed`, the response names the transactions that were aborted. Their records are left
 //! out, from the first one up to the marker that ends the transaction.

@@ -1,4 +1,4 @@
-//! When a call tries again: the pauses between its attempts, and its end.
+//! The retry backoff and the deadline of a call.
 //!
 //! The command-line tools turn the log events of this module into warnings, and depend on the names of their fields.
 
@@ -15,14 +15,14 @@ use crate::node::Node;
 use crate::target::Target;
 
 /// A new topic may be unknown to some brokers for a moment. After this time, it does not exist.
-const SETTLING: Duration = Duration::from_secs(2);
+const NEW_TOPIC_GRACE: Duration = Duration::from_secs(2);
 
 /// The longest time that Java's consumers take to close.
-const CLOSING: Duration = Duration::from_secs(30);
+const MAX_CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a consumer that closes waits for brokers, in all.
 pub(crate) fn closing_time(config: &Config) -> Duration {
-    CLOSING.min(config.request_timeout)
+    MAX_CLOSE_TIMEOUT.min(config.request_timeout)
 }
 
 /// The error of what was not done within [`closing_time`].
@@ -110,7 +110,7 @@ impl Attempts {
     /// Whether the call cannot succeed any more.
     pub(crate) fn is_final(&self, error: &Error, now: Instant) -> bool {
         let is_unknown = error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
-        !error.is_retriable() || (is_unknown && !self.awaits_topics && now >= self.start + SETTLING)
+        !error.is_retriable() || (is_unknown && !self.awaits_topics && now >= self.start + NEW_TOPIC_GRACE)
     }
 
     /// Decides after a failed attempt: the pause before the next one, or the error of the whole call.
@@ -162,8 +162,8 @@ mod tests {
             let error = Error::missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, "no topic");
             attempts.after(error, start + at, 0)
         };
-        assert!(unknown(SETTLING / 2).is_ok());
-        assert!(matches!(unknown(SETTLING), Err(Error::Missing { .. })));
+        assert!(unknown(NEW_TOPIC_GRACE / 2).is_ok());
+        assert!(matches!(unknown(NEW_TOPIC_GRACE), Err(Error::Missing { .. })));
     }
 
     #[test]

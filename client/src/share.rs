@@ -1,11 +1,11 @@
-//! Reads records together with others, one record at a time instead of whole partitions (KIP-932).
+//! The share consumer (KIP-932): the members of a group acquire individual records instead of whole partitions.
 //!
 //! ```text
-//!   recv ◀─ records of one answer ◀─ ShareFetch ─▶ leaders
+//!   recv ◀─ records of one response ◀─ ShareFetch ─▶ leaders
 //!              Leader: a task for each broker, which keeps the session and sends the acknowledgements
-//!              Membership: a task that keeps the place in the group ─▶ coordinator
+//!              Membership: a task that keeps the group membership ─▶ coordinator
 //! ```
-//! New records are only asked for when the caller has those that are here. So each has its whole time for its work.
+//! The next fetch starts only when the application has taken all records, so their acquisition locks do not expire in a buffer.
 
 mod acknowledgements;
 mod acquired;
@@ -286,7 +286,7 @@ impl ShareConsumer {
             Event::Fetched(leader, Fetched { records, failures, is_leader_in_doubt }) => {
                 self.busy.remove(&leader);
                 if is_leader_in_doubt {
-                    self.topics.iter().for_each(|topic| self.client.doubt(Target::Leader(topic, 0)));
+                    self.topics.iter().for_each(|topic| self.client.invalidate(Target::Leader(topic, 0)));
                 }
                 self.ready.extend(records);
                 self.failures.extend(failures.into_iter().filter(|error| !error.is_retriable()));

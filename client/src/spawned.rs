@@ -1,4 +1,4 @@
-//! Compiles only if every call can run in a task of its own: its future can move to another thread, whatever it borrows.
+//! A compile-time check that the future of every call is `Send`, so that it can be spawned.
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! Who must get a request, and which error codes say that it came to the wrong node or too early.
+//! The node that a request must go to, and the error codes that mean it was the wrong node or not ready.
 
 use protocol::ErrorCode;
 

@@ -1,4 +1,4 @@
-//! Strings of messages.
+//! Conversions to the string types of Kafka messages.
 
 use protocol::StrBytes;
 use protocol::messages::TopicName;

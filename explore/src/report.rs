@@ -15,7 +15,7 @@ use crate::outcome::{Run, last_lines};
 use crate::search::{Evidence, Search, Verdict};
 
 /// How many tests or faults the text lists for each reason to skip them.
-const LISTED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 #[derive(Default, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -239,9 +239,9 @@ fn grouped<'a>(heading: &str, entries: impl Iterator<Item = (&'a str, String)>) 
     let mut text = String::new();
     for (why, entries) in groups {
         text += &format!("\n{heading}, because {}:\n", printable(why));
-        text.extend(entries.iter().take(LISTED).map(|entry| format!("  {}\n", printable(entry))));
-        if entries.len() > LISTED {
-            text += &format!("  and {} more, which --json lists\n", entries.len() - LISTED);
+        text.extend(entries.iter().take(MAX_LISTED).map(|entry| format!("  {}\n", printable(entry))));
+        if entries.len() > MAX_LISTED {
+            text += &format!("  and {} more, which --json lists\n", entries.len() - MAX_LISTED);
         }
     }
     text

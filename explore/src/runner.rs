@@ -113,7 +113,7 @@ impl<'a> Runner<'a> {
             if let Some(bootstrap) = cluster.output().lines().find_map(bootstrap) {
                 return Ok((cluster, bootstrap));
             }
-            thread::sleep(process::POLL);
+            thread::sleep(process::EXIT_POLL_INTERVAL);
         }
         let log = last_lines(&cluster.finish(CLUSTER_EXIT));
         Err(io::Error::other(format!("the cluster did not start: {}", self.why_stopped().unwrap_or(&log))))

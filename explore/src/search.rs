@@ -28,10 +28,10 @@ use crate::outcome::Run;
 use crate::plan::{self, Baseline};
 
 /// The extra time for an application to recover. A test with a real bug waits for all of it, so only Repeat is generous.
-const RECOVERY: Duration = Duration::from_secs(3);
+const RECOVERY_TIME: Duration = Duration::from_secs(3);
 const LONG_RECOVERY: Duration = Duration::from_secs(15);
 /// How often a step is attempted if its fault does not fire.
-const ATTEMPTS: u32 = 2;
+const MAX_STEP_ATTEMPTS: u32 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -167,7 +167,7 @@ impl<'a> Search<'a> {
             match trial {
                 Trial::Void if is_stuck => {
                     test.attempt.misses += 1;
-                    if test.attempt.misses >= ATTEMPTS {
+                    if test.attempt.misses >= MAX_STEP_ATTEMPTS {
                         test.give_up("the command stopped running the test");
                     }
                 }
@@ -193,7 +193,7 @@ const FLAKY: &str = "it is flaky: it sometimes fails without a fault";
 impl Test<'_> {
     fn injection(&self) -> Option<Injection> {
         let recovery = match self.attempt.step {
-            Step::Try | Step::Confirm => RECOVERY,
+            Step::Try | Step::Confirm => RECOVERY_TIME,
             Step::Repeat => LONG_RECOVERY,
             Step::Control => return None,
         };
@@ -229,7 +229,7 @@ impl Test<'_> {
     fn miss(&mut self) {
         self.attempt.misses += 1;
         match self.attempt.step {
-            _ if self.attempt.misses < ATTEMPTS => {}
+            _ if self.attempt.misses < MAX_STEP_ATTEMPTS => {}
             Step::Try => self.conclude(Verdict::NotTried, Evidence::note("the fault never fired")),
             _ => self.not_repeatable("the test failed, but the fault did not fire again"),
         }

@@ -10,7 +10,7 @@
 mod guard;
 mod memory;
 mod openapi;
-mod places;
+mod pool;
 mod transfer;
 
 use std::convert::Infallible;
@@ -29,7 +29,7 @@ use net::Visit;
 use tokio::sync::mpsc;
 
 use self::memory::{Lease, Memory};
-use self::places::{Place, Places};
+use self::pool::{Pool, PoolEntry};
 use self::transfer::{Socket, read_body};
 use crate::cluster::route::{JSON, Route};
 use crate::cluster::{Cluster, Steer, routes};
@@ -41,7 +41,7 @@ const MEMORY_BYTES: u32 = 96 * 1024 * 1024;
 /// Other machines get one part in this many on top.
 const REMOTE_SHARE: u32 = 8;
 /// The longest time until the headers of the next request are complete.
-const REQUEST_TIME: Duration = Duration::from_secs(60);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 /// The most bytes of a request's first line and headers.
 const HEADER_BYTES: usize = 16 * 1024;
 /// The most bytes of a body.
@@ -52,7 +52,7 @@ const IGNORED_BODY_BYTES: usize = 1024;
 const PARSED_RATIO: usize = 64;
 const PARSED_BYTES_MAX: usize = 10 * BODY_BYTES;
 /// How long the rest of a refused body is read. Many clients see the answer only when they have sent everything.
-const DISCARD_TIME: Duration = Duration::from_secs(5);
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 const PROBLEM: &str = "application/problem+json";
 const OPENAPI: &str = "/v1/openapi.json";
@@ -64,7 +64,7 @@ struct Connection {
     cluster: Arc<Cluster>,
     /// Whether the client runs on this machine.
     is_local: bool,
-    place: Arc<Place>,
+    entry: Arc<PoolEntry>,
 }
 
 /// The memory of a request's body, as received and as parsed. It also covers the response until that has its own.
@@ -74,15 +74,15 @@ type BodyLeases = [Lease; 2];
 pub(crate) async fn serve(cluster: Arc<Cluster>, mut visits: mpsc::Receiver<Visit>) {
     let most = CONNECTIONS_MAX.min(visits.max_capacity());
     let [near, far] = [1, REMOTE_SHARE]
-        .map(|share| Places::new((most / share as usize).max(8), Memory::new(MEMORY_BYTES / share)));
+        .map(|share| Pool::new((most / share as usize).max(8), Memory::new(MEMORY_BYTES / share)));
     while let Some(visit) = visits.recv().await {
         let is_local = visit.visitor().is_local();
-        let places = if is_local || cluster.setup.steer == Some(Steer::All) { &near } else { &far };
+        let pool = if is_local || cluster.setup.steer == Some(Steer::All) { &near } else { &far };
         // Any more are closed at once.
-        let Some(place) = visit.on_this_runtime().ok().and_then(|visit| places.take(visit)) else { continue };
-        let connection = Connection { cluster: cluster.clone(), is_local, place };
+        let Some(entry) = visit.on_this_runtime().ok().and_then(|visit| pool.take(visit)) else { continue };
+        let connection = Connection { cluster: cluster.clone(), is_local, entry };
         tokio::spawn(net::tasks::contained(async move {
-            connection.place.lost.run_until_cancelled(serve_connection(&connection)).await;
+            connection.entry.lost.run_until_cancelled(serve_connection(&connection)).await;
         }));
     }
 }
@@ -94,12 +94,12 @@ async fn serve_connection(connection: &Connection) {
         );
     let served = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(REQUEST_TIME)
+        .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(HEADER_BYTES)
         .half_close(true)
         // Otherwise hyper copies each response into a buffer of its own, outside the budget.
         .writev(true)
-        .serve_connection(TokioIo::new(Socket::of(&connection.place)), service)
+        .serve_connection(TokioIo::new(Socket::of(&connection.entry)), service)
         .await;
     if let Err(error) = served {
         tracing::debug!("an HTTP connection failed: {error}");
@@ -109,7 +109,7 @@ async fn serve_connection(connection: &Connection) {
 /// Produces the response, and waits until the budget has room for it.
 async fn answer(connection: &Connection, request: Request<Incoming>) -> Response<Bytes> {
     let (mut head, mut body) = request.into_parts();
-    let (budget, mut reserved) = (&connection.place.memory().responses, Lease::default());
+    let (budget, mut reserved) = (&connection.entry.memory().responses, Lease::default());
     let (response, lease) = loop {
         let mut leases = BodyLeases::default();
         let handled = dispatch(connection, &mut head, &mut body, &mut leases).await;
@@ -125,7 +125,7 @@ async fn answer(connection: &Connection, request: Request<Incoming>) -> Response
     };
     if !body.is_end_stream() {
         let discard = async move { while let Some(Ok(_)) = body.frame().await {} };
-        tokio::spawn(tokio::time::timeout(DISCARD_TIME, discard));
+        tokio::spawn(tokio::time::timeout(DISCARD_TIMEOUT, discard));
     }
     response.map(|bytes| lease.attach(bytes))
 }
@@ -158,18 +158,18 @@ async fn dispatch(
 }
 
 async fn show_page(connection: &Connection, head: &Parts) -> Result<Response<Bytes>, Problem> {
-    let Connection { cluster, is_local, place } = connection;
-    let may_look = guard::check_visitor(&cluster.setup, *is_local, false).is_ok();
+    let Connection { cluster, is_local, entry } = connection;
+    let may_read = guard::check_access(&cluster.setup, *is_local, false).is_ok();
     let data = page::DATA_PATHS.into_iter().find(|path| *path == head.uri.path());
-    if data.is_some() && !may_look {
+    if data.is_some() && !may_read {
         guard::check_client_view(*is_local)?;
     }
     let _under_way = match data {
-        Some(path) => Some(place.begin(("GET", path)).await?),
+        Some(path) => Some(entry.begin(("GET", path)).await?),
         None => None,
     };
-    let reached = place.visit.lock().visitor().local;
-    Ok(Box::pin(page::answer(head, &cluster.page, reached, may_look)).await)
+    let reached = entry.visit.lock().visitor().local;
+    Ok(Box::pin(page::answer(head, &cluster.page, reached, may_read)).await)
 }
 
 async fn steer(
@@ -178,8 +178,8 @@ async fn steer(
     body: &mut Incoming,
     leases: &mut BodyLeases,
 ) -> Result<(&'static str, Bytes), Problem> {
-    let Connection { cluster, is_local, place } = connection;
-    guard::check_page(&head.headers, |host| cluster.page.is_own_host(host))?;
+    let Connection { cluster, is_local, entry } = connection;
+    guard::check_origin(&head.headers, |host| cluster.page.is_own_host(host))?;
     let method = if head.method == Method::HEAD { Method::GET } else { head.method.clone() };
     let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
     if (&method, path) == (&Method::GET, OPENAPI) {
@@ -187,20 +187,20 @@ async fn steer(
     }
     let (route, in_path) = find(&method, path)?;
     // A file has all that the cluster keeps, so it is no mere look.
-    let is_order = method != Method::GET || route.answer.0 != JSON;
-    guard::check_visitor(&cluster.setup, *is_local, is_order)?;
+    let is_write = method != Method::GET || route.answer.0 != JSON;
+    guard::check_access(&cluster.setup, *is_local, is_write)?;
     let limit = match route.body {
         Some(_) => guard::check_content_type(&head.headers).map(|()| BODY_BYTES)?,
         None => IGNORED_BODY_BYTES,
     };
-    let (body, received) = read_body(place, body, limit).await?;
-    let (_busy, under_way) = place.begin((route.method.as_str(), route.path)).await?;
-    let parsed = place.memory().parsed.take(PARSED_BYTES_MAX.min(PARSED_RATIO * body.len())).await;
+    let (body, received) = read_body(entry, body, limit).await?;
+    let (_busy, under_way) = entry.begin((route.method.as_str(), route.path)).await?;
+    let parsed = entry.memory().parsed.take(PARSED_BYTES_MAX.min(PARSED_RATIO * body.len())).await;
     let work = (route.call)(cluster.clone(), &format!("{in_path}&{query}"), &body)?;
     drop(body);
     cluster.note_call(route);
     let answer;
-    if is_order && !route.path.ends_with("/expect") {
+    if is_write && !route.path.ends_with("/expect") {
         // An order is carried out to its end, even if its sender leaves.
         let task = tokio::spawn(net::tasks::contained(async move {
             let _under_way = under_way;
@@ -213,7 +213,7 @@ async fn steer(
         answer = tokio::select! {
             biased;
             answer = work => answer,
-            () = place.memory().received.reclaim(&received) => {
+            () = entry.memory().received.reclaim(&received) => {
                 Err(Problem::new(429, "other requests need the memory of this large request; try again"))
             }
         };

@@ -1,7 +1,6 @@
-//! What can stand next in the command line of a tool. The shells ask for it when somebody presses the tab key.
+//! Shell completion for the tools.
 //!
-//! Options come from the usage texts, like everything else about them. Names of topics and groups come from the cluster,
-//! if it answers at once.
+//! Options come from the usage texts. Topic and group names come from the cluster, if it responds quickly.
 
 use std::time::Duration;
 

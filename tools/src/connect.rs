@@ -10,7 +10,7 @@ use client::{Admin, Client, Config, ConfigError};
 use security::jaas;
 use security::sasl::Mechanism;
 
-use crate::args::jopt::{Options, Refusal, parts, usage_error};
+use crate::args::jopt::{Exit, Options, parts, usage_error};
 use crate::java::exception::{Exception, Thrown};
 
 /// The keys and values of a properties file.
@@ -105,7 +105,7 @@ pub(crate) fn with_addresses(
 }
 
 /// Refuses a list of addresses if one of them has no port.
-pub(crate) fn check_servers(list: &str) -> Result<(), Refusal> {
+pub(crate) fn check_servers(list: &str) -> Result<(), Exit> {
     if list.trim().is_empty() {
         return usage_error("Error while validating the bootstrap address\n");
     }

@@ -39,7 +39,7 @@ use futures_util::future::LocalBoxFuture;
 use tokio::runtime::Builder;
 
 use self::args::Syntax;
-use self::args::jopt::Refusal;
+use self::args::jopt::Exit;
 pub use self::complete::Candidate;
 pub use self::signals::is_signal_ignored;
 pub use self::zookeeper_shell::run as zookeeper_shell;
@@ -135,14 +135,14 @@ fn without_ending(name: &str) -> &str {
 }
 
 /// Runs a tool in this thread, and what it sends and receives in another one. It returns its exit code.
-fn block_on(tool: LocalBoxFuture<'_, Result<(), Refusal>>, syntax: Syntax) -> ExitCode {
+fn block_on(tool: LocalBoxFuture<'_, Result<(), Exit>>, syntax: Syntax) -> ExitCode {
     signals::listen_if_first_process();
     match Builder::new_multi_thread().worker_threads(1).enable_all().build() {
         Ok(runtime) => {
             let code = match (runtime.block_on(tool), syntax) {
                 (Ok(()), _) => 0,
-                (Err(refusal), Syntax::Options(usage)) => refusal.print(usage),
-                (Err(refusal), _) => refusal.print_alone(),
+                (Err(exit), Syntax::Options(usage)) => exit.print(usage),
+                (Err(exit), _) => exit.print_alone(),
             };
             let code = output::screen::end(code);
             output::advice::print();

@@ -1,4 +1,4 @@
-//! What the records of Kafka's own topics say, as JSON.
+//! Decodes the records of Kafka's internal topics to JSON.
 
 use std::ops::RangeInclusive;
 

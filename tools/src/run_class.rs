@@ -3,7 +3,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 
 /// The classes of Apache Kafka 2 to 4, without their packages, and their commands.
 const CLASSES: &[(&str, &str)] = &[
@@ -47,12 +47,12 @@ const CLASSES: &[(&str, &str)] = &[
 const PACKAGES: [&str; 3] = ["kafka.", "org.apache.kafka.", "org.apache.zookeeper."];
 
 /// Replaces this process by the command. Returns only if that is not possible.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    let (name, arguments) = command(arguments).map_err(Refusal::Terse)?;
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    let (name, arguments) = command(arguments).map_err(Exit::Terse)?;
     // The program looks at the name by which it is called.
     let (Ok(error) | Err(error)) =
         std::env::current_exe().map(|program| Command::new(program).arg0(name).args(arguments).exec());
-    Err(Refusal::Terse(format!("{name} cannot be started: {error}")))
+    Err(Exit::Terse(format!("{name} cannot be started: {error}")))
 }
 
 /// The name of the command, and its arguments.

@@ -1,7 +1,7 @@
 //! The signals that end a tool which would run for ever.
 //!
 //! The first signal lets the tool finish its work. That can wait for a broker that is down, or for a reader of the output. So a
-//! thread of its own listens, and ends the process at a further signal or after [`GRACE`].
+//! thread of its own listens, and ends the process at a further signal or after [`SHUTDOWN_TIMEOUT`].
 
 use std::io::{IsTerminal, stderr};
 use std::sync::OnceLock;
@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 use crate::output::screen;
 
 /// How long a tool may take to finish. Java's consumer has the same time to close.
-const GRACE: Duration = Duration::from_secs(30);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Signals within this time count as one: `timeout` and other wrappers send theirs to the process and to its group.
 const SAME_SIGNAL: Duration = Duration::from_secs(1);
 /// How long the last message may wait for standard error.
@@ -68,7 +68,7 @@ async fn listen(first: watch::Sender<Option<u8>>) -> u8 {
     if stderr().is_terminal() {
         std::thread::spawn(|| screen::err("Finishing pending work. Press Ctrl-C again to exit immediately."));
     }
-    let _ = timeout(GRACE - SAME_SIGNAL, next()).await;
+    let _ = timeout(SHUTDOWN_TIMEOUT - SAME_SIGNAL, next()).await;
     let said = tokio::task::spawn_blocking(|| {
         screen::err(
             "Exiting with work still pending. The last records or offsets may not have reached the broker.",

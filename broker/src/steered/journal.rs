@@ -1,11 +1,10 @@
-//! The newest requests of all brokers of a process, for steering to show.
+//! The request log: a ring buffer with the latest requests of all brokers in a cluster.
 //!
-//! Every request of `dev` passes here, so this part of steering is in a crate that every build optimises. A request costs one
-//! short lock. The requests that a connection handles in one turn have come together and are answered together, so they share
-//! the looks at the clock, and end under one more lock. Readers take the lock only to copy a few entries at a time.
+//! Every request of `dev` passes here, and costs one short lock. The requests that a connection handles in one turn share
+//! their clock readings, and are completed under one more lock. Readers hold the lock only to copy a few entries at a time.
 //!
-//! Invariants: an entry is made when its request arrives, and is complete before the response is sent. A frame that is passed
-//! again has one entry. Of the bytes of a request, an entry has only names and offsets.
+//! Invariants: an entry is created when its request arrives, and is complete before the response is sent. A frame that is
+//! dispatched again keeps its entry. An entry stores only the names and offsets of a request.
 
 mod contents;
 
@@ -33,7 +32,7 @@ use crate::connection_state::ConnectionState;
 use crate::server::BrokerService;
 
 /// The number of entries that are kept.
-const ENTRIES: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 /// How many entries a reader copies before it lets requests have the lock.
 const COPY_STEP: usize = 128;
 
@@ -438,9 +437,9 @@ impl Recorder {
         let (contents, reserved_by) = (Arc::new(contents), interceptor.and_then(Interceptor::reserved_by));
         let arrived = *self.arrived.get_or_insert_with(Instant::now);
         let mut ring = self.journal.ring.lock();
-        if ring.entries.len() == ENTRIES {
+        if ring.entries.len() == MAX_ENTRIES {
             ring.entries.pop_front();
-            ring.dropped = ring.next + 1 - ENTRIES as u64;
+            ring.dropped = ring.next + 1 - MAX_ENTRIES as u64;
         }
         let seq = ring.next;
         ring.entries.push_back(Entry {

@@ -1,4 +1,4 @@
-//! Lets steering see topics, logs, groups and transactions, and send requests that no listener has received.
+//! Lets the control API read topics, logs, groups and transactions, and send requests without a connection.
 //!
 //! The async methods need the runtime of the broker.
 

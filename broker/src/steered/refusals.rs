@@ -1,5 +1,4 @@
-//! What the rules and the journal of steering need to know of each API: what a request is about, the error in a
-//! response, and the response that refuses a request.
+//! Per-API support for rules and the request log: the resources that a request names, and injected error responses.
 
 mod keys;
 mod subjects;

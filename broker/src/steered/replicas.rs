@@ -1,4 +1,4 @@
-//! What steering needs to move leaders and coordinators, and to mend disks. All of it belongs in the broker's runtime.
+//! What the control API needs to move leaders and coordinators, and to clear disk faults. Call it on the broker's runtime.
 
 use uuid::Uuid;
 

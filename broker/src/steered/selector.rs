@@ -1,4 +1,4 @@
-//! Which requests a rule of steering, or a question to its journal, is about. All here is pure.
+//! Matches requests against the conditions of a rule or of a request log query. No IO.
 
 use protocol::response_parts::Scope;
 

@@ -1,4 +1,4 @@
-//! Access control: who may do what.
+//! Creates, describes and deletes ACLs.
 
 use protocol::acl::{ANY, MATCH, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use protocol::messages::create_acls_request::AclCreation;

@@ -119,7 +119,7 @@ impl Alteration {
 }
 
 /// Resources in one DescribeConfigs. Each takes kilobytes in the response, which a broker builds in one piece.
-const DESCRIBED_AT_ONCE: usize = 1000;
+const RESOURCES_PER_REQUEST: usize = 1000;
 
 impl Admin {
     /// Everything that has a configuration. Brokers before Kafka 4.1 only tell of subscriptions to client metrics.
@@ -163,7 +163,7 @@ impl Admin {
     pub async fn describe_configs(&self, resources: &[Resource]) -> Result<Each<Resource, Vec<ConfigEntry>>> {
         let mut each = Vec::new();
         let mut requests = Vec::new();
-        for some in resources.chunks(DESCRIBED_AT_ONCE) {
+        for some in resources.chunks(RESOURCES_PER_REQUEST) {
             requests.extend(by_target(some.iter().map(|resource| (resource, ())), Resource::target));
         }
         for (target, resources) in requests {

@@ -1,4 +1,4 @@
-//! A result for each of many things.
+//! The per-item results of a batch call.
 
 use crate::error::Result;
 

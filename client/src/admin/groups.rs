@@ -23,7 +23,7 @@ use crate::target::Target;
 use crate::text::text;
 
 /// Groups that are asked about at the same time.
-pub(super) const AT_ONCE: usize = 32;
+pub(super) const CONCURRENT_GROUPS: usize = 32;
 
 /// A group in a list.
 ///
@@ -172,7 +172,7 @@ impl Admin {
             };
             (group, described)
         });
-        each.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
+        each.buffered(CONCURRENT_GROUPS).collect::<Vec<_>>().await.into_iter().collect()
     }
 
     async fn describe_classic_group(&self, group: &str) -> Result<GroupDescription> {
@@ -229,7 +229,7 @@ impl Admin {
                 });
             (group, deleted)
         });
-        each.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
+        each.buffered(CONCURRENT_GROUPS).collect::<Vec<_>>().await.into_iter().collect()
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the controllers decide about the cluster itself: its voters, its brokers, and the levels of its features.
+//! The KRaft quorum and its voters, broker unregistration, and feature levels.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

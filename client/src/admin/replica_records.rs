@@ -1,4 +1,4 @@
-//! The records of one replica, as they lie in its log.
+//! Fetches raw batches from one replica, whether or not it is the leader.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

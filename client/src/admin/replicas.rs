@@ -1,4 +1,4 @@
-//! Replicas: their directories, their leaders, and their moves.
+//! Log directories, leader elections and partition reassignments.
 
 use std::collections::BTreeMap;
 

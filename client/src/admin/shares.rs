@@ -1,4 +1,4 @@
-//! Share groups (KIP-932) and how far they are.
+//! Share groups (KIP-932) and their start offsets.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use protocol::messages::{
     ShareGroupDescribeRequest,
 };
 
-use super::groups::{AT_ONCE, GroupDescription, GroupMember, owned, partitions};
+use super::groups::{CONCURRENT_GROUPS, GroupDescription, GroupMember, owned, partitions};
 use super::{Admin, Each};
 use crate::client::accepted;
 use crate::error::Result;
@@ -50,7 +50,7 @@ impl Admin {
             let described = self.describe_share_group(&group).await;
             (group, described)
         });
-        each.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
+        each.buffered(CONCURRENT_GROUPS).collect::<Vec<_>>().await.into_iter().collect()
     }
 
     async fn describe_share_group(&self, group: &str) -> Result<GroupDescription> {

@@ -1,11 +1,11 @@
-//! Streams groups (KIP-1071): applications of Kafka Streams, and what their members do.
+//! Streams groups (KIP-1071), with their topologies and task assignments.
 
 use futures_util::stream::{self, StreamExt};
 use protocol::internal_topics::offsets::{StreamsTopicInfo, TaskIds};
 use protocol::messages::StreamsGroupDescribeRequest;
 use protocol::messages::streams_group_describe::{Assignment, DescribedSubtopology, Member};
 
-use super::groups::{AT_ONCE, owned};
+use super::groups::{CONCURRENT_GROUPS, owned};
 use super::{Admin, Each};
 use crate::client::accepted;
 use crate::error::Result;
@@ -102,7 +102,7 @@ impl Admin {
             let described = self.describe_streams_group(&group).await;
             (group, described)
         });
-        each.buffered(AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
+        each.buffered(CONCURRENT_GROUPS).collect::<Vec<_>>().await.into_iter().collect()
     }
 
     async fn describe_streams_group(&self, group: &str) -> Result<StreamsGroupDescription> {

@@ -1,4 +1,4 @@
-//! Delegation tokens: short-lived passwords that a user makes for helpers (KIP-48).
+//! Delegation tokens (KIP-48).
 
 use bytes::Bytes;
 use protocol::messages::create_delegation_token_request::CreatableRenewers;

@@ -87,7 +87,7 @@ impl Admin {
     pub async fn list_transactions(&self) -> Result<Vec<TransactionListing>> {
         let (request, mut all) = (ListTransactionsRequest::default(), Vec::new());
         for node in self.describe_cluster().await?.nodes {
-            let answer = self.client.call_patiently(Target::Node(node.id), i16::MAX, &request).await?;
+            let answer = self.client.call_until_accepted(Target::Node(node.id), i16::MAX, &request).await?;
             all.extend(answer.body.transaction_states.iter().map(|listed| TransactionListing {
                 id: listed.transactional_id.to_string(),
                 producer_id: listed.producer_id.0,
@@ -108,7 +108,7 @@ impl Admin {
     pub async fn describe_transaction(&self, id: &str) -> Result<TransactionDescription> {
         let request =
             DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(text(id))]);
-        let answer = self.client.call_patiently(Target::Transaction(id), i16::MAX, &request).await?;
+        let answer = self.client.call_until_accepted(Target::Transaction(id), i16::MAX, &request).await?;
         let found = answer.body.transaction_states.into_iter().next().unwrap_or_default();
         Ok(TransactionDescription {
             listing: TransactionListing {
@@ -142,7 +142,7 @@ impl Admin {
             .with_transaction_timeout_ms(timeout_ms(self.client.config().request_timeout))
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1);
-        self.client.call_patiently(Target::Transaction(id), i16::MAX, &request).await.map(drop)
+        self.client.call_until_accepted(Target::Transaction(id), i16::MAX, &request).await.map(drop)
     }
 
     /// The producers that the leaders of these partitions remember.

@@ -1,4 +1,4 @@
-//! Users and clients: their quotas, and their passwords for SCRAM.
+//! Client quotas and SCRAM credentials.
 
 use std::collections::BTreeMap;
 

@@ -119,7 +119,7 @@ impl Call<'_> {
 
     /// Waits before the next attempt, or returns the error of the call.
     async fn back_off(&mut self, mut error: Error, unanswered: Option<&Exchange>) -> Result<()> {
-        self.client.doubt(self.target);
+        self.client.invalidate(self.target);
         if let Some(Exchange { node, key, .. }) = unanswered {
             self.unanswered = self.unanswered.saturating_add(1);
             if self.unanswered > self.client.retries {

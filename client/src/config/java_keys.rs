@@ -1,4 +1,4 @@
-//! The keys of Java's producer, consumer and administrator that this client does not have, and what becomes of each.
+//! The properties of Java's producer, consumer and admin client that this client lacks, and how each is handled.
 //!
 //! A value that asks for nothing special is accepted. Any other one is an error in a program. In a file, it is an error only if
 //! Java would enforce a protection that this client lacks.

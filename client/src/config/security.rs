@@ -1,4 +1,4 @@
-//! The keys that protect connections. They are kept together, and `Debug` shows only which ones are set.
+//! The TLS and SASL properties. `Debug` shows only which ones are set.
 
 use std::collections::BTreeMap;
 use std::fmt;

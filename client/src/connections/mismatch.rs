@@ -1,6 +1,6 @@
-//! Finds out whether a listener hangs up because it has another `security.protocol` than the client.
+//! Detects whether a listener disconnects because its `security.protocol` differs from the client's.
 //!
-//! A broker that stops hangs up too, and then another attempt helps. So only a response of the listener counts as proof.
+//! A broker that is shutting down also disconnects, and then a retry helps. So only a response from the listener is proof.
 
 use std::sync::Arc;
 

@@ -1,6 +1,6 @@
-//! Commits: which offsets are new, and how they reach the coordinator.
+//! Tracks uncommitted offsets and commits them.
 //!
-//! Each commit ends the attempts of the automatic one before it, which would take the group back to older offsets.
+//! Each commit cancels the retries of the previous auto-commit, which would move the group back to older offsets.
 
 use std::collections::BTreeSet;
 use std::time::Instant;

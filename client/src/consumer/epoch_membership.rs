@@ -1,11 +1,11 @@
-//! The part of one member in a group of KIP-848, where the coordinator shares the partitions out. No IO.
+//! The state machine of a member in the consumer group protocol (KIP-848), where the coordinator assigns partitions. No IO.
 //!
 //! ```text
-//!   heartbeat ─▶ a new target ─▶ let go of what is taken away ─▶ heartbeat tells it ─▶ read what is new
+//!   heartbeat ─▶ a new target ─▶ revoke partitions ─▶ heartbeat acknowledges ─▶ fetch the new ones
 //! ```
 //! Invariants:
-//! - The coordinator hears that a partition is free only after the consumer has let go of it.
-//! - After the coordinator has fenced a member, the consumer lets go of everything before the member joins again.
+//! - The coordinator hears that a partition is free only after the consumer has released it.
+//! - After the coordinator has fenced a member, the consumer releases everything before the member joins again.
 //! - A heartbeat without a response may have been handled. So the next one repeats all fields, and the coordinator accepts
 //!   the epoch before the current one.
 //! - Partitions are known by the ids of their topics. So a new topic with an old name is another one.
@@ -21,11 +21,11 @@ use super::subscription::Subscription;
 use crate::partition::TopicPartition;
 
 /// The epoch of a member that joins.
-const JOINS: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// The epoch of a member that leaves.
-const LEAVES: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 /// The epoch of a static member that leaves, and is expected back.
-const AWAY: i32 = -2;
+const STATIC_LEAVE_EPOCH: i32 = -2;
 
 /// Partitions by the ids of their topics.
 pub(super) type Partitions = BTreeSet<(Uuid, i32)>;
@@ -86,7 +86,7 @@ pub(super) struct EpochMembership {
     leaving: i32,
     max_poll_interval: Duration,
     subscription: Subscription,
-    /// [`JOINS`] if the coordinator does not count it as a member.
+    /// [`JOIN_EPOCH`] if the coordinator does not count it as a member.
     epoch: i32,
     /// What the coordinator wants it to read.
     target: Partitions,
@@ -116,16 +116,16 @@ impl EpochMembership {
     pub(super) fn new(member_id: String, is_static: bool, max_poll_interval: Duration, now: Instant) -> Self {
         Self {
             member_id,
-            leaving: if is_static { AWAY } else { LEAVES },
+            leaving: if is_static { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH },
             max_poll_interval,
             subscription: Subscription::none(),
-            epoch: JOINS,
+            epoch: JOIN_EPOCH,
             target: Partitions::new(),
             names: BTreeMap::new(),
             owned: Partitions::new(),
             releasing: None,
             is_unsettled: false,
-            told_epoch: JOINS,
+            told_epoch: JOIN_EPOCH,
             news: NOTHING_NEW,
             heartbeat_at: None,
             name_at: None,
@@ -137,7 +137,7 @@ impl EpochMembership {
 
     /// The member's name and its epoch.
     pub(super) fn credentials(&self) -> Credentials {
-        let generation = if self.epoch == JOINS { -1 } else { self.epoch };
+        let generation = if self.epoch == JOIN_EPOCH { -1 } else { self.epoch };
         Credentials { member_id: self.member_id.clone(), generation }
     }
 
@@ -169,7 +169,7 @@ impl EpochMembership {
     /// What to do now.
     pub(super) fn next(&mut self, now: Instant) -> EpochStep {
         let poll_limit = self.polled_at + self.max_poll_interval;
-        let is_member = self.epoch != JOINS;
+        let is_member = self.epoch != JOIN_EPOCH;
         if is_member && now >= poll_limit {
             tracing::warn!("the consumer is leaving its group: it has not polled for max.poll.interval.ms");
             self.is_idle = true;
@@ -243,7 +243,7 @@ impl EpochMembership {
 
     /// Whether the next heartbeat has all fields.
     fn is_full(&self) -> bool {
-        self.news.everything || self.epoch == JOINS
+        self.news.everything || self.epoch == JOIN_EPOCH
     }
 
     /// The fields that the coordinator does not know yet.
@@ -315,7 +315,7 @@ impl EpochMembership {
 
     /// The member has left, or the coordinator does not know it any more.
     pub(super) fn left(&mut self) {
-        (self.epoch, self.told_epoch) = (JOINS, JOINS);
+        (self.epoch, self.told_epoch) = (JOIN_EPOCH, JOIN_EPOCH);
         self.target.clear();
         self.may_be_known = false;
         (self.heartbeat_at, self.name_at) = (None, None);

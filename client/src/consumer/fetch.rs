@@ -1,6 +1,6 @@
-//! Fetches: the request for the records of several partitions, and what its response means for each of them.
+//! Builds Fetch requests, and interprets the response for each partition.
 //!
-//! A node with a fetch session leaves out the partitions without news.
+//! Within a fetch session, the broker omits partitions that have not changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const VERSIONS_WITH_IDS: std::ops::RangeInclusive<i16> = 4..=13;
 /// The first version with the epoch of the last record.
 const WITH_LAST_EPOCH: i16 = 12;
 /// The number of the request that ends a session.
-const ENDS: i32 = -1;
+const FINAL_EPOCH: i32 = -1;
 
 impl Consumer {
     /// Asks a node for records.
@@ -67,7 +67,7 @@ impl Consumer {
             .with_max_bytes(config.fetch_max_bytes)
             .with_isolation_level(config.isolation_level as i8)
             .with_session_id(changes.id)
-            .with_session_epoch(if self.wants_sessions { changes.epoch } else { ENDS })
+            .with_session_epoch(if self.wants_sessions { changes.epoch } else { FINAL_EPOCH })
             .with_rack_id(text(&config.client_rack))
             .with_topics(topics.collect())
             .with_forgotten_topics_data(forgotten.collect());
@@ -92,7 +92,7 @@ impl Consumer {
             let request = FetchRequest::default()
                 .with_replica_id(BrokerId(-1))
                 .with_session_id(id)
-                .with_session_epoch(ENDS);
+                .with_session_epoch(FINAL_EPOCH);
             tokio::spawn(async move {
                 if let Ok(connection) = connections.to(&node).await {
                     // A node also forgets a session that nobody uses.
@@ -127,7 +127,7 @@ impl Consumer {
             Err(error) => {
                 session.failed();
                 for wanted in wanted {
-                    self.client.doubt(Target::Leader(
+                    self.client.invalidate(Target::Leader(
                         &wanted.asked.partition.topic,
                         wanted.asked.partition.partition,
                     ));
@@ -203,7 +203,7 @@ impl Consumer {
                 if is_elsewhere(code)
                     || matches!(code, ErrorCode::UNKNOWN_TOPIC_ID | ErrorCode::INCONSISTENT_TOPIC_ID)
                 {
-                    self.client.doubt(Target::Leader(&asked.partition.topic, asked.partition.partition));
+                    self.client.invalidate(Target::Leader(&asked.partition.topic, asked.partition.partition));
                 }
                 self.failed(asked, Error::Refused { api: "Fetch", node: node.clone(), code, message: None });
             }

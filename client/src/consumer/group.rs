@@ -1,10 +1,10 @@
-//! The task that keeps a consumer in its group, and how both talk.
+//! The background task that maintains a consumer's group membership, and its channels to the consumer.
 //!
 //! ```text
 //!   Consumer ── Command ──▶ task: classic.rs or epochs.rs ──▶ coordinator
 //!            ◀─ GroupEvent ─
 //! ```
-//! The task has connections of its own, because brokers answer in order and JoinGroup may take long.
+//! The task has connections of its own, because brokers respond in order and JoinGroup may take long.
 
 mod classic;
 mod epochs;
@@ -27,7 +27,7 @@ use crate::error::{Error, Result};
 use crate::partition::TopicPartition;
 
 /// The longest time for leaving a group, and what JoinGroup may take longer than the rebalance.
-const MARGIN: Duration = Duration::from_secs(5);
+const REBALANCE_MARGIN: Duration = Duration::from_secs(5);
 
 /// What the consumer tells its group.
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! How a program hears which partitions its consumer gets and loses.
+//! The rebalance listener, which tells an application about assigned, revoked and lost partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,10 +1,10 @@
-//! The part of one member in its group: what it must do next, and what a response means. No IO.
+//! The state machine of a member in the classic group protocol. No IO.
 //!
 //! ```text
 //!   Away ─▶ Joining ─▶ Syncing ─▶ Stable ─▶ Releasing ─▶ Joining ─▶ …
 //! ```
 //! Invariants:
-//! - A member joins again only after the consumer has let go of what the rebalance may take away: everything, or with
+//! - A member joins again only after the consumer has released what the rebalance may take away: everything, or with
 //!   cooperative strategies only what the group has given to somebody else.
 //! - Whoever does not poll for `max.poll.interval.ms` leaves, so that somebody else can read its partitions.
 

@@ -1,4 +1,4 @@
-//! Offsets on their way to the coordinator of a group.
+//! The offsets that a consumer commits to its group coordinator.
 
 use std::collections::BTreeMap;
 

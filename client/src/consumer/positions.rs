@@ -1,4 +1,4 @@
-//! Where the consumer is in each of its partitions, and what it must ask next. No IO.
+//! The consumer's position in each partition, and the lookup or fetch that it needs next. No IO.
 //!
 //! Invariants:
 //! - The position is the offset after the last record that the caller got. Only it is committed.
@@ -18,7 +18,7 @@ use crate::node::Node;
 use crate::partition::TopicPartition;
 
 /// Answers of a partition that wait for the caller. While he reads one, the next is on its way.
-const AHEAD: usize = 2;
+const MAX_BUFFERED_RESPONSES: usize = 2;
 /// The epoch before an offset that the consumer has not reached by reading.
 pub(super) const NO_EPOCH: i32 = -1;
 
@@ -57,7 +57,7 @@ pub(super) struct Questions {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum FetchState {
     /// The group may have committed an offset.
     Unknown,
     /// The offset of this place must be found.
@@ -70,13 +70,13 @@ enum Place {
     },
 }
 
-impl Place {
+impl FetchState {
     fn of(at: Result<i64, OffsetAt>) -> Self {
-        at.map_or_else(Place::Find, |offset| Place::at(offset.into()))
+        at.map_or_else(FetchState::Find, |offset| FetchState::at(offset.into()))
     }
 
     fn at(mark: Mark) -> Self {
-        Place::At { position: mark, fetch_from: mark, topic: Uuid::nil() }
+        FetchState::At { position: mark, fetch_from: mark, topic: Uuid::nil() }
     }
 }
 
@@ -104,7 +104,7 @@ impl Mark {
 struct Tracked {
     name: Arc<TopicPartition>,
     round: u64,
-    place: Place,
+    place: FetchState,
     is_paused: bool,
     /// A question is on its way.
     is_asked: bool,
@@ -142,7 +142,7 @@ impl Positions {
             let new = || Tracked {
                 name: Arc::new(name.clone()),
                 round: self.next_round,
-                place: Place::Unknown,
+                place: FetchState::Unknown,
                 is_paused: false,
                 is_asked: false,
                 ahead: 0,
@@ -183,14 +183,14 @@ impl Positions {
     /// The position with its epoch.
     pub(super) fn mark(&self, partition: &TopicPartition) -> Option<Mark> {
         match self.partitions.get(partition)?.place {
-            Place::At { position, .. } => Some(position),
+            FetchState::At { position, .. } => Some(position),
             _ => None,
         }
     }
 
     /// Goes on from another place. False if the partition is not read.
     pub(super) fn seek(&mut self, partition: &TopicPartition, to: Result<i64, OffsetAt>) -> bool {
-        self.restart(partition, |tracked| tracked.place = Place::of(to))
+        self.restart(partition, |tracked| tracked.place = FetchState::of(to))
     }
 
     /// The leader's log has this epoch only before this offset. The partition goes on there, or where the caller is if that
@@ -198,7 +198,7 @@ impl Positions {
     pub(super) fn truncate(&mut self, asked: &Asked, offset: i64, epoch: i32) {
         if self.is_current(asked) {
             self.restart(&asked.partition, |tracked| {
-                if let Place::At { position, .. } = &mut tracked.place {
+                if let FetchState::At { position, .. } = &mut tracked.place {
                     *position =
                         Mark { offset: position.offset.min(offset), epoch: position.epoch.min(epoch) };
                 }
@@ -217,7 +217,7 @@ impl Positions {
         self.next_round += 1;
         (tracked.round, tracked.is_asked, tracked.ahead) = (self.next_round, false, 0);
         change(tracked);
-        if let Place::At { position, fetch_from, .. } = &mut tracked.place {
+        if let FetchState::At { position, fetch_from, .. } = &mut tracked.place {
             *fetch_from = *position;
         }
         true
@@ -235,25 +235,31 @@ impl Positions {
             leader(&tracked.name, nearer)
         };
         // A fetch may wait for new records. Without the partitions that have enough at the moment, it would hold them up.
-        let full = self.partitions.values().filter(|tracked| tracked.ahead >= AHEAD && !tracked.is_paused);
+        let full = self
+            .partitions
+            .values()
+            .filter(|tracked| tracked.ahead >= MAX_BUFFERED_RESPONSES && !tracked.is_paused);
         let full: HashSet<i32> = full.filter_map(|tracked| Some(leader(tracked)?.node.id)).collect();
         for tracked in self.partitions.values_mut() {
             // A time in the past would wake the consumer again and again.
             tracked.not_before.take_if(|at| *at <= now);
-            if tracked.is_asked || tracked.is_paused || tracked.not_before.is_some() || tracked.ahead >= AHEAD
+            if tracked.is_asked
+                || tracked.is_paused
+                || tracked.not_before.is_some()
+                || tracked.ahead >= MAX_BUFFERED_RESPONSES
             {
                 continue;
             }
             let asked = Asked { partition: tracked.name.clone(), round: tracked.round };
             match tracked.place {
-                Place::Unknown => questions.committed.push(asked),
+                FetchState::Unknown => questions.committed.push(asked),
                 // Places are found together, so this one would hold up all others.
-                Place::Find(_) if leader(tracked).is_none() => {
+                FetchState::Find(_) if leader(tracked).is_none() => {
                     questions.lost.insert(tracked.name.topic.clone());
                     continue;
                 }
-                Place::Find(at) => questions.places.push((asked, at)),
-                Place::At { mut position, mut fetch_from, topic: known } => {
+                FetchState::Find(at) => questions.places.push((asked, at)),
+                FetchState::At { mut position, mut fetch_from, topic: known } => {
                     let Some(Leader { node, epoch, topic }) = leader(tracked) else {
                         questions.lost.insert(tracked.name.topic.clone());
                         continue;
@@ -271,7 +277,7 @@ impl Positions {
                     if known.is_nil() && fetch_from.epoch > epoch {
                         (position.epoch, fetch_from.epoch) = (NO_EPOCH, NO_EPOCH);
                     }
-                    tracked.place = Place::At { position, fetch_from, topic };
+                    tracked.place = FetchState::At { position, fetch_from, topic };
                     let Mark { offset, epoch: last_epoch } = fetch_from;
                     let wanted = Wanted { asked, topic, offset, leader_epoch: epoch, last_epoch };
                     questions.records.entry(node.id).or_insert_with(|| (node, Vec::new())).1.push(wanted);
@@ -310,14 +316,14 @@ impl Positions {
     pub(super) fn found(&mut self, asked: &Asked, at: Result<i64, OffsetAt>) {
         if let Some(tracked) = self.current(asked) {
             tracked.is_asked = false;
-            tracked.place = Place::of(at);
+            tracked.place = FetchState::of(at);
         }
     }
 
     /// The partition goes on where its group has committed.
     pub(super) fn resume(&mut self, asked: &Asked, committed: Mark) {
         if let Some(tracked) = self.current(asked) {
-            (tracked.is_asked, tracked.place) = (false, Place::at(committed));
+            (tracked.is_asked, tracked.place) = (false, FetchState::at(committed));
         }
     }
 
@@ -330,7 +336,7 @@ impl Positions {
     pub(super) fn fetched(&mut self, asked: &Asked, end: Option<(i64, Option<i32>)>) -> bool {
         let Some(tracked) = self.current(asked) else { return false };
         tracked.is_asked = false;
-        if let (Some(end), Place::At { fetch_from, .. }) = (end, &mut tracked.place) {
+        if let (Some(end), FetchState::At { fetch_from, .. }) = (end, &mut tracked.place) {
             fetch_from.advance(end);
             tracked.ahead += 1;
         }
@@ -364,7 +370,7 @@ impl Positions {
     /// The caller has got the records before this offset. `is_end` if a response is used up.
     pub(super) fn passed(&mut self, asked: &Asked, next: (i64, Option<i32>), is_end: bool) {
         if let Some(tracked) = self.current(asked) {
-            if let Place::At { position, .. } = &mut tracked.place {
+            if let FetchState::At { position, .. } = &mut tracked.place {
                 position.advance(next);
             }
             tracked.ahead -= usize::from(is_end);

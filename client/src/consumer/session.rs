@@ -1,7 +1,6 @@
-//! A fetch session with one node (KIP-227): the node remembers the partitions, and a request tells only what has changed.
-//! No IO.
+//! An incremental fetch session (KIP-227): the broker remembers the partitions, and a request lists only changes. No IO.
 //!
-//! Invariant: after a failure, the next request has all partitions again, because nobody knows what the node has noted.
+//! Invariant: after a failure, the next request is a full fetch, because the broker's state is unknown.
 
 use std::sync::Arc;
 

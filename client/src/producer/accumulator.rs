@@ -1,4 +1,4 @@
-//! All records that a producer holds: which batch takes a record, and what is sent next.
+//! The producer's record accumulator: appends records to batches, and decides which batches are ready to send.
 //!
 //! The caller brings the time, the leaders and the random numbers. Nothing here waits, compresses or sends.
 //!
@@ -48,7 +48,7 @@ struct Topic {
 }
 
 #[derive(Debug)]
-struct Place {
+struct PartitionLane {
     topic: Arc<str>,
     partition: i32,
     lane: Lane,
@@ -59,7 +59,7 @@ struct Place {
 pub(super) struct Accumulator {
     rules: Rules,
     topics: HashMap<Arc<str>, Topic, foldhash::fast::RandomState>,
-    lanes: Vec<Place>,
+    lanes: Vec<PartitionLane>,
     /// Requests on their way, by node.
     in_flight: HashMap<i32, usize>,
     identity: Option<Identity>,
@@ -152,7 +152,7 @@ impl Accumulator {
         topic.partitions = partitions;
         for partition in topic.lanes.len()..partitions {
             topic.lanes.push(self.lanes.len());
-            self.lanes.push(Place {
+            self.lanes.push(PartitionLane {
                 topic: name.clone(),
                 partition: partition as i32,
                 lane: Lane::default(),
@@ -216,7 +216,7 @@ impl Accumulator {
         let mut sizes: HashMap<i32, usize> = HashMap::new();
         let (mut next, hurry) = (None::<Instant>, self.hurry > 0);
         let mut look_at = |at: Instant| next = Some(next.map_or(at, |next| next.min(at)));
-        for (id, Place { topic, partition, lane }) in self.lanes.iter_mut().enumerate() {
+        for (id, PartitionLane { topic, partition, lane }) in self.lanes.iter_mut().enumerate() {
             let taken = |batch| Taken { lane: id, topic: topic.clone(), partition: *partition, batch };
             let Some(oldest) = lane.oldest() else { continue };
             if let Some(limit) = now.checked_sub(self.rules.delivery_timeout).filter(|limit| oldest <= *limit)

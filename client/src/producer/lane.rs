@@ -1,7 +1,7 @@
-//! The batches of one partition: their order, and the sequence numbers by which the broker recognizes them.
+//! The batch queue of one partition, with the sequence numbers for idempotence.
 //!
-//! Batches wait in a queue. Several may be on their way at once. After a failure nothing more is sent until all of them
-//! have a response. Then those that failed go back to the front of the queue, in their old order.
+//! Several batches may be in flight. After a failure, nothing more is sent until all of them have a response. The failed ones
+//! then return to the front of the queue in their original order.
 //!
 //! Invariants:
 //! - A batch is never written after a later one of the same partition.

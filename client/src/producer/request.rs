@@ -17,7 +17,7 @@ use crate::config::Acks;
 /// The versions that [`put_produce`] writes.
 pub(super) const VERSIONS: RangeInclusive<i16> = 3..=12;
 /// The first version with compact strings and tagged fields.
-const FLEXIBLE: i16 = 9;
+const FIRST_FLEXIBLE_VERSION: i16 = 9;
 
 /// The fields of the request before the batches.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub(super) fn put_produce(
     terms: &Terms,
     topics: &[(&str, Vec<(i32, Bytes)>)],
 ) {
-    let flexible = version >= FLEXIBLE;
+    let flexible = version >= FIRST_FLEXIBLE_VERSION;
     let mut fields = FieldWriter::new(out.out(), flexible);
     fields.nullable_string(terms.transactional_id.as_deref());
     fields.i16(terms.acks as i16);

@@ -1,6 +1,6 @@
-//! The task that sends what the [`Accumulator`] plans, and tells it what the brokers say.
+//! The task that drains the [`Accumulator`], sends its batches, and reports the results back.
 //!
-//! It holds the lock of the accumulator only to ask and to tell. Batches are compressed here, between the two.
+//! It compresses batches without holding the accumulator's lock.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ use crate::retry::random;
 use crate::target::Target;
 
 /// The sender sleeps so long if there is nothing to do.
-const LONG: Duration = Duration::from_secs(3600);
+const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 /// What producer and sender share.
 #[derive(Debug)]
@@ -116,7 +116,7 @@ impl Sender {
             if is_idle && is_closed {
                 return;
             }
-            let planned = planned.unwrap_or_else(|| Instant::now() + LONG);
+            let planned = planned.unwrap_or_else(|| Instant::now() + IDLE_SLEEP);
             tokio::select! {
                 () = self.shared.wake.notified() => {}
                 () = tokio::time::sleep_until(planned.into()) => {}
@@ -407,7 +407,7 @@ impl Sender {
         self.shared.memory.add_permits(free);
         moved
             .iter()
-            .for_each(|(topic, partition)| self.shared.client.doubt(Target::Leader(topic, *partition)));
+            .for_each(|(topic, partition)| self.shared.client.invalidate(Target::Leader(topic, *partition)));
     }
 }
 
@@ -450,7 +450,7 @@ impl Shared {
     fn doubt_leaders(&self) {
         let topics: Vec<Arc<str>> = self.accumulator.lock().topics().cloned().collect();
         let mut metadata = self.client.metadata();
-        topics.iter().for_each(|topic| metadata.doubt(topic));
+        topics.iter().for_each(|topic| metadata.invalidate(topic));
     }
 }
 

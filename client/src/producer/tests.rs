@@ -1,4 +1,4 @@
-//! The rules of the producer against a model of brokers that lose requests, lose answers, refuse, and forget.
+//! The rules of the producer against a model of brokers that lose requests, lose responses, refuse, and forget.
 
 use std::collections::{HashSet, VecDeque};
 use std::time::{Duration, Instant};

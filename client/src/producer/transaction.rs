@@ -297,7 +297,7 @@ impl Producer {
                 .with_producer_id(ProducerId(identity.id))
                 .with_producer_epoch(identity.epoch)
                 .with_group_id(GroupId(text(&group.group_id)));
-            client.call_patiently(Target::Transaction(&id), i16::MAX, &request).await?;
+            client.call_until_accepted(Target::Transaction(&id), i16::MAX, &request).await?;
         }
         let topics = by_topic(offsets).into_iter().map(|(topic, partitions)| {
             let partitions = partitions.into_iter().map(|(index, offset)| {
@@ -320,7 +320,7 @@ impl Producer {
             .with_group_instance_id(group.instance_id.as_deref().map(text))
             .with_topics(topics.collect());
         client
-            .call_patiently(Target::Group(&group.group_id), protocol.versions()[1], &request)
+            .call_until_accepted(Target::Group(&group.group_id), protocol.versions()[1], &request)
             .await
             .map(drop)
     }
@@ -428,12 +428,13 @@ impl Producer {
             .with_producer_epoch(identity.epoch)
             .with_committed(is_commit);
         let max = protocol.versions()[2];
-        let answer = match self.shared.client.call_patiently(Target::Transaction(id), max, &request).await {
-            // The coordinator has aborted the transaction already, or another producer has the id. The next request for an
-            // identity finds out.
-            Err(error) if !is_commit && is_fenced(&error) => return Ok(None),
-            answer => answer?,
-        };
+        let answer =
+            match self.shared.client.call_until_accepted(Target::Transaction(id), max, &request).await {
+                // The coordinator has aborted the transaction already, or another producer has the id. The next request for an
+                // identity finds out.
+                Err(error) if !is_commit && is_fenced(&error) => return Ok(None),
+                answer => answer?,
+            };
         let renewed = Identity { id: answer.body.producer_id.0, epoch: answer.body.producer_epoch };
         Ok((answer.version >= 5 && renewed.id >= 0).then_some(renewed))
     }
@@ -456,7 +457,7 @@ impl Producer {
             .with_transaction_timeout_ms(timeout_ms(client.config().transaction_timeout))
             .with_producer_id(ProducerId(known.id))
             .with_producer_epoch(known.epoch);
-        let answer = client.call_patiently(Target::Transaction(id), i16::MAX, &request).await;
+        let answer = client.call_until_accepted(Target::Transaction(id), i16::MAX, &request).await;
         let answer = answer.inspect_err(|error| self.fail(error))?;
         Ok(Identity { id: answer.body.producer_id.0, epoch: answer.body.producer_epoch })
     }
@@ -508,7 +509,7 @@ pub(super) async fn add_partitions(
         .with_v3_and_below_producer_epoch(identity.epoch)
         .with_v3_and_below_topics(topics.collect());
     // Later versions are for brokers.
-    client.call_patiently(Target::Transaction(&id), 3, &request).await?;
+    client.call_until_accepted(Target::Transaction(&id), 3, &request).await?;
     transactions.lock().add(partitions);
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! What became of records, in the form that leaders take.
+//! Acknowledgements, in the form of the ShareFetch and ShareAcknowledge requests.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Which records of a response are this member's, and what the leader must hear of the other offsets that it was given. No IO.
+//! Selects the acquired records of a ShareFetch response, and acknowledges the other acquired offsets. No IO.
 //!
 //! Invariant: the work depends on the bytes of the response, and not on how many offsets it names.
 

@@ -31,7 +31,7 @@ use crate::records::Reading;
 /// The versions of ShareFetch and ShareAcknowledge that are used.
 const VERSIONS: std::ops::RangeInclusive<i16> = 1..=1;
 /// How long acknowledgements wait for others, or for a ShareFetch that can carry them.
-const LINGER: Duration = Duration::from_millis(100);
+const ACKNOWLEDGE_LINGER: Duration = Duration::from_millis(100);
 
 /// The result of the acknowledgements for each partition.
 type Results = BTreeMap<Partition, Result<()>>;
@@ -113,7 +113,7 @@ impl Task {
                     // An error means that the consumer is closing, which the next round notices.
                     let _ = updates.changed().await;
                     if self.session.lock().wanted.is_none() {
-                        let _ = tokio::time::timeout(LINGER, updates.changed()).await;
+                        let _ = tokio::time::timeout(ACKNOWLEDGE_LINGER, updates.changed()).await;
                     }
                 }
             }
@@ -242,7 +242,7 @@ impl Task {
         if let Err(error) = accepted("ShareFetch", &self.node, part.error_code, part.error_message.as_deref())
         {
             if has_moved(ErrorCode(part.error_code)) {
-                self.client.metadata().doubt(&name);
+                self.client.metadata().invalidate(&name);
             }
             return fetched.failures.push(error);
         }

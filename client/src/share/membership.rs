@@ -1,4 +1,4 @@
-//! The place of a consumer in its share group: heartbeats, and what the group answers.
+//! A share consumer's group membership: heartbeats and assignments.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -14,9 +14,9 @@ use crate::target::Target;
 use crate::text::{text, topic_name};
 
 /// The epoch of a member that joins.
-const JOINS: i32 = 0;
+const JOIN_EPOCH: i32 = 0;
 /// The epoch of a member that leaves.
-const LEAVES: i32 = -1;
+const LEAVE_EPOCH: i32 = -1;
 
 /// The rules. No IO.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ impl Membership {
         match code {
             ErrorCode::NONE => (self.epoch, self.beat_at) = (epoch, now + interval),
             // The group has forgotten the member. It joins again at once.
-            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => self.epoch = JOINS,
+            ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH => self.epoch = JOIN_EPOCH,
             code => return Err(code),
         }
         Ok(())
@@ -57,7 +57,7 @@ pub(super) struct Member {
 impl Member {
     /// Sends heartbeats until the consumer ends, and leaves the group then.
     pub(super) async fn keep(self) {
-        let mut membership = Membership { epoch: JOINS, beat_at: Instant::now() };
+        let mut membership = Membership { epoch: JOIN_EPOCH, beat_at: Instant::now() };
         let mut stopped = self.stopped.clone();
         loop {
             let beat = async {
@@ -73,9 +73,11 @@ impl Member {
                 }
             }
         }
-        if membership.epoch != JOINS {
-            let left =
-                self.client.call(Target::Group(&self.client.config().group_id), &self.request(LEAVES)).await;
+        if membership.epoch != JOIN_EPOCH {
+            let left = self
+                .client
+                .call(Target::Group(&self.client.config().group_id), &self.request(LEAVE_EPOCH))
+                .await;
             if let Err(error) = left {
                 tracing::debug!(
                     "cannot leave the share group; the member will be removed when its session times out: \
@@ -88,7 +90,8 @@ impl Member {
     /// The group keeps the topics from the first heartbeat.
     fn request(&self, epoch: i32) -> ShareGroupHeartbeatRequest {
         let config = self.client.config();
-        let topics = (epoch == JOINS).then(|| self.topics.iter().map(|topic| topic_name(topic)).collect());
+        let topics =
+            (epoch == JOIN_EPOCH).then(|| self.topics.iter().map(|topic| topic_name(topic)).collect());
         ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId(text(&config.group_id)))
             .with_member_id(text(&self.id))
@@ -130,12 +133,12 @@ mod tests {
     #[test]
     fn a_forgotten_member_joins_again() {
         let now = Instant::now();
-        let mut membership = Membership { epoch: JOINS, beat_at: now };
+        let mut membership = Membership { epoch: JOIN_EPOCH, beat_at: now };
         let second = Duration::from_secs(1);
         assert_eq!(membership.beaten(ErrorCode::NONE, 3, second, now), Ok(()));
         assert_eq!((membership.epoch, membership.beat_at), (3, now + second));
         assert_eq!(membership.beaten(ErrorCode::FENCED_MEMBER_EPOCH, 0, second, now), Ok(()));
-        assert_eq!(membership.epoch, JOINS);
+        assert_eq!(membership.epoch, JOIN_EPOCH);
         let refused = ErrorCode::GROUP_AUTHORIZATION_FAILED;
         assert_eq!(membership.beaten(refused, 0, second, now), Err(refused));
     }

@@ -18,9 +18,9 @@ use crate::error::{Error, Result};
 use crate::target::is_elsewhere;
 
 /// The epoch of the request that opens a session. It cannot carry acknowledgements.
-const FIRST: i32 = 0;
+const INITIAL_EPOCH: i32 = 0;
 /// The epoch of the request that closes a session.
-const LAST: i32 = -1;
+const FINAL_EPOCH: i32 = -1;
 /// The longest wait for new records while the member holds others. Their acknowledgements wait for the response.
 const WAIT_WHILE_HOLDING: Duration = Duration::from_millis(500);
 
@@ -58,7 +58,7 @@ impl Session {
             self.wanted = None;
         }
         let mut request = Request { epoch: self.epoch, acknowledgements: Outgoing::new(), fetch: None };
-        if self.epoch == FIRST && self.locks.has_unsent() {
+        if self.epoch == INITIAL_EPOCH && self.locks.has_unsent() {
             request.fetch = Some(self.fetch(self.partitions.clone(), None));
             return Some(request);
         }
@@ -74,14 +74,15 @@ impl Session {
             request.fetch = Some(self.fetch(wanted, Some(max_wait)));
         } else if request.acknowledgements.is_empty() {
             // The last request carries no acknowledgements, because it releases the locks that a retry would need.
-            return (is_closing && self.epoch != FIRST).then_some(Request { epoch: LAST, ..request });
+            return (is_closing && self.epoch != INITIAL_EPOCH)
+                .then_some(Request { epoch: FINAL_EPOCH, ..request });
         }
         Some(request)
     }
 
     fn fetch(&mut self, wanted: BTreeSet<Partition>, max_wait: Option<Duration>) -> Fetch {
         let mut known = std::mem::replace(&mut self.partitions, wanted);
-        if self.epoch == FIRST {
+        if self.epoch == INITIAL_EPOCH {
             known.clear();
         }
         Fetch { added: &self.partitions - &known, forgotten: &known - &self.partitions, max_wait }
@@ -102,9 +103,10 @@ impl Session {
 
     /// A whole request has failed.
     pub(super) fn failed(&mut self, request: Request, error: &Error, now: Instant) {
-        self.epoch = FIRST;
+        self.epoch = INITIAL_EPOCH;
         // Acknowledgements that wait for a new session fail with it.
-        let failed = if request.epoch == FIRST { self.locks.take() } else { request.acknowledgements };
+        let failed =
+            if request.epoch == INITIAL_EPOCH { self.locks.take() } else { request.acknowledgements };
         self.settle(failed, |_| Err(error.clone()), now);
     }
 
@@ -162,7 +164,7 @@ mod tests {
         assert_eq!(session.epoch, 1);
         assert!(session.next(false, now).is_none());
         let last = session.next(true, now).unwrap();
-        assert_eq!(last.epoch, LAST);
+        assert_eq!(last.epoch, FINAL_EPOCH);
         session.failed(last, &Error::Closed, now);
         assert_eq!(fetch(&mut session, &[1]), (0, partitions(&[1]), partitions(&[])));
     }

@@ -15,11 +15,11 @@ use rustix::process::{
 
 use super::platform::children;
 
-pub(super) const POLL: Duration = Duration::from_millis(10);
+pub(super) const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How much of the end of the output is kept.
 const OUTPUT_BYTES: usize = 4 * 1024 * 1024;
 /// How long processes get to exit at each stage.
-const GRACE: Duration = Duration::from_secs(2);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Output = Arc<Mutex<VecDeque<u8>>>;
 
@@ -70,7 +70,7 @@ impl Process {
         let output = self.output.clone();
         drop(self);
         // The reader drops its reference at the end of the pipe.
-        wait_until(GRACE, || Arc::strong_count(&output) == 1);
+        wait_until(EXIT_TIMEOUT, || Arc::strong_count(&output) == 1);
         text(&output)
     }
 
@@ -96,13 +96,13 @@ impl Drop for Process {
                 self.reap(None);
                 self.has_exited() && test_kill_process_group(group).is_err()
             };
-            if wait_until(GRACE, has_ended) {
+            if wait_until(EXIT_TIMEOUT, has_ended) {
                 break;
             }
         }
         // The kits' clusters are outside the group. They delete their data and exit when their test process is gone.
         for signal in [None, Some(Signal::TERM), Some(Signal::KILL)] {
-            if wait_until(GRACE, || self.reap(signal).is_empty()) {
+            if wait_until(EXIT_TIMEOUT, || self.reap(signal).is_empty()) {
                 break;
             }
         }
@@ -120,7 +120,7 @@ pub(super) fn wait_until(timeout: Duration, mut condition: impl FnMut() -> bool)
         if began.elapsed() >= timeout {
             return false;
         }
-        thread::sleep(POLL);
+        thread::sleep(EXIT_POLL_INTERVAL);
     }
     true
 }

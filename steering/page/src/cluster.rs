@@ -12,11 +12,11 @@ use crate::reader::Reader;
 use crate::timeline::Event;
 
 /// Members and lag are only read for this many groups, so that a look at a large cluster stays cheap.
-const GROUPS: usize = 200;
+const MAX_GROUPS: usize = 200;
 /// Ends of partitions are only read for this many partitions.
-const PARTITIONS: usize = 10_000;
+const MAX_PARTITIONS: usize = 10_000;
 /// Records are only counted in this many offsets. They must be read for that, since markers and gaps take offsets too.
-const COUNTED: i64 = 10_000;
+const MAX_COUNTED_OFFSETS: i64 = 10_000;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -99,7 +99,7 @@ pub(crate) async fn look(client: Client, events: Vec<Event>) -> client::Result<C
     // While a coordinator moves, the rest is still worth a look.
     let mut looks = Vec::new();
     for (at, group) in groups.unwrap_or_default().into_iter().enumerate() {
-        looks.push(read_group(&admin, group, at < GROUPS));
+        looks.push(read_group(&admin, group, at < MAX_GROUPS));
     }
     let groups = join_all(looks).await;
     // The ends are read after the commits, so that a consumer that keeps up never seems to be beyond them.
@@ -136,7 +136,7 @@ async fn offsets(admin: &Admin, topics: &[Topic], at: OffsetAt) -> Offsets {
         let led = topic.partitions.iter().filter(|partition| partition.leader.is_some());
         led.map(|partition| TopicPartition::new(&topic.name, partition.index))
     });
-    let places: Vec<_> = led.take(PARTITIONS).map(|partition| (partition, at)).collect();
+    let places: Vec<_> = led.take(MAX_PARTITIONS).map(|partition| (partition, at)).collect();
     let found = admin.list_offsets(places).await;
     found
         .iter()
@@ -160,9 +160,9 @@ fn topic_view(topic: Topic, starts: &Offsets, ends: &Offsets) -> TopicView {
     TopicView { partitions, is_internal: topic.is_internal, name: topic.name, id, records: None }
 }
 
-/// Counts the records of users' topics, as far as [`COUNTED`] allows.
+/// Counts the records of users' topics, as far as [`MAX_COUNTED_OFFSETS`] allows.
 async fn count_records(client: &Client, topics: &mut [TopicView]) -> client::Result<()> {
-    let (mut wanted, mut left) = (BTreeMap::new(), COUNTED);
+    let (mut wanted, mut left) = (BTreeMap::new(), MAX_COUNTED_OFFSETS);
     for topic in topics.iter().filter(|topic| !topic.is_internal) {
         let range =
             |p: &PartitionView| Some((TopicPartition::new(&topic.name, p.partition), p.start?..p.end?));

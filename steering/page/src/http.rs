@@ -1,4 +1,4 @@
-//! The HTTP side: the files of the page and two paths with data, only to be read.
+//! Serves the dashboard's static files and its two read-only data routes.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -71,13 +71,13 @@ pub async fn answer(request: &Parts, page: &Page, reached: SocketAddr, with_even
                 Err(error) => failed(&error),
             }
         }
-        RECORDS => match Asked::parse(query) {
+        RECORDS => match RecordsQuery::parse(query) {
             None => response(
                 StatusCode::BAD_REQUEST,
                 TEXT,
                 "use /records.json?topic=NAME&from=PARTITION:OFFSET,...\n",
             ),
-            Some(Asked { topic, from }) => match page.client(reached) {
+            Some(RecordsQuery { topic, from }) => match page.client(reached) {
                 Ok(client) => json(records::look(&client, &page.turns, &topic, from).await),
                 Err(error) => failed(&error),
             },
@@ -107,13 +107,13 @@ pub(crate) fn is_own_host(host: &str) -> bool {
 
 /// The query of a request for records.
 #[derive(Debug, PartialEq, Eq)]
-struct Asked {
+struct RecordsQuery {
     topic: String,
     /// The next offset of each partition. `None`: the newest records.
     from: Option<BTreeMap<i32, i64>>,
 }
 
-impl Asked {
+impl RecordsQuery {
     fn parse(query: &str) -> Option<Self> {
         let (mut topic, mut from) = (None, None);
         for (key, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
@@ -181,10 +181,13 @@ mod tests {
     #[test]
     fn a_query_names_a_topic_and_maybe_places() {
         let from = Some(BTreeMap::from([(0, 12), (3, 0)]));
-        assert_eq!(Asked::parse("topic=t&from=0:12,3:0"), Some(Asked { topic: "t".to_owned(), from }));
-        assert_eq!(Asked::parse("topic=t"), Some(Asked { topic: "t".to_owned(), from: None }));
+        assert_eq!(
+            RecordsQuery::parse("topic=t&from=0:12,3:0"),
+            Some(RecordsQuery { topic: "t".to_owned(), from })
+        );
+        assert_eq!(RecordsQuery::parse("topic=t"), Some(RecordsQuery { topic: "t".to_owned(), from: None }));
         for wrong in ["", "from=0:1", "topic=t&from=0", "topic=t&from=", "topic=t&x=1", "topic=t&topic=u"] {
-            assert_eq!(Asked::parse(wrong), None, "{wrong}");
+            assert_eq!(RecordsQuery::parse(wrong), None, "{wrong}");
         }
     }
 }

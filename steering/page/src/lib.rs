@@ -1,16 +1,17 @@
-//! A page that shows a cluster to a browser, at the address that clients use.
+//! The dashboard, which is served on the brokers' client ports.
 //!
 //! ```text
-//!   GET /  and  /page/...  the files in `web/`; their scripts look and steer through /v1, which is not served here
+//!   GET /  and  /page/...  the files in `web/`; their scripts call /v1, which is not served here
 //!   GET /cluster.json      brokers, topics, groups with their lag, and the newest events
 //!   GET /records.json      the newest records of a topic, then those after them as they arrive
 //! ```
 //!
-//! The last two read the cluster like any other client, over the network, so the page falls back on them if `/v1` refuses its
-//! visitor. Only the events come from the node itself, so such a visitor gets none. Nothing here changes the cluster.
+//! The last two read the cluster over the network as an anonymous Kafka client, so ACLs apply. The dashboard falls back on
+//! them for users without access to `/v1`, whose views bypass authorization. Such users get no events, because those come
+//! from the node itself. Nothing here changes the cluster.
 //!
-//! Invariants: a page of another site can neither load this one in a frame nor read the data. Without visitors, nothing is
-//! asked and nothing is kept but the newest events.
+//! Invariants: a cross-origin page can neither frame the dashboard nor read its data. While nobody uses it, it sends no
+//! requests and keeps only the latest events.
 
 mod cluster;
 mod http;
@@ -33,7 +34,7 @@ pub use timeline::told;
 /// How long the page waits for an answer of the cluster.
 const REQUEST_TIMEOUT_MS: &str = "3000";
 /// How many requests read the cluster at a time, and the size of their fetches. Together they bound the memory.
-const READERS: usize = 2;
+const MAX_READERS: usize = 2;
 const FETCH_BYTES: &str = "1048576";
 
 /// The page of a cluster. All nodes of a process share it.
@@ -51,7 +52,7 @@ impl Page {
     pub fn new(host: &str) -> Arc<Self> {
         Arc::new(Self {
             client: OnceLock::new(),
-            turns: Semaphore::new(READERS),
+            turns: Semaphore::new(MAX_READERS),
             timeline: Mutex::default(),
             host: host.to_owned(),
         })

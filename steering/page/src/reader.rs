@@ -9,7 +9,7 @@ use client::{Client, Consumer, Received, TopicPartition};
 /// How long a look waits for records that are there already.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// A consumer passes markers without returning anything. This is how soon that is noticed.
-const STEP: Duration = Duration::from_millis(20);
+const POLL_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// A consumer, and the offsets that it is to read.
 pub(crate) struct Reader {
@@ -32,7 +32,7 @@ impl Reader {
         let began = Instant::now();
         while began.elapsed() < READ_TIMEOUT && !self.ranges.keys().all(|partition| self.has_read(partition))
         {
-            take(self.consumer.poll(STEP).await?);
+            take(self.consumer.poll(POLL_TIMEOUT).await?);
         }
         Ok(())
     }

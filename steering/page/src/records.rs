@@ -12,19 +12,19 @@ use tokio::time::{Instant, sleep};
 use crate::reader::Reader;
 
 /// The number of records that a first look shows.
-const NEWEST: usize = 25;
+const INITIAL_RECORDS: usize = 25;
 /// The offsets that it reads of each partition. All of the newest records may lie in one, each followed by a marker.
-const NEWEST_OF_EACH: i64 = 2 * NEWEST as i64;
+const INITIAL_OFFSETS: i64 = 2 * INITIAL_RECORDS as i64;
 /// An answer is full with this many records. A visitor who is further behind goes on with the newest ones.
-const MOST: usize = 500;
+const MAX_RECORDS: usize = 500;
 /// How long a browser waits for new records at most.
-const NEWS_WAIT: Duration = Duration::from_secs(20);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(20);
 /// How often it checks meanwhile. A waiting request keeps no consumer, which would hold connections and buffers.
-const NEWS_PAUSE: Duration = Duration::from_millis(250);
+const LONG_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Longer texts are cut off. The headers of a record share this limit.
 const TEXT_BYTES: usize = 4096;
 /// More headers of a record are only counted.
-const HEADERS: usize = 20;
+const MAX_HEADERS: usize = 20;
 
 #[derive(Serialize)]
 pub(crate) struct RecordsView {
@@ -51,7 +51,8 @@ pub(crate) async fn look(
     topic: &str,
     from: Option<BTreeMap<i32, i64>>,
 ) -> client::Result<RecordsView> {
-    let (most, wait) = if from.is_none() { (NEWEST, Duration::ZERO) } else { (MOST, NEWS_WAIT) };
+    let (most, wait) =
+        if from.is_none() { (INITIAL_RECORDS, Duration::ZERO) } else { (MAX_RECORDS, LONG_POLL_TIMEOUT) };
     let (mut next, deadline) = (from.unwrap_or_default(), Instant::now() + wait);
     loop {
         let turn = turns.acquire().await;
@@ -60,7 +61,7 @@ pub(crate) async fn look(
         if !records.is_empty() || Instant::now() >= deadline {
             return Ok(RecordsView { records, next });
         }
-        sleep(NEWS_PAUSE).await;
+        sleep(LONG_POLL_INTERVAL).await;
     }
 }
 
@@ -121,9 +122,9 @@ fn beginnings(ranges: &Ranges, from: &BTreeMap<i32, i64>) -> BTreeMap<i32, i64> 
         from.get(partition).copied().filter(|at| (range.start..=range.end).contains(at))
     };
     let behind = ranges.iter().filter_map(|(partition, range)| Some(range.end - known(partition, range)?));
-    let is_late = behind.fold(0, i64::saturating_add) > MOST as i64;
+    let is_late = behind.fold(0, i64::saturating_add) > MAX_RECORDS as i64;
     let beginnings = ranges.iter().map(|(partition, range)| {
-        let newest = (range.end - NEWEST_OF_EACH).max(range.start);
+        let newest = (range.end - INITIAL_OFFSETS).max(range.start);
         let at = known(partition, range).unwrap_or(newest);
         (*partition, if is_late { at.max(newest) } else { at })
     });
@@ -131,7 +132,7 @@ fn beginnings(ranges: &Ranges, from: &BTreeMap<i32, i64>) -> BTreeMap<i32, i64> 
 }
 
 fn record_view(record: &Received) -> RecordView {
-    let share = TEXT_BYTES / record.headers().take(HEADERS).count().max(1);
+    let share = TEXT_BYTES / record.headers().take(MAX_HEADERS).count().max(1);
     let headers = record
         .headers()
         .map(|header| (text(header.key, share), header.value.map(|value| text(value, share))));
@@ -146,7 +147,7 @@ fn record_view(record: &Received) -> RecordView {
 }
 
 fn few(mut headers: impl Iterator<Item = (String, Option<String>)>) -> Vec<(String, Option<String>)> {
-    let mut few: Vec<_> = headers.by_ref().take(HEADERS).collect();
+    let mut few: Vec<_> = headers.by_ref().take(MAX_HEADERS).collect();
     let more = headers.count();
     if more > 0 {
         few.push(("…".to_owned(), Some(format!("{more} more"))));
@@ -182,7 +183,7 @@ mod tests {
     #[test]
     fn many_headers_are_counted() {
         let shown = few((0..50_000).map(|_| ("name".to_owned(), None)));
-        assert_eq!(shown[HEADERS..], [("…".to_owned(), Some("49980 more".to_owned()))]);
+        assert_eq!(shown[MAX_HEADERS..], [("…".to_owned(), Some("49980 more".to_owned()))]);
     }
 
     #[test]

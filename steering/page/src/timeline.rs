@@ -1,4 +1,4 @@
-//! What happened in the cluster, in words: brokers that come and go, elections, ISRs and topics.
+//! Describes metadata changes in words: broker registration and fencing, elections, ISRs and topics.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use metadata::partition::PartitionRegistration;
 use serde::Serialize;
 
 /// The number of events that are kept.
-const EVENTS: usize = 200;
+const MAX_EVENTS: usize = 200;
 /// If one change has the same kind of news of more partitions than this, only their number is told.
 const FEW_PARTITIONS: usize = 5;
 
@@ -36,7 +36,7 @@ impl Timeline {
             self.events.push_back(Event { number: self.next, at: now_ms, kind, text });
             self.next += 1;
         }
-        let surplus = self.events.len().saturating_sub(EVENTS);
+        let surplus = self.events.len().saturating_sub(MAX_EVENTS);
         self.events.drain(..surplus);
     }
 

@@ -34,7 +34,7 @@ const ADVANCES_MAX: usize = 10_000;
 /// How long an advance waits for its jobs.
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long an order waits for the jobs of a node that is back, or for a broker that may be cut off.
-const SHORT_TIMEOUT: Duration = Duration::from_secs(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long an advance waits for group members to reconnect. It exceeds the default heartbeat interval of every protocol.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -200,7 +200,7 @@ impl Cluster {
             let done = self.run_age_jobs(&STEP_JOBS, &report, deadline).await;
             let timeout_ms = report.lock().timeouts_ms.drain(..).min().filter(|_| done.is_ok());
             let step_ms = next_step_ms(passed_ms, by_ms, timeout_ms);
-            let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + SHORT_TIMEOUT));
+            let (clock, limit) = (clock.clone(), deadline.max(Instant::now() + CATCH_UP_TIMEOUT));
             // A node cannot start again while the advance looks at its replicas.
             let _nodes = timeout_at(limit, self.turn.lock()).await.map_err(|_| {
                 Problem::conflict(format!(
@@ -213,7 +213,7 @@ impl Cluster {
                 return Err(unfinished(AgeJob::Retention));
             }
         }
-        self.run_age_jobs(&JOBS, &report, deadline.max(Instant::now() + SHORT_TIMEOUT)).await?;
+        self.run_age_jobs(&JOBS, &report, deadline.max(Instant::now() + CATCH_UP_TIMEOUT)).await?;
         let report = report.lock();
         Ok(Advanced {
             segments_deleted: report.segments,
@@ -237,8 +237,8 @@ impl Cluster {
                 partitions.all(|partition| partition.leader >= 0 || !partition.isr.iter().any(is_up))
             };
             let led = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(has_leaders)));
-            let _ = tokio::time::timeout(SHORT_TIMEOUT, led).await;
-            let deadline = Instant::now() + 2 * SHORT_TIMEOUT;
+            let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, led).await;
+            let deadline = Instant::now() + 2 * CATCH_UP_TIMEOUT;
             if let Ok(_jobs) = timeout_at(deadline, self.clock.turn.lock()).await {
                 // The node runs, even if the jobs wait for another one.
                 let _ = self.run_age_jobs(&JOBS, &Report::default(), deadline).await;
@@ -275,7 +275,7 @@ impl Cluster {
         let is_known = |other: &MetadataImage| other.tokens == image.tokens;
         let known = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_known)));
         // A broker that is cut off never hears of it.
-        let _ = tokio::time::timeout(SHORT_TIMEOUT, known).await;
+        let _ = tokio::time::timeout(CATCH_UP_TIMEOUT, known).await;
     }
 
     /// The ages of all that is stored, for a snapshot.

@@ -22,7 +22,7 @@ use super::node_state::NodeState;
 use super::route::Route;
 
 /// The number of events that are kept.
-const EVENTS: usize = 1000;
+const MAX_EVENTS: usize = 1000;
 /// A longer text is cut.
 const TEXT_BYTES: usize = 2048;
 
@@ -95,7 +95,7 @@ impl Ring {
             return;
         }
         let cut = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES)].to_owned();
-        if self.events.len() == EVENTS {
+        if self.events.len() == MAX_EVENTS {
             self.events.pop_front();
         }
         let (seq, time) = (self.next, net::wall_ms());

@@ -22,7 +22,7 @@ use super::changes::Changes;
 use super::groups::{GroupOffset, Reading, lag_in, total};
 use super::records::walk::count_committed;
 use super::route::{NoParameters, Route};
-use super::topics::asking::{aside, check_partition, topic_in};
+use super::topics::asking::{check_partition, read_blocking, topic_in};
 use crate::duration::Span;
 use crate::problem::Problem;
 
@@ -53,7 +53,7 @@ pub struct Met {
 
 /// One look at all subjects.
 #[derive(Default)]
-struct Look {
+struct Check {
     found: Vec<Value>,
     /// The places of the expectations that do not hold, and a text for each.
     failed: Vec<usize>,
@@ -73,9 +73,9 @@ impl Cluster {
     pub async fn expect(&self, expect: &Expect) -> Result<Met, Problem> {
         let subjects = self.subjects_of(expect)?;
         let mut changes = Changes::within(self, expect.within.unwrap_or_default().0);
-        let mut look = self.look(&subjects, expect).await;
+        let mut check = self.check(&subjects, expect).await;
         let mut may_extend = expect.within.is_some_and(|within| !within.0.is_zero());
-        while !look.failed.is_empty() {
+        while !check.failed.is_empty() {
             if !changes.next().await {
                 if let Some(extra) = self.recovery_time().filter(|_| may_extend) {
                     (changes, may_extend) = (Changes::within(self, extra), false);
@@ -83,57 +83,57 @@ impl Cluster {
                 }
                 let waited =
                     expect.within.map(|span| format!("after {}: ", humantime::format_duration(span.0)));
-                return Err(self.failure(&subjects, &look, &waited.unwrap_or_default()));
+                return Err(self.failure(&subjects, &check, &waited.unwrap_or_default()));
             }
-            look = self.look(&subjects, expect).await;
+            check = self.check(&subjects, expect).await;
         }
-        let Some(stays) = expect.stays else { return Ok(Met { found: look.found }) };
+        let Some(stays) = expect.stays else { return Ok(Met { found: check.found }) };
         let (mut changes, began) = (Changes::within(self, stays.0), Instant::now());
         loop {
-            let look = self.look(&subjects, expect).await;
-            if !look.failed.is_empty() {
+            let check = self.check(&subjects, expect).await;
+            if !check.failed.is_empty() {
                 let held = format!("the conditions held for only {}ms: ", began.elapsed().as_millis());
-                return Err(self.failure(&subjects, &look, &held));
+                return Err(self.failure(&subjects, &check, &held));
             }
             if !changes.next().await {
-                return Ok(Met { found: look.found });
+                return Ok(Met { found: check.found });
             }
         }
     }
 
     /// Conditions are checked one after another, so the first may have become false before the last became true. If two passes
     /// succeed, all were true between them, unless a value has changed and changed back.
-    async fn look(&self, subjects: &[Subject<'_>], expect: &Expect) -> Look {
-        let first = self.look_once(subjects, expect).await;
+    async fn check(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
+        let first = self.check_once(subjects, expect).await;
         if first.failed.is_empty() && subjects.len() > 1 {
-            self.look_once(subjects, expect).await
+            self.check_once(subjects, expect).await
         } else {
             first
         }
     }
 
-    async fn look_once(&self, subjects: &[Subject<'_>], expect: &Expect) -> Look {
-        let mut look = Look::default();
+    async fn check_once(&self, subjects: &[Subject<'_>], expect: &Expect) -> Check {
+        let mut check = Check::default();
         for (at, (subject, wanted)) in subjects.iter().zip(&expect.that).enumerate() {
-            let (values, misses) = match self.look_at(*subject, wanted).await {
+            let (values, misses) = match self.inspect(*subject, wanted).await {
                 Ok(seen) => wanted.compare(&seen),
                 Err(problem) => (Value::Null, vec![problem.detail]),
             };
             if !misses.is_empty() {
-                look.failed.push(at);
-                look.reasons.push(format!("{subject}: {}", misses.join(", ")));
+                check.failed.push(at);
+                check.reasons.push(format!("{subject}: {}", misses.join(", ")));
             }
-            look.found.push(values);
+            check.found.push(values);
         }
-        look
+        check
     }
 
-    fn failure(&self, subjects: &[Subject<'_>], look: &Look, when: &str) -> Problem {
-        let mut context = self.explain(subjects[look.failed[0]]);
-        (context["found"], context["failed"]) = (json!(look.found), json!(look.failed));
+    fn failure(&self, subjects: &[Subject<'_>], check: &Check, when: &str) -> Problem {
+        let mut context = self.explain(subjects[check.failed[0]]);
+        (context["found"], context["failed"]) = (json!(check.found), json!(check.failed));
         Problem {
             context: Some(context.into()),
-            ..Problem::conflict(format!("{when}{}", look.reasons.join("; ")))
+            ..Problem::conflict(format!("{when}{}", check.reasons.join("; ")))
         }
     }
 
@@ -175,11 +175,11 @@ impl Cluster {
         subjects.collect()
     }
 
-    async fn look_at(&self, subject: Subject<'_>, wanted: &Expectation) -> Result<Found, Problem> {
+    async fn inspect(&self, subject: Subject<'_>, wanted: &Expectation) -> Result<Found, Problem> {
         let in_state = |state: Option<&str>| Found { state: state.map(str::to_owned), ..Found::default() };
         Ok(match subject {
-            Subject::Topic(topic) => self.look_at_topic(topic, wanted).await?,
-            Subject::Group(group) => self.look_at_group(group, wanted).await?,
+            Subject::Topic(topic) => self.inspect_topic(topic, wanted).await?,
+            Subject::Group(group) => self.inspect_group(group, wanted).await?,
             Subject::Rule(id) => Found { hits: self.rule_hits(id)?.try_into().ok(), ..Found::default() },
             Subject::Requests(filter) => {
                 let count = self.count_requests(filter, wanted.count.is_some_and(Amount::is_open))?;
@@ -192,7 +192,7 @@ impl Cluster {
         })
     }
 
-    async fn look_at_topic(&self, name: &str, wanted: &Expectation) -> Result<Found, Problem> {
+    async fn inspect_topic(&self, name: &str, wanted: &Expectation) -> Result<Found, Problem> {
         let topic = topic_in(&*self.newest_metadata()?, name)?;
         wanted.partition.map_or(Ok(()), |partition| check_partition(&topic, partition))?;
         let mut all = self.logs_of(std::slice::from_ref(&topic)).await;
@@ -206,14 +206,16 @@ impl Cluster {
         let start = total(logs.iter().map(|log| Some(log.as_ref()?.start)));
         let end = total(logs.iter().map(|log| Some(log.as_ref()?.end)));
         let records = match wanted.records {
-            Some(_) => aside(move || total(logs.iter().map(|log| count_committed(log.as_ref()?)))).await?,
+            Some(_) => {
+                read_blocking(move || total(logs.iter().map(|log| count_committed(log.as_ref()?)))).await?
+            }
             None => None,
         };
         let (leaders, isrs) = roles.into_iter().unzip();
         Ok(Found { records, start, end, leaders, isrs, ..Found::default() })
     }
 
-    async fn look_at_group(&self, id: &str, wanted: &Expectation) -> Result<Found, Problem> {
+    async fn inspect_group(&self, id: &str, wanted: &Expectation) -> Result<Found, Problem> {
         let mut group = self.group(id).await?;
         let reads_topic = group.offsets.iter().any(|offset| wanted.topic.as_ref() == Some(&offset.topic));
         group.offsets.retain(|offset| {
@@ -269,7 +271,7 @@ impl Cluster {
             let (end, lag) = (log.map(|log| log.end), log.and_then(|log| lag_in(log, None)));
             GroupOffset { topic: topic.name.to_string(), partition, committed: None, end, lag }
         };
-        aside(move || partitions.into_iter().map(row).collect()).await
+        read_blocking(move || partitions.into_iter().map(row).collect()).await
     }
 }
 

@@ -15,7 +15,7 @@ use super::slot::Slot;
 use crate::problem::Problem;
 
 /// How long a failover may take if nothing obstructs it.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for a failover that the test's other faults may prevent.
 const OBSTRUCTED_TIMEOUT: Duration = Duration::from_secs(7);
 
@@ -23,7 +23,7 @@ impl Cluster {
     /// Waits for the failover that `began`. Returns a warning if other faults have kept it from completing, which the test may
     /// well intend.
     pub(super) async fn wait_for_failover(&self, began: Instant) -> Result<Option<String>, Problem> {
-        let mut changes = Changes::within(self, TIMEOUT);
+        let mut changes = Changes::within(self, FAILOVER_TIMEOUT);
         while self.brokers().next().is_some() && !self.has_failed_over() {
             let waited = began.elapsed();
             if !self.may_have_controller() {
@@ -32,9 +32,9 @@ impl Cluster {
             if waited >= OBSTRUCTED_TIMEOUT && self.may_obstruct_failover() {
                 return Ok(Some("the failover is incomplete, probably because of another fault".to_owned()));
             }
-            if waited >= TIMEOUT {
+            if waited >= FAILOVER_TIMEOUT {
                 return Err(Problem::conflict(format!(
-                    "the node's state has changed, but the new leaders do not accept writes after {TIMEOUT:?}. Check the server log"
+                    "the node's state has changed, but the new leaders do not accept writes after {FAILOVER_TIMEOUT:?}. Check the server log"
                 )));
             }
             changes.next_or_unreported().await;

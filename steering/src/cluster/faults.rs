@@ -1,4 +1,4 @@
-//! The faults of a node's disk and replicas, as its broker meets them. They belong to the slot, and so outlive the node.
+//! The disk and ISR faults that a broker consults. They belong to the slot, so they survive a restart of the node.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,7 +1,7 @@
-//! Holds the requests of clients while the first coordinators of groups or transactions come up.
+//! Delays client requests until the first group or transaction coordinators are ready.
 //!
-//! One broker names the coordinator as soon as it knows of the new internal topic. Another one may hear of it later, and would
-//! answer NOT_COORDINATOR. This is part of the setting `waitForAutoCreatedTopics`.
+//! One broker names the coordinator as soon as it knows the new internal topic. The coordinator may get that metadata later,
+//! and would return NOT_COORDINATOR. This is part of the setting `waitForAutoCreatedTopics`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -28,7 +28,7 @@ use super::Cluster;
 use super::changes::Changes;
 use super::records::walk::has_records_from;
 use super::route::{NoParameters, Route};
-use super::topics::asking::{LOOK_TIMEOUT, ORDER_TIMEOUT, aside};
+use super::topics::asking::{QUERY_TIMEOUT, WRITE_TIMEOUT, read_blocking};
 use super::topics::check_code;
 use crate::problem::{Problem, unknown};
 
@@ -236,7 +236,7 @@ impl Cluster {
             });
             rows.collect::<Vec<_>>()
         };
-        let offsets = aside(with_lags).await?;
+        let offsets = read_blocking(with_lags).await?;
         Ok(GroupView {
             group: id.to_owned(),
             kind: seen.kind.to_owned(),
@@ -255,7 +255,7 @@ impl Cluster {
             return Err(Problem::conflict(NO_MEMBERS));
         }
         let group = id.to_owned();
-        let asked = self.ask_node(coordinator, ORDER_TIMEOUT, |broker| async move {
+        let asked = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.rebalance_group(&group).await
         });
         asked.await?.or_else(|error| check_code(error.code(), None))?;
@@ -294,7 +294,7 @@ impl Cluster {
             ));
         }
         let (group, ids) = (group.to_owned(), expired.clone());
-        let asked = self.ask_node(coordinator, ORDER_TIMEOUT, |broker| async move {
+        let asked = self.ask_node(coordinator, WRITE_TIMEOUT, |broker| async move {
             broker.expire_members(&group, &ids).await
         });
         let done = asked.await;
@@ -309,7 +309,7 @@ impl Cluster {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(StrBytes::from_string(transactional_id.to_owned()))))
             .with_transaction_timeout_ms(seen.timeout_ms);
-        let mut changes = Changes::within(self, ORDER_TIMEOUT);
+        let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
             let response = self.request_at(coordinator, 4, request.clone()).await?;
             if response.error_code != ErrorCode::CONCURRENT_TRANSACTIONS.code() {
@@ -329,7 +329,7 @@ impl Cluster {
 
     async fn group_ids(&self) -> BTreeSet<String> {
         let asked = (self.slots.iter())
-            .map(|slot| self.ask_node(slot.id(), LOOK_TIMEOUT, |broker| async move { broker.group_ids() }));
+            .map(|slot| self.ask_node(slot.id(), QUERY_TIMEOUT, |broker| async move { broker.group_ids() }));
         join_all(asked).await.into_iter().flatten().flatten().collect()
     }
 
@@ -386,7 +386,7 @@ impl Cluster {
             };
             let node = topic.partition(index).and_then(metadata::PartitionRegistration::leader);
             let node = node.ok_or_else(|| missing("start a node that is in the ISR"))?;
-            let seen = self.ask_node(node, LOOK_TIMEOUT, |broker| look(broker, id.to_owned())).await;
+            let seen = self.ask_node(node, QUERY_TIMEOUT, |broker| look(broker, id.to_owned())).await;
             match seen.map_err(|problem| missing(&problem.detail))? {
                 Ok(seen) => return Ok(seen.map(|seen| (node, seen))),
                 Err(_) if changes.next().await => {}

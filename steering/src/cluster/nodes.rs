@@ -319,7 +319,7 @@ impl Cluster {
         for slot in &self.slots {
             let is_last = are_all_down && slot.id() == last.id();
             for port in slot.ports.lock().iter() {
-                wanted.push((is_last && port.door().is_some() || !slot.state().is_down(), port.clone()));
+                wanted.push((is_last && port.http().is_some() || !slot.state().is_down(), port.clone()));
             }
         }
         // Open ports come first: at no moment may all be closed.

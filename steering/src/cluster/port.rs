@@ -72,10 +72,10 @@ impl Site for Visits {
 
 /// The way of HTTP from a port to steering.
 #[derive(Clone)]
-pub(super) struct Door {
+pub(super) struct HttpHandoff {
     pub(super) site: Arc<Visits>,
     /// A node with TLS or SASL would take HTTP for a failed login. So its connections are looked at here.
-    pub(super) looks_first: bool,
+    pub(super) peeks_first: bool,
     /// So are those of a node that may end at any moment. It would take them with it.
     pub(super) faults: Arc<NodeFaults>,
     /// Once somebody speaks HTTP, an order may end or freeze any node, and must not take the connection of another order along.
@@ -85,18 +85,18 @@ pub(super) struct Door {
 /// A bound port.
 pub(super) struct Port {
     pub(super) address: SocketAddr,
-    way: Way,
+    dispatcher: Dispatcher,
     runtime: Handle,
     socket: Mutex<Socket>,
 }
 
 /// Where the connections of a port go.
 #[derive(Clone)]
-struct Way {
+struct Dispatcher {
     /// The name of the listener.
     name: Arc<str>,
     backlog: Arc<Backlog>,
-    door: Option<Door>,
+    http: Option<HttpHandoff>,
     state: watch::Receiver<NodeState>,
     node: Node,
 }
@@ -120,28 +120,30 @@ impl Port {
     pub(super) fn new(
         name: &str,
         socket: std::net::TcpListener,
-        door: Option<Door>,
+        http: Option<HttpHandoff>,
         (node, state): (Node, watch::Receiver<NodeState>),
         runtime: &Handle,
     ) -> io::Result<Arc<Self>> {
-        let (address, way) =
-            (socket.local_addr()?, Way { name: name.into(), backlog: Arc::default(), door, state, node });
-        let socket = Mutex::new(way.clone().open(socket, runtime)?);
-        Ok(Arc::new(Self { address, way, runtime: runtime.clone(), socket }))
+        let (address, dispatcher) = (
+            socket.local_addr()?,
+            Dispatcher { name: name.into(), backlog: Arc::default(), http, state, node },
+        );
+        let socket = Mutex::new(dispatcher.clone().open(socket, runtime)?);
+        Ok(Arc::new(Self { address, dispatcher, runtime: runtime.clone(), socket }))
     }
 
     pub(super) fn name(&self) -> &str {
-        &self.way.name
+        &self.dispatcher.name
     }
 
-    pub(super) fn door(&self) -> Option<&Door> {
-        self.way.door.as_ref()
+    pub(super) fn http(&self) -> Option<&HttpHandoff> {
+        self.dispatcher.http.as_ref()
     }
 
     /// The listener for one run of the node.
     pub(super) fn listener(&self) -> Listener {
-        let site = self.door().map(|door| door.site.clone() as Arc<dyn Site>);
-        Listener::of_backlog(self.address, self.way.backlog.clone()).with_site(site)
+        let site = self.http().map(|http| http.site.clone() as Arc<dyn Site>);
+        Listener::of_backlog(self.address, self.dispatcher.backlog.clone()).with_site(site)
     }
 
     pub(super) async fn set_open(&self, is_open: bool) -> io::Result<()> {
@@ -154,18 +156,18 @@ impl Port {
                 *socket = Socket::Closed { _reserved: net::Reserved::at(self.address) };
             }
             (Socket::Closed { .. }, true) => {
-                *socket = self.way.clone().open(net::listen(self.address)?, &self.runtime)?;
+                *socket = self.dispatcher.clone().open(net::listen(self.address)?, &self.runtime)?;
             }
             (Socket::Open(_), true) | (Socket::Closed { .. }, false) => {}
         }
-        if self.way.state.borrow().is_down() {
-            self.way.backlog.clear();
+        if self.dispatcher.state.borrow().is_down() {
+            self.dispatcher.backlog.clear();
         }
         Ok(())
     }
 }
 
-impl Way {
+impl Dispatcher {
     fn open(self, socket: std::net::TcpListener, runtime: &Handle) -> io::Result<Socket> {
         let _entered = runtime.enter();
         let socket = TcpListener::from_std(socket)?;
@@ -173,34 +175,34 @@ impl Way {
     }
 
     async fn accept(mut self, socket: TcpListener) {
-        let most = self.door.as_ref().map_or(INTERNAL_STAGE_MAX, |door| door.site.per_port);
+        let most = self.http.as_ref().map_or(INTERNAL_STAGE_MAX, |http| http.site.per_port);
         let (mut tasks, unsorted) = (JoinSet::new(), Arc::new(Semaphore::new(most)));
         let held =
             Arc::new(Held { hurry: Notify::new(), waiting: Semaphore::new(most), silent: Mutex::default() });
         loop {
             let (stream, peer) = net::accept(&socket, &self.name).await;
-            let looks_first = self.door.as_ref().is_some_and(|door| {
-                door.looks_first || door.faults.may_end_node() || door.is_visited.load(Ordering::Relaxed)
+            let peeks_first = self.http.as_ref().is_some_and(|http| {
+                http.peeks_first || http.faults.may_end_node() || http.is_visited.load(Ordering::Relaxed)
             });
             while tasks.try_join_next().is_some() {}
-            if !looks_first && !self.node.is_cut(links::Way::Clients) {
-                let place = tokio::select! {
+            if !peeks_first && !self.node.is_cut(links::Way::Clients) {
+                let permit = tokio::select! {
                     biased;
                     _ = self.state.wait_for(|state| *state != NodeState::Running) => None,
-                    place = self.backlog.reserve() => Some(place),
+                    permit = self.backlog.reserve() => Some(permit),
                 };
-                if let Some(place) = place {
-                    stream.into_std().map(|stream| place.send((stream, peer))).unwrap_or_default();
+                if let Some(permit) = permit {
+                    stream.into_std().map(|stream| permit.send((stream, peer))).unwrap_or_default();
                     continue;
                 }
             }
             if unsorted.available_permits() == 0 {
                 held.hurry.notify_one();
             }
-            let Ok(place) = unsorted.clone().acquire_owned().await else { return };
+            let Ok(permit) = unsorted.clone().acquire_owned().await else { return };
             // An unused notification must not hit a later connection.
             held.hurry.notified().now_or_never();
-            tasks.spawn(self.clone().sort((stream, peer), place, held.clone()));
+            tasks.spawn(self.clone().sort((stream, peer), permit, held.clone()));
         }
     }
 
@@ -208,7 +210,7 @@ impl Way {
     async fn sort(
         mut self,
         (stream, peer): (TcpStream, SocketAddr),
-        place: OwnedSemaphorePermit,
+        permit: OwnedSemaphorePermit,
         held: Arc<Held>,
     ) -> io::Result<()> {
         let mut first = [0; 4];
@@ -221,14 +223,14 @@ impl Way {
         let peeked = stream.peek(&mut first);
         let is_http = matches!(peeked, Ok(4)) && net::is_http(first);
         let stream = TcpStream::from_std(stream)?;
-        if let Some(door) = self.door.as_ref().filter(|_| is_http) {
-            return Visit::new(stream).map(|visit| door.site.welcome(visit));
+        if let Some(http) = self.http.as_ref().filter(|_| is_http) {
+            return Visit::new(stream).map(|visit| http.site.welcome(visit));
         }
         let is_client = Node::behind(&stream).is_none();
         // Without room to wait, the connection keeps its place, so further ones stay in the system's backlog. That also
         // holds up HTTP, and is therefore only done while the node takes connections.
         let waiting = held.waiting.try_acquire();
-        let kept = waiting.is_err().then_some(place);
+        let kept = waiting.is_err().then_some(permit);
         if is_client {
             if kept.is_some() && self.node.is_cut(links::Way::Clients) {
                 return Ok(());

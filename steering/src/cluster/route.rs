@@ -29,9 +29,9 @@ pub(crate) const JSON: &str = "application/json";
 pub(crate) type Components = Vec<(String, RefOr<Schema>)>;
 /// Returns the schema of a type, and adds those that it refers to.
 pub(crate) type Describe = fn(&mut Components) -> RefOr<Schema>;
-type Answer = BoxFuture<'static, Result<Bytes, Problem>>;
+type ResponseFuture = BoxFuture<'static, Result<Bytes, Problem>>;
 /// Takes the parameters as a query, and the body.
-type Call = Box<dyn Fn(Arc<Cluster>, &str, &[u8]) -> Result<Answer, Problem> + Send + Sync>;
+type Call = Box<dyn Fn(Arc<Cluster>, &str, &[u8]) -> Result<ResponseFuture, Problem> + Send + Sync>;
 
 /// A route. Its parameters are one struct: those that `path` names in braces come from there, the others from the query.
 pub(crate) struct Route {
@@ -125,7 +125,7 @@ pub(crate) fn describe<T: ToSchema>(components: &mut Components) -> RefOr<Schema
 }
 
 /// Takes a boxed handler, so that it is compiled once per response type rather than once per route.
-fn respond<A: Serialize + 'static>(handler: BoxFuture<'static, Result<A, Problem>>) -> Answer {
+fn respond<A: Serialize + 'static>(handler: BoxFuture<'static, Result<A, Problem>>) -> ResponseFuture {
     Box::pin(async {
         let mut text =
             serde_json::to_vec(&handler.await?).map_err(|error| Problem::new(500, error.to_string()))?;

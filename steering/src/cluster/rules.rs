@@ -127,7 +127,7 @@ impl Cluster {
     /// The rule with this id.
     pub fn rule(&self, id: &str) -> Result<RuleView, Problem> {
         let rules = self.rules.all();
-        Ok(rules[place_of(&rules, id)?].view())
+        Ok(rules[index_of(&rules, id)?].view())
     }
 
     /// How often the rule with this id has fired.
@@ -188,7 +188,7 @@ impl Cluster {
 
     /// Deletes a rule, and returns it. The requests that it holds or delays go on.
     pub fn delete_rule(&self, id: &str) -> Result<RuleView, Problem> {
-        let rule = self.rules.change(|rules, _| Ok::<_, Problem>(rules.remove(place_of(rules, id)?)))?;
+        let rule = self.rules.change(|rules, _| Ok::<_, Problem>(rules.remove(index_of(rules, id)?)))?;
         Ok(self.end_rule(&rule))
     }
 
@@ -234,7 +234,7 @@ impl Cluster {
     }
 }
 
-fn place_of(rules: &[Arc<ActiveRule>], id: &str) -> Result<usize, Problem> {
+fn index_of(rules: &[Arc<ActiveRule>], id: &str) -> Result<usize, Problem> {
     rules.iter().position(|rule| rule.id == id).ok_or_else(|| {
         let newest: Vec<&str> = rules.iter().rev().take(10).map(|rule| rule.id.as_str()).collect();
         let id = &id[..id.floor_char_boundary(32)];

@@ -1,4 +1,4 @@
-//! The place of one node. It outlives the node: its ports and its directory stay when the node is killed and started again.
+//! The state of a node that survives its restarts: its ports, directory and injected faults.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::Cluster;
 use super::faults::NodeFaults;
 use super::node_state::NodeState;
-use super::port::{Door, Port};
+use super::port::{HttpHandoff, Port};
 use super::service::SteeredService;
 
 /// A node that is ready for clients.
@@ -37,7 +37,7 @@ pub struct Running {
 
 /// One run of the node.
 #[derive(Default)]
-pub(super) struct Life {
+pub(super) struct RunState {
     pub(super) process: Option<Arc<Process>>,
     pub(super) stop: CancellationToken,
     /// False while the node waits for ZooKeeper. Only a kill ends that wait.
@@ -56,7 +56,7 @@ pub struct Slot {
     dir: PathBuf,
     cluster: Weak<Cluster>,
     pub(super) state: watch::Sender<NodeState>,
-    pub(super) life: Mutex<Life>,
+    pub(super) life: Mutex<RunState>,
     pub(super) ports: Mutex<Vec<Arc<Port>>>,
     pub(super) faults: Arc<NodeFaults>,
 }
@@ -118,7 +118,7 @@ impl Slot {
             .lock()
             .iter()
             .find(is_it)
-            .filter(|known| known.door().is_some() == for_clients)
+            .filter(|known| known.http().is_some() == for_clients)
             .cloned();
         if let Some(known) = known {
             return Ok(known.listener());
@@ -126,13 +126,14 @@ impl Slot {
         let failed = |source| BindError { host: host.to_owned(), port, source };
         let cluster = self.cluster.upgrade().ok_or_else(|| failed(std::io::ErrorKind::Interrupted.into()))?;
         let setup = &cluster.setup;
-        let looks_first = setup.is_protected && setup.steer.is_some();
+        let peeks_first = setup.is_protected && setup.steer.is_some();
         let faults = self.faults.clone();
         let is_visited = if setup.is_protected { Arc::default() } else { cluster.site.is_visited.clone() };
-        let door = for_clients.then(|| Door { site: cluster.site.clone(), looks_first, faults, is_visited });
+        let http =
+            for_clients.then(|| HttpHandoff { site: cluster.site.clone(), peeks_first, faults, is_visited });
         let socket = net::bind(host, port).await?;
         let node = (cluster.links.node(self.id), self.state.subscribe());
-        let bound = Port::new(name, socket, door, node, &cluster.runtime).map_err(failed)?;
+        let bound = Port::new(name, socket, http, node, &cluster.runtime).map_err(failed)?;
         self.ports.lock().push(bound.clone());
         Ok(bound.listener())
     }

@@ -38,7 +38,7 @@ use utoipa::{IntoParams, ToSchema};
 use zookeeper::Znodes;
 
 pub use self::snapshot::Snapshot;
-use self::snapshot::{BYTES_MAX, Setback};
+use self::snapshot::{BYTES_MAX, CaptureError};
 use super::Cluster;
 use super::route::{NoParameters, Route, parse_query};
 use crate::problem::{Problem, unknown};
@@ -48,9 +48,9 @@ const SNAPSHOTS_MAX: usize = 64;
 /// The most characters of a name.
 const NAME_MAX: usize = 128;
 /// How long a snapshot waits for open transactions to end, and for partitions to have leaders.
-const QUIET_TIMEOUT: Duration = Duration::from_secs(2);
+const CAPTURE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long clients go on between two attempts.
-const QUIET_PAUSE: Duration = Duration::from_millis(20);
+const CAPTURE_BACKOFF: Duration = Duration::from_millis(20);
 /// How long the logs may take to be read.
 const COPY_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -220,15 +220,15 @@ impl Cluster {
             )));
         }
         let limit = BYTES_MAX.min(self.setup.capacity.request_bytes as u64);
-        let (room, deadline) = (limit.saturating_sub(others.iter().sum()), Instant::now() + QUIET_TIMEOUT);
+        let (room, deadline) = (limit.saturating_sub(others.iter().sum()), Instant::now() + CAPTURE_TIMEOUT);
         let snapshot = loop {
             let paused = self.snapshots.pause.begin();
             match self.capture(room).await {
                 Ok(snapshot) => break Arc::new(snapshot),
-                Err(Setback::Passing(_)) if Instant::now() < deadline => drop(paused),
-                Err(setback) => return Err(setback.into()),
+                Err(CaptureError::Retriable(_)) if Instant::now() < deadline => drop(paused),
+                Err(error) => return Err(error.into()),
             }
-            sleep(QUIET_PAUSE).await;
+            sleep(CAPTURE_BACKOFF).await;
         };
         self.snapshots.named.lock().insert(name.to_owned(), snapshot.clone());
         self.changed.notify_waiters();
@@ -236,21 +236,21 @@ impl Cluster {
     }
 
     /// The cluster as it is now, if its logs have at most `room` bytes.
-    async fn capture(&self, room: u64) -> Result<Snapshot, Setback> {
+    async fn capture(&self, room: u64) -> Result<Snapshot, CaptureError> {
         let brokers: BTreeMap<_, _> = self.brokers().map(|(slot, broker)| (slot.id(), broker)).collect();
         if brokers.is_empty() {
-            return Err(Setback::Lasting("no node is running. Start one first".to_owned()));
+            return Err(CaptureError::Fatal("no node is running. Start one first".to_owned()));
         }
         let (nodes, clock) = (self.slots.iter().map(|slot| slot.id()).collect(), self.saved_clock());
-        let znodes = self.znodes().await.map_err(|problem| Setback::Lasting(problem.detail))?;
+        let znodes = self.znodes().await.map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let is_empty = brokers.values().all(|broker| broker.image().topics.is_empty());
         // In ZooKeeper mode, only the controller tells a broker that knows all from one that is cut off.
         if self.setup.has_zookeeper && !is_empty && self.controller().is_none() {
-            return Err(Setback::Passing(
+            return Err(CaptureError::Retriable(
                 "there is no active controller. Start its node, or wait for an election".to_owned(),
             ));
         }
-        let newest = self.newest_broker().map_err(|problem| Setback::Lasting(problem.detail))?;
+        let newest = self.newest_broker().map_err(|problem| CaptureError::Fatal(problem.detail))?;
         let settings = self.settings();
         let take = move || Snapshot::of(&brokers, &newest, nodes, znodes, (clock, settings), room);
         if is_empty {
@@ -259,7 +259,7 @@ impl Cluster {
         }
         match timeout(COPY_TIMEOUT, spawn_blocking(take)).await {
             Ok(Ok(taken)) => taken,
-            _ => Err(Setback::Lasting(format!(
+            _ => Err(CaptureError::Fatal(format!(
                 "the logs were not read within {COPY_TIMEOUT:?}. Clear any disk faults"
             ))),
         }

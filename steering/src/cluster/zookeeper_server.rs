@@ -1,4 +1,4 @@
-//! The ZooKeeper server that is built into `dev --zookeeper`: it goes down and comes back, and ends the sessions of a node.
+//! Stops and starts the built-in server of `dev --zookeeper`, and expires a node's sessions.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -40,7 +40,7 @@ pub(super) fn settle_host(head: &mut Parts) -> Result<(), Problem> {
 }
 
 /// Refuses what a browser sends for another site. That site may have given its own name to this address.
-pub(super) fn check_page(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool) -> Result<(), Problem> {
+pub(super) fn check_origin(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool) -> Result<(), Problem> {
     let host = text(headers, &HOST).unwrap_or_default();
     if !is_own_host(host) {
         return Err(Problem::new(
@@ -55,9 +55,9 @@ pub(super) fn check_page(headers: &HeaderMap, is_own_host: impl Fn(&str) -> bool
     }
 }
 
-pub(super) fn check_visitor(setup: &Setup, is_local: bool, is_order: bool) -> Result<(), Problem> {
+pub(super) fn check_access(setup: &Setup, is_local: bool, is_write: bool) -> Result<(), Problem> {
     let why = match setup.steer {
-        _ if !is_order && !setup.is_protected => return Ok(()),
+        _ if !is_write && !setup.is_protected => return Ok(()),
         None if setup.is_protected => {
             "the control API is disabled because it would bypass the cluster's TLS, SASL or authorizer. Enable it with --steer loopback"
         }
@@ -106,7 +106,7 @@ mod tests {
             let setup = Setup { steer, is_protected, ..Setup::default() };
             let asked = [(true, false), (true, true), (false, false), (false, true)];
             assert_eq!(
-                asked.map(|(near, order)| check_visitor(&setup, near, order).is_ok()),
+                asked.map(|(near, order)| check_access(&setup, near, order).is_ok()),
                 allowed,
                 "{steer:?}"
             );

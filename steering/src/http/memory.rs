@@ -16,9 +16,9 @@ use tokio::time::{Sleep, sleep};
 /// Up to this size, memory is bounded by the number of connections instead of a budget.
 const UNCOUNTED_BYTES: usize = 64 * 1024;
 /// How often the progress of a transfer is checked.
-const PERIOD: Duration = Duration::from_secs(2);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The progress required in each period while other requests wait for memory.
-const PERIOD_BYTES: usize = 512 * 1024;
+const MIN_PROGRESS_BYTES: usize = 512 * 1024;
 /// How long a transfer may make no progress at all.
 const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -90,7 +90,7 @@ impl Budget {
     /// Completes when `lease` has been held for a while and another request needs it.
     pub(super) async fn reclaim(&self, lease: &Lease) {
         while lease.0.is_some() {
-            sleep(PERIOD).await;
+            sleep(PROGRESS_INTERVAL).await;
             if self.is_contended() {
                 return;
             }
@@ -132,7 +132,7 @@ impl Pace {
         loop {
             let period = self.period.get_or_insert_with(|| {
                 self.bytes = 0;
-                Box::pin(sleep(PERIOD))
+                Box::pin(sleep(PROGRESS_INTERVAL))
             });
             ready!(period.as_mut().poll(cx));
             self.period = None;
@@ -144,8 +144,8 @@ impl Pace {
 
     /// Returns whether the client is too slow.
     fn end_period(&mut self, is_contended: bool) -> bool {
-        self.stalled = if self.bytes == 0 { self.stalled + PERIOD } else { Duration::ZERO };
-        self.stalled >= STALL_TIMEOUT || is_contended && self.bytes < PERIOD_BYTES
+        self.stalled = if self.bytes == 0 { self.stalled + PROGRESS_INTERVAL } else { Duration::ZERO };
+        self.stalled >= STALL_TIMEOUT || is_contended && self.bytes < MIN_PROGRESS_BYTES
     }
 }
 
@@ -160,7 +160,7 @@ mod tests {
             (1..100).find(|_| pace.end_period(is_contended))
         };
         assert_eq!([periods(0, false), periods(1, false)], [Some(15), None]);
-        assert_eq!([periods(1, true), periods(PERIOD_BYTES, true)], [Some(1), None]);
+        assert_eq!([periods(1, true), periods(MIN_PROGRESS_BYTES, true)], [Some(1), None]);
     }
 
     #[test]

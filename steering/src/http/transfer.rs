@@ -10,17 +10,17 @@ use hyper::body::{Body, Incoming};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::memory::{Lease, Pace};
-use super::places::Place;
+use super::pool::PoolEntry;
 use crate::problem::Problem;
 
 /// Reads a body of up to `limit` bytes, after reserving the memory for it.
 pub(super) async fn read_body(
-    place: &Place,
+    entry: &PoolEntry,
     body: &mut Incoming,
     limit: usize,
 ) -> Result<(Vec<u8>, Lease), Problem> {
     let too_large = || Problem::new(413, format!("the request body must not exceed {limit} bytes"));
-    let (budget, declared) = (&place.memory().received, body.size_hint());
+    let (budget, declared) = (&entry.memory().received, body.size_hint());
     if declared.lower() > limit as u64 {
         return Err(too_large());
     }
@@ -39,7 +39,7 @@ pub(super) async fn read_body(
             bytes.extend_from_slice(&data);
         }
         // While the socket has unread bytes, it is the server that is slow.
-        ready!(pace.poll_timeout(cx, budget.is_contended() && place.is_drained.load(Ordering::Relaxed)));
+        ready!(pace.poll_timeout(cx, budget.is_contended() && entry.is_drained.load(Ordering::Relaxed)));
         Poll::Ready(Err(Problem::new(408, "the request body was sent too slowly")))
     })
     .await?;
@@ -50,28 +50,28 @@ pub(super) async fn read_body(
 
 /// The socket of a connection, with a write timeout.
 pub(super) struct Socket<'a> {
-    place: &'a Place,
+    entry: &'a PoolEntry,
     pace: Pace,
 }
 
 impl<'a> Socket<'a> {
-    pub(super) fn of(place: &'a Place) -> Self {
-        Self { place, pace: Pace::default() }
+    pub(super) fn of(entry: &'a PoolEntry) -> Self {
+        Self { entry, pace: Pace::default() }
     }
 
     fn or_timeout<T>(&mut self, cx: &mut Context<'_>, polled: Poll<io::Result<T>>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             return polled;
         }
-        ready!(self.pace.poll_timeout(cx, self.place.memory().responses.is_contended()));
+        ready!(self.pace.poll_timeout(cx, self.entry.memory().responses.is_contended()));
         Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client reads its response too slowly")))
     }
 }
 
 impl AsyncRead for Socket<'_> {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut *self.place.visit.lock()).poll_read(cx, buf);
-        self.place.is_drained.store(buf.remaining() > 0, Ordering::Relaxed);
+        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_read(cx, buf);
+        self.entry.is_drained.store(buf.remaining() > 0, Ordering::Relaxed);
         polled
     }
 }
@@ -86,21 +86,21 @@ impl AsyncWrite for Socket<'_> {
         cx: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut *self.place.visit.lock()).poll_write_vectored(cx, parts);
+        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_write_vectored(cx, parts);
         let written = ready!(self.or_timeout(cx, polled))?;
         self.pace.bytes += written;
         Poll::Ready(Ok(written))
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut *self.place.visit.lock()).poll_flush(cx);
+        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_flush(cx);
         ready!(self.or_timeout(cx, polled))?;
         self.pace = Pace::default();
         Poll::Ready(Ok(()))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut *self.place.visit.lock()).poll_shutdown(cx);
+        let polled = Pin::new(&mut *self.entry.visit.lock()).poll_shutdown(cx);
         self.or_timeout(cx, polled)
     }
 }

@@ -16,7 +16,7 @@ use protocol::messages::delete_acls_request::DeleteAclsFilter;
 use protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use self::chosen::{Chosen, Entry, Resource};
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -32,15 +32,15 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 const ACTIONS: [&str; 3] = ["add", "remove", "list"];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
     check(&options)?;
     let report = |exception: Exception| {
         screen::failure(format!("Error while executing ACL command: {}", exception.outer_message()));
         advice::on(&exception);
         screen::failure(exception.trace());
     };
-    act(&options).await.map_err(|refusal| refusal.reported(report))
+    act(&options).await.map_err(|exit| exit.reported(report))
 }
 
 /// Who keeps the ACLs.
@@ -49,7 +49,7 @@ enum Store {
     ZooKeeper(Znodes),
 }
 
-async fn act(options: &Options) -> Result<(), Refusal> {
+async fn act(options: &Options) -> Result<(), Exit> {
     let store = match options.has("authorizer-properties") {
         true => Store::ZooKeeper(in_zookeeper::connect(options).await?),
         false => Store::Cluster(connect::to_either(options)?),
@@ -64,7 +64,7 @@ async fn act(options: &Options) -> Result<(), Refusal> {
 }
 
 /// Checks that the options fit together.
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     for older in ["authorizer", "authorizer-properties"] {
         options.exclude(older, &["bootstrap-server", "bootstrap-controller"])?;
     }
@@ -118,7 +118,7 @@ fn changer(admin: &Admin) -> Target<'static> {
     if admin.client().config().bootstrap_controllers.is_empty() { Target::Any } else { Target::Controller }
 }
 
-async fn add(store: &Store, chosen: &Chosen) -> Result<(), Refusal> {
+async fn add(store: &Store, chosen: &Chosen) -> Result<(), Exit> {
     for (resource, entries) in chosen {
         screen::out(format!("Adding ACLs for resource `{resource}`: \n {}\n", lines(entries)));
         let admin = match store {
@@ -148,7 +148,7 @@ async fn add(store: &Store, chosen: &Chosen) -> Result<(), Refusal> {
 }
 
 /// Removes the entries, or all entries of a resource if none are given.
-async fn remove(store: &Store, options: &Options, chosen: &Chosen) -> Result<(), Refusal> {
+async fn remove(store: &Store, options: &Options, chosen: &Chosen) -> Result<(), Exit> {
     for (resource, entries) in chosen {
         let question = match entries.is_empty() {
             true => {
@@ -214,7 +214,7 @@ fn is_yes(input: impl BufRead) -> Thrown<bool> {
     }
 }
 
-async fn list(store: &Store, options: &Options) -> Result<(), Refusal> {
+async fn list(store: &Store, options: &Options) -> Result<(), Exit> {
     let resources = chosen::resources(options)?;
     let found = match store {
         Store::Cluster(admin) => find(admin, &resources).await?,

@@ -1,13 +1,13 @@
-//! `kafka-broker-api-versions`: the requests that each broker supports.
+//! `kafka-broker-api-versions`: the API versions that each broker supports.
 //!
-//! People use it to ask whether a broker is there. So it fails soon, unlike the other tools.
+//! It is often used as a health check, so it has a shorter timeout than the other tools.
 
 use client::{Node, NodeVersions, messages};
 use messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use protocol::versions::{APIS, Listener, range};
 use serde_json::{Value, json};
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Exit, Options};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::Exception;
@@ -19,7 +19,7 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 const RESPONSE_TIMEOUT_MS: &str = "2000";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["bootstrap-server"])?;
     let servers = options.text("bootstrap-server")?;

@@ -6,7 +6,7 @@ use protocol::base64_id;
 use serde_json::{Map, Value, json};
 
 use super::configs::resources::resource_names;
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -21,15 +21,15 @@ const ACTIONS: [&str; 4] = ["alter", "delete", "describe", "list"];
 const SETTINGS: [(&str, &str); 3] = [("interval", "interval.ms"), ("metrics", "metrics"), ("match", "match")];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
     check(&options)?;
     let admin = connect::to_brokers(&options)?;
-    act(&options, &admin).await.map_err(|exception| Refusal::logged(exception, "client metrics", CLASS))
+    act(&options, &admin).await.map_err(|exception| Exit::logged(exception, "client metrics", CLASS))
 }
 
 /// Checks that the options fit together.
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     let refuse = |message: &str| Err(Exception::illegal_argument(message).into());
     if options.count(&ACTIONS) != 1 {
         let message = "Command must include exactly one action: --alter, --delete, --describe or --list.";

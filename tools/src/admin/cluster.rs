@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::admin::broker_api_versions;
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 use crate::args::newer_options;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -22,7 +22,7 @@ const FENCED: &str = "--include-fenced-brokers";
 const CLIENT: &str = "org.apache.kafka.clients.admin.KafkaAdminClient";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let given = COMMANDS.read(arguments)?;
     given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
     let properties = connect::properties(given.value("--config"))?;

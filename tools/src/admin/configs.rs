@@ -10,7 +10,7 @@ mod scram;
 use client::Admin;
 
 use self::entities::{Entities, Kind};
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Exit, Options};
 use crate::args::usage::Usage;
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
@@ -23,7 +23,7 @@ const NO_PAIRS: &str = "requirement failed: Invalid entity config: all configs t
                         \"key=val\" or  \"key=[val1,val2]\" to group values which contain commas.";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let report = |exception: Exception| {
         if is_plain(&exception) {
             return screen::err(exception.message());
@@ -32,10 +32,10 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
         advice::on(&exception);
         screen::err(exception.trace());
     };
-    act(arguments).await.map_err(|refusal| refusal.reported(report))
+    act(arguments).await.map_err(|exit| exit.reported(report))
 }
 
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
+async fn act(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     let entities = Entities::check(&options)?;
     if let Some(address) = options.value("zookeeper")? {

@@ -1,4 +1,4 @@
-//! `kafka-delegation-tokens`: makes, renews, ends and describes delegation tokens (KIP-48).
+//! `kafka-delegation-tokens`: creates, renews, expires and describes delegation tokens (KIP-48).
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::json;
 
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -32,7 +32,7 @@ const ACTIONS: [(&str, &[&str], &[&str]); 4] = [
 ];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     let chosen: Vec<_> = ACTIONS.iter().filter(|(action, ..)| options.has(action)).collect();
     let [(action, required, excluded)] = chosen[..] else {

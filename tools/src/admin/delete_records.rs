@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::{Admin, TopicPartition};
 use serde::Deserialize;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Exit, Options};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -30,7 +30,7 @@ struct BeforeOffset {
 }
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["bootstrap-server", "offset-json-file"])?;
     let admin = connect::to_brokers(&options)?;

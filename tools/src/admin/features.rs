@@ -13,7 +13,7 @@ use protocol::features::{
 use serde_json::json;
 
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 use crate::args::newer_options;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -28,16 +28,16 @@ const FEATURES: [&str; 6] =
     [KRAFT_VERSION, TRANSACTION_VERSION, GROUP_VERSION, ELR_VERSION, SHARE_VERSION, STREAMS_VERSION];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     // This tool never prints more than the message.
     let report = |exception: Exception| {
         advice::on(&exception);
         screen::err(exception.outer_message());
     };
-    act(arguments).await.map_err(|refusal| refusal.reported(report))
+    act(arguments).await.map_err(|exit| exit.reported(report))
 }
 
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
+async fn act(arguments: &[String]) -> Result<(), Exit> {
     let given = COMMANDS.read(arguments)?;
     // These two need no cluster.
     match given.command {
@@ -69,7 +69,7 @@ async fn act(arguments: &[String]) -> Result<(), Refusal> {
 }
 
 /// The node that `describe` asks.
-fn node(given: &Given) -> Result<Target<'static>, Refusal> {
+fn node(given: &Given) -> Result<Target<'static>, Exit> {
     match given.number::<i32>("--node-id")? {
         Some(id @ ..0) => Err(failed(format!("Invalid node id {id}: must be non-negative.")).into()),
         id => Ok(id.map_or(Target::Any, Target::Node)),

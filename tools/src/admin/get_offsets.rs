@@ -3,7 +3,7 @@
 use client::{OffsetAt, TopicPartition};
 use serde_json::json;
 
-use crate::args::jopt::{Options, Refusal, parts};
+use crate::args::jopt::{Exit, Options, parts};
 use crate::args::topic_filter::{TopicFilter, is_internal};
 use crate::args::usage::Usage;
 use crate::connect;
@@ -16,7 +16,7 @@ const NO_TIME: &str = "Please use -1 or latest / -2 or earliest / -3 or max-time
                        latest-tiered, or a specified long format timestamp";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let report = |exception: Exception| {
         screen::err(format!("Error occurred: {}", exception.message()));
         if !exception.is("TerseException") {
@@ -24,12 +24,12 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
             screen::err(exception.trace());
         }
     };
-    act(arguments).await.map_err(|refusal| refusal.reported(report))
+    act(arguments).await.map_err(|exit| exit.reported(report))
 }
 
-async fn act(arguments: &[String]) -> Result<(), Refusal> {
-    let options = Options::read(USAGE, arguments).map_err(|refusal| match refusal {
-        Refusal::Thrown(exception) => Exception::terse(exception.message()).into(),
+async fn act(arguments: &[String]) -> Result<(), Exit> {
+    let options = Options::read(USAGE, arguments).map_err(|exit| match exit {
+        Exit::Thrown(exception) => Exception::terse(exception.message()).into(),
         other => other,
     })?;
     options.require(&["bootstrap-server"])?;

@@ -1,9 +1,9 @@
-//! `kafka-leader-election`: elects the preferred leaders again, or leaders that are not in sync.
+//! `kafka-leader-election`: triggers a preferred or an unclean leader election.
 
 use client::{Admin, Election, ErrorCode, TopicPartition};
 use serde::Deserialize;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Exit, Options};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect;
@@ -29,7 +29,7 @@ struct ChosenPartition {
 }
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     check(&options)?;
     let election = election(options.text("election-type")?)?;
@@ -85,11 +85,7 @@ fn partitions(options: &Options) -> Thrown<Option<Vec<TopicPartition>>> {
     Ok(Some(partitions))
 }
 
-async fn elect(
-    admin: &Admin,
-    election: Election,
-    partitions: Option<&[TopicPartition]>,
-) -> Result<(), Refusal> {
+async fn elect(admin: &Admin, election: Election, partitions: Option<&[TopicPartition]>) -> Result<(), Exit> {
     let results = admin.elect_leaders(election, partitions).await?;
     let mut results: Vec<_> = results.into_iter().collect();
     hash_order::sort(&mut results, hash_order::DEFAULT, |(partition, _)| partition.clone());
@@ -123,5 +119,5 @@ async fn elect(
     for (_, error) in &failed {
         screen::err(format!("\tSuppressed: {error}"));
     }
-    Err(Refusal::Failed)
+    Err(Exit::Failed)
 }

@@ -2,7 +2,7 @@
 
 use client::{LogDir, Result as Answered};
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Exit, Options};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
@@ -14,7 +14,7 @@ use crate::output::{json, screen};
 pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka-log-dirs.txt"));
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["bootstrap-server", "describe"])?;
     let admin = connect::to_brokers(&options)?;
@@ -27,7 +27,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     if !absent.is_empty() {
         let message = "ERROR: The given brokers do not exist from --broker-list";
         screen::err(format!("{message}: {}. Current existent brokers: {}", id_list(&absent), id_list(&all)));
-        return Err(Refusal::Failed);
+        return Err(Exit::Failed);
     }
     let brokers = if wanted.is_empty() { all } else { wanted };
     // Standard output has JSON anyway, but also two lines around it.

@@ -1,4 +1,4 @@
-//! `kafka-metadata-quorum`: the controllers that vote on metadata, and those nodes that only read it.
+//! `kafka-metadata-quorum`: describes the KRaft voters and observers, and adds or removes controllers.
 
 mod new_voter;
 
@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::admin::cluster;
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 use crate::args::newer_options;
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
@@ -23,7 +23,7 @@ pub(crate) const COMMANDS: Commands =
         .with_newer(newer_options::QUORUM);
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let given = COMMANDS.read(arguments)?;
     given.one_of(&["--bootstrap-server", "--bootstrap-controller"])?;
     let properties = connect::properties(given.value("--command-config"))?;
@@ -48,8 +48,8 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     }
 }
 
-fn terse<T>(message: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::Terse(message.into()))
+fn terse<T>(message: impl Into<String>) -> Result<T, Exit> {
+    Err(Exit::Terse(message.into()))
 }
 
 fn leader(quorum: &Quorum) -> Thrown<&QuorumReplica> {
@@ -137,17 +137,13 @@ fn replication(quorum: &Quorum, given: &Given) -> Thrown<()> {
     Ok(())
 }
 
-async fn add(
-    given: &Given,
-    config: &Properties,
-    admin: impl FnOnce() -> Thrown<Admin>,
-) -> Result<(), Refusal> {
+async fn add(given: &Given, config: &Properties, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
     if given.value("--command-config").is_none() {
         return terse(
             "You must supply the configuration file of the controller you are adding when using add-controller.",
         );
     }
-    let request = new_voter::request(config).map_err(Refusal::Terse)?;
+    let request = new_voter::request(config).map_err(Exit::Terse)?;
     if given.has("--dry-run") {
         screen::out(format!("DRY RUN of adding {}", new_voter::describe(&request)));
         return Ok(());
@@ -158,7 +154,7 @@ async fn add(
     Ok(())
 }
 
-async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Refusal> {
+async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<(), Exit> {
     let id = given.required_number("--controller-id")?;
     let directory = given.required("--controller-directory-id")?;
     if id < 0 {
@@ -177,7 +173,7 @@ async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<
     }
     let admin = admin()?;
     let failed = |what: &str, exception: Exception| {
-        Refusal::Terse(format!(
+        Exit::Terse(format!(
             "Failed to {what} {id}: {}. To unregister the controller from the cluster, run `kafka-cluster.sh \
              unregister-controller --id {id}`.",
             exception.message()

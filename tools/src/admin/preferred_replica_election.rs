@@ -1,14 +1,14 @@
 //! `kafka-preferred-replica-election`: the tool of Apache Kafka 2, as a call of `kafka-leader-election`.
 
 use crate::admin::leader_election;
-use crate::args::jopt::{Options, Refusal, exit_with, usage_error};
+use crate::args::jopt::{Exit, Options, exit_with, usage_error};
 use crate::args::usage::Usage;
 use crate::znodes::Znodes;
 
 pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-preferred-replica-election.txt"));
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     let servers = match (options.value("bootstrap-server")?, options.value("zookeeper")?) {
         (Some(servers), None) => servers.to_owned(),
@@ -23,5 +23,5 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
         Some(file) => format!("--path-to-json-file={file}"),
         None => "--all-topic-partitions".to_owned(),
     });
-    leader_election::run(&words).await.or_else(|refusal| exit_with(refusal.print(leader_election::USAGE)))
+    leader_election::run(&words).await.or_else(|exit| exit_with(exit.print(leader_election::USAGE)))
 }

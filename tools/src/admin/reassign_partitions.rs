@@ -11,7 +11,7 @@ use client::Admin;
 use serde_json::json;
 
 use self::assignment::Assignment;
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::java::exception::Thrown;
@@ -45,7 +45,7 @@ const ACTIONS: [Action; 5] = [
 ];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     let Err(exception) = act(&options, check(&options)?).await else { return Ok(()) };
     if exception.is("TerseException") {
@@ -55,11 +55,11 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
         advice::on(&exception);
         screen::failure(exception.trace());
     }
-    Err(Refusal::Failed)
+    Err(Exit::Failed)
 }
 
 /// Checks that the options fit together. Returns the action.
-fn check(options: &Options) -> Result<&'static str, Refusal> {
+fn check(options: &Options) -> Result<&'static str, Exit> {
     let chosen: Vec<&Action> = ACTIONS.iter().filter(|(action, ..)| options.has(action)).collect();
     let [(action, required, possible)] = chosen[..] else {
         let actions = ACTIONS.map(|(action, ..)| format!("--{action}")).join(", ");
@@ -97,7 +97,7 @@ async fn act(options: &Options, action: &str) -> Thrown<()> {
     let keeps_throttles = options.has("preserve-throttles");
     match action {
         "generate" => generate::generate(options, &admin).await,
-        "execute" => execute::execute(&admin, &assignment()?, &execute::How::read(options)?).await,
+        "execute" => execute::execute(&admin, &assignment()?, &execute::ExecuteOptions::read(options)?).await,
         "verify" => verify::verify(&admin, &assignment()?, keeps_throttles).await,
         "cancel" => {
             execute::cancel(&admin, &assignment()?, execute::timeout(options)?).await?;
@@ -139,7 +139,7 @@ mod tests {
         let check = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             match Options::read(USAGE, &words).and_then(|options| check(&options)) {
-                Err(Refusal::Usage(message)) => message,
+                Err(Exit::Usage(message)) => message,
                 other => other.unwrap().to_owned(),
             }
         };

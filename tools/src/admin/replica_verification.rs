@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use protocol::batch;
 
-use crate::args::jopt::{Options, Refusal, exit_with};
+use crate::args::jopt::{Exit, Options, exit_with};
 use crate::args::topic_filter::TopicFilter;
 use crate::args::usage::Usage;
 use crate::java::exception::Thrown;
@@ -22,7 +22,7 @@ pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-repli
 const CLASS: &str = "org.apache.kafka.tools.ReplicaVerificationTool";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     screen::log("WARN", "This tool is deprecated and may be removed in a future major release.", CLASS);
     tokio::select! {
         failed = verify(arguments) => failed,
@@ -31,7 +31,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
 }
 
 /// Compares the replicas until something makes that impossible.
-async fn verify(arguments: &[String]) -> Result<(), Refusal> {
+async fn verify(arguments: &[String]) -> Result<(), Exit> {
     let mut verification = Verification::prepare(arguments).await?;
     screen::out(format!("{}: verification process is started", now()));
     loop {
@@ -57,7 +57,7 @@ struct Verification {
 }
 
 impl Verification {
-    async fn prepare(arguments: &[String]) -> Result<Self, Refusal> {
+    async fn prepare(arguments: &[String]) -> Result<Self, Exit> {
         let options = Options::read(USAGE, arguments)?;
         options.require(&["broker-list"])?;
         let servers = options.text("broker-list")?;
@@ -77,7 +77,7 @@ impl Verification {
         if replicas.is_empty() {
             let why = "if specified, is either filtering out all topics or there is no topic.";
             screen::log_error(format!("No topics found. [topics-include] {why}"), CLASS);
-            return Err(Refusal::Failed);
+            return Err(Exit::Failed);
         }
         let at = match options.number::<i64>("time")? {
             None | Some(-1) => OffsetAt::Latest,
@@ -99,7 +99,7 @@ impl Verification {
     }
 
     /// Reads all replicas from the same offsets on, and compares them.
-    async fn round(&mut self) -> Result<(), Refusal> {
+    async fn round(&mut self) -> Result<(), Exit> {
         let mut read: BTreeMap<TopicPartition, Vec<Replica>> = BTreeMap::new();
         let mut brokers: BTreeMap<i32, BTreeMap<TopicPartition, i64>> = BTreeMap::new();
         for (partition, replicas) in &self.replicas {
@@ -135,7 +135,7 @@ impl Verification {
                     }
                     Err(what) => {
                         screen::out(format!("{}: partition {partition}: {what}", now()));
-                        return Err(Refusal::Failed);
+                        return Err(Exit::Failed);
                     }
                 }
             }

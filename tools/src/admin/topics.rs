@@ -10,7 +10,7 @@ use protocol::parse_base64_id;
 use uuid::Uuid;
 
 use super::reassign_partitions::assignment::repeated;
-use crate::args::jopt::{Options, Refusal, key_and_value, parts, usage_error};
+use crate::args::jopt::{Exit, Options, key_and_value, parts, usage_error};
 use crate::args::topic_filter::{TopicFilter, is_internal};
 use crate::args::usage::Usage;
 use crate::connect;
@@ -26,7 +26,7 @@ const COLLISION: &str = "WARNING: Due to limitations in metric names, topics wit
                          could collide. To avoid issues it is best to use either, but not both.";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     check(&options)?;
     let done = if options.has("zookeeper") {
@@ -34,7 +34,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     } else {
         act(&options, &connect::to_brokers(&options)?).await
     };
-    done.map_err(|exception| Refusal::logged(exception, "topic", CLASS))
+    done.map_err(|exception| Exit::logged(exception, "topic", CLASS))
 }
 
 /// The things that the tool can do.
@@ -48,7 +48,7 @@ const REPORTS: [&str; 4] = [
 ];
 
 /// Checks that the options fit together.
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     if options.count(&ACTIONS) != 1 {
         let message =
             "Command must include exactly one action: --list, --describe, --create, --alter or --delete";
@@ -88,7 +88,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
 }
 
 /// Refuses what only brokers know, such as their defaults.
-fn check_for_zookeeper(options: &Options) -> Result<(), Refusal> {
+fn check_for_zookeeper(options: &Options) -> Result<(), Exit> {
     options.exclude(
         "zookeeper",
         &["bootstrap-server", "topic-id", "under-min-isr-partitions", "at-min-isr-partitions"],
@@ -103,7 +103,7 @@ fn check_for_zookeeper(options: &Options) -> Result<(), Refusal> {
 }
 
 /// Checks that each option belongs to the action.
-fn check_actions(options: &Options) -> Result<(), Refusal> {
+fn check_actions(options: &Options) -> Result<(), Exit> {
     let only_with = |name: &str, actions: &[&str]| {
         let others: Vec<&str> = ACTIONS.into_iter().filter(|action| !actions.contains(action)).collect();
         options.exclude(name, &others)

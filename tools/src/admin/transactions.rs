@@ -1,4 +1,4 @@
-//! `kafka-transactions`: what coordinators and partitions know of transactions, and the end of those that hang.
+//! `kafka-transactions`: lists and describes transactions and producers, and finds and aborts hanging transactions.
 //!
 //! A transaction hangs if it is open in a partition, and its coordinator will not write a marker there. Then read_committed
 //! consumers do not get past it.
@@ -20,7 +20,7 @@ use protocol::StrBytes;
 use serde_json::Value;
 
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 use crate::connect;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::advice;
@@ -30,10 +30,10 @@ use crate::output::table::{Shown, Table};
 pub(crate) const COMMANDS: Commands = Commands::with_json(include_str!("../../usage/kafka-transactions.txt"));
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let given = match COMMANDS.read(arguments) {
         Err(_) if arguments.iter().any(|word| word == "-v" || word == "--version") => {
-            return Err(Refusal::Answer(crate::KAFKA_VERSION.to_owned()));
+            return Err(Exit::Answer(crate::KAFKA_VERSION.to_owned()));
         }
         given => given?,
     };
@@ -50,16 +50,16 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     }
 }
 
-fn terse<T>(message: impl std::fmt::Display) -> Result<T, Refusal> {
-    Err(Refusal::Terse(message.to_string()))
+fn terse<T>(message: impl std::fmt::Display) -> Result<T, Exit> {
+    Err(Exit::Terse(message.to_string()))
 }
 
 /// The end of the tool after a call has failed.
-fn failed(what: impl std::fmt::Display) -> impl FnOnce(Exception) -> Refusal {
+fn failed(what: impl std::fmt::Display) -> impl FnOnce(Exception) -> Exit {
     move |error| {
         advice::on(&error);
         let message = error.message();
-        Refusal::Terse(format!("{what}: {message}. Enable debug logging for additional detail."))
+        Exit::Terse(format!("{what}: {message}. Enable debug logging for additional detail."))
     }
 }
 
@@ -108,7 +108,7 @@ async fn listed(admin: &Admin, request: &ListTransactionsRequest) -> Thrown<Vec<
     Ok(all)
 }
 
-async fn list(given: &Given, admin: &Admin) -> Result<(), Refusal> {
+async fn list(given: &Given, admin: &Admin) -> Result<(), Exit> {
     let duration = given.number("--duration-filter")?.unwrap_or(-1);
     let request = ListTransactionsRequest::default()
         .with_duration_filter(duration)
@@ -147,7 +147,7 @@ fn partitions(transaction: &TransactionState) -> impl Iterator<Item = TopicParti
     })
 }
 
-async fn describe(given: &Given, admin: &Admin) -> Result<(), Refusal> {
+async fn describe(given: &Given, admin: &Admin) -> Result<(), Exit> {
     let id = given.required("--transactional-id")?;
     let what = format!("Failed to describe transaction state of transactional-id `{id}`");
     let (coordinator, found) = described(id, admin).await.map_err(failed(what))?;
@@ -187,11 +187,11 @@ async fn producers(
     Ok(found.active_producers)
 }
 
-fn partition(given: &Given) -> Result<TopicPartition, Refusal> {
+fn partition(given: &Given) -> Result<TopicPartition, Exit> {
     Ok(TopicPartition::new(given.required("--topic")?, given.required_number("--partition")?))
 }
 
-async fn describe_producers(given: &Given, admin: &Admin) -> Result<(), Refusal> {
+async fn describe_producers(given: &Given, admin: &Admin) -> Result<(), Exit> {
     let (broker, partition) = (given.number("--broker-id")?, partition(given)?);
     let whom = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
     let what = format!("Failed to describe producers for partition {partition} on {whom}");
@@ -216,7 +216,7 @@ fn began_at(producers: Vec<ProducerState>, start: i64) -> Option<ProducerState> 
     producers.into_iter().find(|producer| start >= 0 && producer.current_txn_start_offset == start)
 }
 
-async fn abort(given: &Given, admin: &Admin) -> Result<(), Refusal> {
+async fn abort(given: &Given, admin: &Admin) -> Result<(), Exit> {
     let partition = partition(given)?;
     let start: Option<i64> = given.number("--start-offset")?;
     let producer_id: Option<i64> = given.number("--producer-id")?;
@@ -278,7 +278,7 @@ struct Open {
     producer: ProducerState,
 }
 
-async fn find_hanging(given: &Given, admin: &Admin) -> Result<(), Refusal> {
+async fn find_hanging(given: &Given, admin: &Admin) -> Result<(), Exit> {
     let (broker, topic) = (given.number::<i32>("--broker-id")?, given.value("--topic"));
     if topic.is_none() && broker.is_none() {
         return terse(
@@ -325,7 +325,7 @@ async fn searched(
     topic: Option<&str>,
     broker: Option<i32>,
     admin: &Admin,
-) -> Result<Vec<TopicPartition>, Refusal> {
+) -> Result<Vec<TopicPartition>, Exit> {
     let topics = admin.list_topics().await.map_err(Exception::from);
     let topics = topics.map_err(failed("Failed to list topics"))?;
     if topic.is_some_and(|topic| topics.iter().all(|known| known.name != topic)) {
@@ -340,7 +340,7 @@ async fn searched(
 }
 
 /// Those of these transactions that no coordinator will end.
-async fn hanging(open: Vec<Open>, admin: &Admin) -> Result<Vec<Open>, Refusal> {
+async fn hanging(open: Vec<Open>, admin: &Admin) -> Result<Vec<Open>, Exit> {
     if open.is_empty() {
         return Ok(open);
     }
@@ -366,7 +366,7 @@ async fn hanging(open: Vec<Open>, admin: &Admin) -> Result<Vec<Open>, Refusal> {
 }
 
 /// Ends the open transaction of an id by taking the id over, as a new producer would.
-async fn terminate(id: &str, admin: &Admin) -> Result<(), Refusal> {
+async fn terminate(id: &str, admin: &Admin) -> Result<(), Exit> {
     let config = admin.client().config();
     let request = InitProducerIdRequest::default()
         .with_transactional_id(Some(TransactionalId(text(id))))

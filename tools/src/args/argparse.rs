@@ -6,7 +6,7 @@
 
 use std::str::FromStr;
 
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 use crate::args::newer_options::{self, Newer};
 use crate::output::advice;
 
@@ -161,7 +161,7 @@ impl Commands {
     }
 
     /// Reads the arguments of a tool. Answers `--help`.
-    pub(crate) fn read(self, arguments: &[String]) -> Result<Given, Refusal> {
+    pub(crate) fn read(self, arguments: &[String]) -> Result<Given, Exit> {
         let mut texts = self.texts();
         let (tool, usage) = texts.next().unwrap_or_default();
         let (values, words) = (Vec::new(), Vec::new());
@@ -191,7 +191,7 @@ impl Commands {
             let known = &given.known[at];
             if known.is("--help") {
                 let newer = newer_options::help(given.known.iter().filter_map(|known| known.newer));
-                return Err(Refusal::Answer(format!("{}{newer}", given.usage)));
+                return Err(Exit::Answer(format!("{}{newer}", given.usage)));
             }
             let value = match value {
                 None if known.has_value => arguments.next_if(|next| !is_option(next)).cloned(),
@@ -221,7 +221,7 @@ impl Commands {
 
 impl Given {
     /// Finds an option by one of its forms, or by a beginning that only one option has.
-    fn find(&self, form: &str, argument: &str) -> Result<usize, Refusal> {
+    fn find(&self, form: &str, argument: &str) -> Result<usize, Exit> {
         if let Some(at) = self.known.iter().position(|known| known.is(form)) {
             return Ok(at);
         }
@@ -249,9 +249,9 @@ impl Given {
     }
 
     /// Says what is wrong, after the first lines of the usage text.
-    pub(crate) fn refuse(&self, message: &str) -> Refusal {
+    pub(crate) fn refuse(&self, message: &str) -> Exit {
         let usage = self.usage.split_once("\n\n").map_or(self.usage, |(usage, _)| usage);
-        Refusal::Terse(format!("{usage}\n{}: error: {message}", self.tool))
+        Exit::Terse(format!("{usage}\n{}: error: {message}", self.tool))
     }
 
     /// Every value of an option.
@@ -275,12 +275,12 @@ impl Given {
     }
 
     /// The value of an option that cannot be left out.
-    pub(crate) fn required(&self, option: &str) -> Result<&str, Refusal> {
+    pub(crate) fn required(&self, option: &str) -> Result<&str, Exit> {
         self.value(option).ok_or_else(|| self.refuse(&format!("argument {} is required", self.forms(option))))
     }
 
     /// The same for a number.
-    pub(crate) fn required_number<N: FromStr>(&self, option: &str) -> Result<N, Refusal> {
+    pub(crate) fn required_number<N: FromStr>(&self, option: &str) -> Result<N, Exit> {
         let value = self.required(option)?;
         value.parse().map_err(|_| {
             let kind = match size_of::<N>() {
@@ -292,12 +292,12 @@ impl Given {
     }
 
     /// The number of an option that can be left out.
-    pub(crate) fn number<N: FromStr>(&self, option: &str) -> Result<Option<N>, Refusal> {
+    pub(crate) fn number<N: FromStr>(&self, option: &str) -> Result<Option<N>, Exit> {
         self.has(option).then(|| self.required_number(option)).transpose()
     }
 
     /// Refuses the arguments unless exactly one of these options was given.
-    pub(crate) fn one_of(&self, options: &[&str]) -> Result<(), Refusal> {
+    pub(crate) fn one_of(&self, options: &[&str]) -> Result<(), Exit> {
         let given: Vec<&str> =
             options.iter().filter(|option| self.has(option)).map(|option| self.forms(option)).collect();
         match given[..] {
@@ -338,9 +338,9 @@ mod tests {
         COMMANDS.read(&words).map_err(last_line)
     }
 
-    fn last_line(refusal: Refusal) -> String {
-        match refusal {
-            Refusal::Terse(text) => text.lines().last().unwrap().to_owned(),
+    fn last_line(exit: Exit) -> String {
+        match exit {
+            Exit::Terse(text) => text.lines().last().unwrap().to_owned(),
             other => format!("{other:?}"),
         }
     }

@@ -14,7 +14,7 @@ use crate::output::{advice, screen};
 
 /// Why a tool exits early or fails.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum Exit {
     /// The options do not fit together. The tool prints this message and its usage.
     Usage(String),
     /// The tool prints this, and ends without an error.
@@ -29,34 +29,34 @@ pub(crate) enum Refusal {
     Code(u8),
 }
 
-impl From<Exception> for Refusal {
+impl From<Exception> for Exit {
     fn from(exception: Exception) -> Self {
-        Refusal::Thrown(exception)
+        Exit::Thrown(exception)
     }
 }
 
-impl From<client::Error> for Refusal {
+impl From<client::Error> for Exit {
     fn from(error: client::Error) -> Self {
-        Refusal::Thrown(error.into())
+        Exit::Thrown(error.into())
     }
 }
 
 /// Fails with a message, followed by the usage.
-pub(crate) fn usage_error<T>(message: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::Usage(message.into()))
+pub(crate) fn usage_error<T>(message: impl Into<String>) -> Result<T, Exit> {
+    Err(Exit::Usage(message.into()))
 }
 
 /// The result of a tool that has determined its exit code.
-pub(crate) fn exit_with(code: u8) -> Result<(), Refusal> {
-    if code == 0 { Ok(()) } else { Err(Refusal::Code(code)) }
+pub(crate) fn exit_with(code: u8) -> Result<(), Exit> {
+    if code == 0 { Ok(()) } else { Err(Exit::Code(code)) }
 }
 
-impl Refusal {
+impl Exit {
     /// Prints an exception in the tool's own format.
     pub(crate) fn reported(self, report: impl FnOnce(Exception)) -> Self {
-        let Refusal::Thrown(exception) = self else { return self };
+        let Exit::Thrown(exception) = self else { return self };
         report(exception);
-        Refusal::Failed
+        Exit::Failed
     }
 
     /// Prints an exception in the format of `kafka-topics` and the tools modeled on it.
@@ -64,20 +64,20 @@ impl Refusal {
         screen::failure(format!("Error while executing {command} command : {}", exception.message()));
         advice::on(&exception);
         screen::log_error(exception.unwrapped().trace(), class);
-        Refusal::Failed
+        Exit::Failed
     }
 
     /// Makes `--help` exit with 1, as some of Apache Kafka's tools do.
     pub(crate) fn failing_help(self) -> Self {
-        let Refusal::Answer(text) = self else { return self };
+        let Exit::Answer(text) = self else { return self };
         screen::out(text);
-        Refusal::Failed
+        Exit::Failed
     }
 
     /// Makes the tool print its usage too, whatever is wrong with an option.
     pub(crate) fn with_usage(self) -> Self {
         match self {
-            Refusal::Thrown(exception) => Refusal::Usage(exception.message()),
+            Exit::Thrown(exception) => Exit::Usage(exception.message()),
             other => other,
         }
     }
@@ -85,7 +85,7 @@ impl Refusal {
     /// Prints why the tool ends. Returns its exit code.
     pub(crate) fn print(self, usage: Usage) -> u8 {
         match self {
-            Refusal::Usage(message) => {
+            Exit::Usage(message) => {
                 // The answer to `--help` begins with the sentence about the tool.
                 let newer = if message == usage.about() { usage.newer } else { &[] };
                 screen::err(message);
@@ -99,22 +99,22 @@ impl Refusal {
     /// The same for a tool whose usage belongs to the message already.
     pub(crate) fn print_alone(self) -> u8 {
         match self {
-            Refusal::Usage(message) | Refusal::Terse(message) => {
+            Exit::Usage(message) | Exit::Terse(message) => {
                 screen::err(message);
                 1
             }
-            Refusal::Answer(text) => {
+            Exit::Answer(text) => {
                 screen::out(text);
                 0
             }
-            Refusal::Thrown(exception) => {
+            Exit::Thrown(exception) => {
                 advice::on(&exception);
                 screen::err(exception.outer_message());
                 screen::err(exception.trace());
                 1
             }
-            Refusal::Failed => 1,
-            Refusal::Code(code) => code,
+            Exit::Failed => 1,
+            Exit::Code(code) => code,
         }
     }
 }
@@ -128,13 +128,13 @@ pub(crate) struct Options {
 
 impl Options {
     /// Reads the arguments of a tool. Answers `--help` and `--version`.
-    pub(crate) fn read(usage: Usage, arguments: &[String]) -> Result<Self, Refusal> {
+    pub(crate) fn read(usage: Usage, arguments: &[String]) -> Result<Self, Exit> {
         let options = Self::parse(usage.accepted(), arguments)?;
         if arguments.is_empty() || options.has("help") {
-            return Err(Refusal::Usage(usage.about().to_owned()));
+            return Err(Exit::Usage(usage.about().to_owned()));
         }
         if options.has("version") {
-            return Err(Refusal::Answer(crate::KAFKA_VERSION.to_owned()));
+            return Err(Exit::Answer(crate::KAFKA_VERSION.to_owned()));
         }
         Ok(options)
     }
@@ -287,9 +287,9 @@ impl Options {
     }
 
     /// Refuses the options if one of these is missing.
-    pub(crate) fn require(&self, names: &[&str]) -> Result<(), Refusal> {
+    pub(crate) fn require(&self, names: &[&str]) -> Result<(), Exit> {
         match names.iter().find(|name| !self.has(name)) {
-            Some(missing) => Err(Refusal::Usage(format!("Missing required argument \"[{missing}]\""))),
+            Some(missing) => Err(Exit::Usage(format!("Missing required argument \"[{missing}]\""))),
             None => Ok(()),
         }
     }
@@ -307,15 +307,15 @@ impl Options {
     }
 
     /// Refuses the options if more than one of these was given.
-    pub(crate) fn exclusive(&self, names: &[&str]) -> Result<(), Refusal> {
+    pub(crate) fn exclusive(&self, names: &[&str]) -> Result<(), Exit> {
         names.iter().enumerate().try_for_each(|(at, name)| self.exclude(name, &names[at + 1..]))
     }
 
     /// Refuses the options if one of `others` was given together with `name`.
-    pub(crate) fn exclude(&self, name: &str, others: &[&str]) -> Result<(), Refusal> {
+    pub(crate) fn exclude(&self, name: &str, others: &[&str]) -> Result<(), Exit> {
         match others.iter().find(|other| self.has(name) && self.has(other)) {
             Some(other) => {
-                Err(Refusal::Usage(format!("Option \"[{name}]\" can't be used with option \"[{other}]\"")))
+                Err(Exit::Usage(format!("Option \"[{name}]\" can't be used with option \"[{other}]\"")))
             }
             None => Ok(()),
         }
@@ -364,10 +364,10 @@ mod tests {
 
     fn read(line: &str) -> Result<Options, String> {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-        Options::read(USAGE, &words).map_err(|refusal| match refusal {
-            Refusal::Usage(text) | Refusal::Answer(text) | Refusal::Terse(text) => text,
-            Refusal::Thrown(exception) => exception.message(),
-            Refusal::Failed => String::new(),
+        Options::read(USAGE, &words).map_err(|exit| match exit {
+            Exit::Usage(text) | Exit::Answer(text) | Exit::Terse(text) => text,
+            Exit::Thrown(exception) => exception.message(),
+            Exit::Failed => String::new(),
         })
     }
 

@@ -9,7 +9,7 @@ use client::{Client, Consumer, OffsetAt, Received, TopicPartition};
 use futures_util::FutureExt;
 
 use self::format::Formatter;
-use crate::args::jopt::{Options, Refusal, exit_with, owned_pair, usage_error};
+use crate::args::jopt::{Exit, Options, exit_with, owned_pair, usage_error};
 use crate::args::newer_options;
 use crate::args::topic_filter::TopicFilter;
 use crate::args::usage::Usage;
@@ -26,12 +26,12 @@ const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 const OUTPUT_SIZE: usize = 64 * 1024;
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let task = Task::new(arguments).await?;
     let mut consumer = task.consumer().await.map_err(|exception| {
         screen::log_error("Unknown error when running consumer: ", CLASS);
         screen::err(exception);
-        Refusal::Failed
+        Exit::Failed
     })?;
     let mut count = 0;
     let code = tokio::select! {
@@ -65,17 +65,17 @@ enum Reads {
     Topic(String),
     /// The text of the expression, too.
     Matching(String, TopicFilter),
-    From(TopicPartition, Place),
+    From(TopicPartition, StartOffset),
 }
 
-enum Place {
+enum StartOffset {
     At(OffsetAt),
     Offset(i64),
 }
 
 impl Task {
-    async fn new(arguments: &[String]) -> Result<Self, Refusal> {
-        let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+    async fn new(arguments: &[String]) -> Result<Self, Exit> {
+        let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
         check(&options)?;
         let file = ConfigFile::read(options.value("consumer.config")?)?;
         let properties = consumer_properties(&options, file.properties.clone())?;
@@ -87,7 +87,7 @@ impl Task {
         Ok(Self {
             client,
             reads,
-            formatter: formatter.map_err(|exception| Refusal::Usage(exception.message()))?,
+            formatter: formatter.map_err(|exception| Exit::Usage(exception.message()))?,
             limit: limit.and_then(|limit| u64::try_from(limit).ok()),
             timeout: timeout.map_or(Duration::MAX, Duration::from_millis),
             skips_errors: options.has("skip-message-on-error"),
@@ -108,8 +108,8 @@ impl Task {
                 tokio::spawn(warn_if_unavailable(self.client.clone(), partition.clone()));
                 consumer.assign([partition.clone()]);
                 match place {
-                    Place::At(at) => consumer.seek_to(partition.clone(), *at)?,
-                    Place::Offset(offset) => consumer.seek(partition.clone(), *offset)?,
+                    StartOffset::At(at) => consumer.seek_to(partition.clone(), *at)?,
+                    StartOffset::Offset(offset) => consumer.seek(partition.clone(), *offset)?,
                 }
             }
         }
@@ -245,7 +245,7 @@ pub(crate) fn written(output: &mut Vec<u8>) -> bool {
     is_written
 }
 
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     if options.has("topic") == options.has("include") {
         return usage_error("Exactly one of --include/--topic is required. ");
     }
@@ -271,7 +271,7 @@ impl Reads {
         }
     }
 
-    fn new(options: &Options) -> Result<Self, Refusal> {
+    fn new(options: &Options) -> Result<Self, Exit> {
         let Some(topic) = options.value("topic")? else {
             let text = options.text("include")?;
             return Ok(Reads::Matching(text.to_owned(), TopicFilter::single(text)?));
@@ -280,13 +280,13 @@ impl Reads {
             return Ok(Reads::Topic(topic.to_owned()));
         };
         let place = match options.value("offset")?.filter(|_| options.has("offset")) {
-            None if options.has("from-beginning") => Place::At(OffsetAt::Earliest),
-            None => Place::At(OffsetAt::Latest),
+            None if options.has("from-beginning") => StartOffset::At(OffsetAt::Earliest),
+            None => StartOffset::At(OffsetAt::Latest),
             Some(offset) => match offset.to_lowercase().as_str() {
-                "earliest" => Place::At(OffsetAt::Earliest),
-                "latest" => Place::At(OffsetAt::Latest),
-                _ => Place::Offset(offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(|| {
-                    Refusal::Usage(format!(
+                "earliest" => StartOffset::At(OffsetAt::Earliest),
+                "latest" => StartOffset::At(OffsetAt::Latest),
+                _ => StartOffset::Offset(offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(|| {
+                    Exit::Usage(format!(
                         "The provided offset value '{offset}' is incorrect. Valid values are 'earliest', 'latest', or a \
                          non-negative long."
                     ))
@@ -297,7 +297,7 @@ impl Reads {
     }
 }
 
-fn consumer_properties(options: &Options, file: Properties) -> Result<Properties, Refusal> {
+fn consumer_properties(options: &Options, file: Properties) -> Result<Properties, Exit> {
     let extra: Properties = options.values("consumer-property").into_iter().map(owned_pair).collect();
     let group = group(options, [&file, &extra], "consumer.config")?;
     if group.is_some() && options.has("partition") {
@@ -312,7 +312,7 @@ fn consumer_properties(options: &Options, file: Properties) -> Result<Properties
         screen::err(format!(
             "Can't simultaneously specify --from-beginning and 'auto.offset.reset={given}', please remove one option"
         ));
-        return Err(Refusal::Failed);
+        return Err(Exit::Failed);
     }
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     set("bootstrap.servers", options.text("bootstrap-server")?);
@@ -339,7 +339,7 @@ pub(super) fn group(
     options: &Options,
     properties: [&Properties; 2],
     file_option: &str,
-) -> Result<Option<String>, Refusal> {
+) -> Result<Option<String>, Exit> {
     let mut groups: Vec<&str> = options.value("group")?.into_iter().collect();
     groups.extend(properties.iter().filter_map(|properties| properties.get("group.id")).map(String::as_str));
     groups.sort_unstable();

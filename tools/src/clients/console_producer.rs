@@ -11,7 +11,7 @@ use client::{Client, Delivery, ErrorCode, Producer, Record};
 
 use self::input::Piece;
 use self::lines::{Line, LineFormat};
-use crate::args::jopt::{Options, Refusal, exit_with, owned_pair};
+use crate::args::jopt::{Exit, Options, exit_with, owned_pair};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect::{self, Properties};
@@ -26,16 +26,16 @@ const LINE_READER: &str = "org.apache.kafka.tools.LineMessageReader";
 /// The same class before Kafka 4.
 const OLD_LINE_READER: &str = "kafka.tools.ConsoleProducer$LineMessageReader";
 /// Records whose results nobody has looked at yet.
-const AHEAD: usize = 10_000;
+const MAX_PENDING_RECORDS: usize = 10_000;
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let report = |exception: Exception| {
         advice::on(&exception);
         screen::err(exception.trace());
     };
     let done = async { exit_with(Task::new(arguments)?.run().await?) };
-    done.await.map_err(|refusal| refusal.reported(report))
+    done.await.map_err(|exit| exit.reported(report))
 }
 
 /// What the options ask for.
@@ -49,8 +49,8 @@ struct Task {
 }
 
 impl Task {
-    fn new(arguments: &[String]) -> Result<Self, Refusal> {
-        let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+    fn new(arguments: &[String]) -> Result<Self, Exit> {
+        let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
         options.require(&["topic"])?;
         connect::check_servers(options.text("bootstrap-server")?)?;
         if !matches!(options.value("line-reader")?, Some(LINE_READER | OLD_LINE_READER)) {
@@ -104,7 +104,7 @@ impl Task {
                         self.report(&sent, result, progress);
                     }
                 }
-                pieces = input.recv(), if progress.open.len() < AHEAD => {
+                pieces = input.recv(), if progress.open.len() < MAX_PENDING_RECORDS => {
                     let Some(pieces) = pieces else { return Ok(code) };
                     for piece in pieces {
                         self.take(piece, progress).await?;

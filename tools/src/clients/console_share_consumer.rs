@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use client::{Acknowledge, ShareConsumer, SharedRecord};
 
-use crate::args::jopt::{Options, Refusal, exit_with, owned_pair, usage_error};
+use crate::args::jopt::{Exit, Options, exit_with, owned_pair, usage_error};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::clients::config_file::{ConfigFile, State};
@@ -21,7 +21,7 @@ const CLASS: &str = "org.apache.kafka.tools.consumer.ConsoleShareConsumer";
 const GROUP: &str = "console-share-consumer";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let mut task = Task::new(arguments).await?;
     let mut count = 0;
     let code = tokio::select! {
@@ -50,8 +50,8 @@ struct Task {
 }
 
 impl Task {
-    async fn new(arguments: &[String]) -> Result<Self, Refusal> {
-        let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+    async fn new(arguments: &[String]) -> Result<Self, Exit> {
+        let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
         if !options.has("topic") {
             return usage_error("--topic is a required argument");
         }
@@ -73,7 +73,7 @@ impl Task {
         let topic = options.text("topic")?;
         let client = file.connect(&properties, State::ShareOffsets(topic)).await?;
         Ok(Self {
-            formatter: formatter.map_err(|exception| Refusal::Usage(exception.message()))?,
+            formatter: formatter.map_err(|exception| Exit::Usage(exception.message()))?,
             consumer: client.share_consumer([topic])?,
             how,
             limit: limit.and_then(|limit| u64::try_from(limit).ok()),
@@ -125,7 +125,7 @@ impl Task {
     }
 }
 
-fn properties(options: &Options, file: Properties) -> Result<Properties, Refusal> {
+fn properties(options: &Options, file: Properties) -> Result<Properties, Exit> {
     let extra: Properties = options.values("consumer-property").into_iter().map(owned_pair).collect();
     let group = group(options, [&file, &extra], "consumer-config")?.unwrap_or_else(|| GROUP.to_owned());
     let mut properties = file;

@@ -6,7 +6,7 @@ use client::Consumer;
 use jiff::Timestamp;
 
 use super::console_consumer::subscribe_matching;
-use crate::args::jopt::{Options, Refusal, owned_pair, usage_error};
+use crate::args::jopt::{Exit, Options, owned_pair, usage_error};
 use crate::args::newer_options;
 use crate::args::topic_filter::TopicFilter;
 use crate::args::usage::Usage;
@@ -24,8 +24,8 @@ const COLUMNS: &str = "data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.
 const NOT_YET: [&str; 2] = ["print-metrics", "date-format"];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
     if !options.has("include") {
         options.require(&["topic"])?;
     } else if options.has("topic") {
@@ -34,7 +34,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     }
     options.require(&["messages"])?;
     if let Some(option) = NOT_YET.into_iter().find(|option| options.has(option)) {
-        return Err(Refusal::Terse(format!(
+        return Err(Exit::Terse(format!(
             "minikafka's kafka-consumer-perf-test does not support --{option} yet."
         )));
     }
@@ -108,9 +108,9 @@ impl Task {
         let (mut last_report, mut reported) = (start, Read::default());
         while read.records < self.count && last_record.elapsed() <= self.timeout {
             // Short waits at the beginning show when the partitions came.
-            let patience =
+            let poll_timeout =
                 if joined.is_none() { Duration::from_millis(1) } else { Duration::from_millis(100) };
-            let records = consumer.poll(patience).await?;
+            let records = consumer.poll(poll_timeout).await?;
             if joined.is_none() && consumer.assignment().next().is_some() {
                 joined = Some(start.elapsed());
             }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use client::{Admin, Client, Consumer, Each, NewTopic, OffsetAt, Producer, Record, TopicPartition};
 use jiff::Timestamp;
 
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::usage::Usage;
 use crate::connect::{self, Properties};
 use crate::java::exception::{Exception, Thrown};
@@ -23,7 +23,7 @@ const ACKS: [&str; 2] = ["1", "all"];
 const RECORD_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let has_options = arguments.first().is_some_and(|word| word.starts_with('-'));
     let task = if has_options { Task::of_options(arguments) } else { Task::of_words(arguments) }?;
     let Task { servers, topic, count, acks, file, sizes } = &task;
@@ -69,11 +69,11 @@ struct Sizes {
 
 impl Task {
     /// Reads the words of Apache Kafka 4.1, which have a fixed order.
-    fn of_words(arguments: &[String]) -> Result<Self, Refusal> {
+    fn of_words(arguments: &[String]) -> Result<Self, Exit> {
         let (servers, topic, count, acks, size, file) = match arguments {
             [servers, topic, count, acks, size] => (servers, topic, count, acks, size, None),
             [servers, topic, count, acks, size, file] => (servers, topic, count, acks, size, Some(file)),
-            _ => return Err(Refusal::Terse(WORDS.to_owned())),
+            _ => return Err(Exit::Terse(WORDS.to_owned())),
         };
         let (count, sizes) = (number(count)?, Sizes { value: number(size)?, ..Sizes::default() });
         if !ACKS.contains(&acks.as_str()) {
@@ -85,8 +85,8 @@ impl Task {
     }
 
     /// Reads the options of Apache Kafka 4.2.
-    fn of_options(arguments: &[String]) -> Result<Self, Refusal> {
-        let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+    fn of_options(arguments: &[String]) -> Result<Self, Exit> {
+        let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
         options.require(&["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"])?;
         let text = |name| Thrown::Ok(options.text(name)?.to_owned());
         let acks = text("producer-acks")?;

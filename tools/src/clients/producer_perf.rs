@@ -9,7 +9,7 @@ use client::{Delivery, Producer, Record};
 use tokio::sync::mpsc;
 
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::{Refusal, owned_pair};
+use crate::args::jopt::{Exit, owned_pair};
 use crate::args::newer_options;
 use crate::clients::config_file::{ConfigFile, State};
 use crate::connect::Properties;
@@ -28,7 +28,7 @@ const TRANSACTIONAL_ID: &str = "transactional.id";
 const TRANSACTION_MS: u64 = 3_000;
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let help = ["--help".to_owned()];
     let given = COMMANDS.read(if arguments.is_empty() { &help } else { arguments })?;
     let topic = given.required("--topic")?;
@@ -89,13 +89,13 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     if given.has("--print-metrics") {
         let message = "minikafka's kafka-producer-perf-test does not support --print-metrics, because its client \
              collects no metrics.";
-        return Err(Refusal::Terse(message.to_owned()));
+        return Err(Exit::Terse(message.to_owned()));
     }
     Ok(())
 }
 
 /// How many of the `count` records do not belong to the steady state.
-fn warmup(given: &Given, count: u64) -> Result<u64, Refusal> {
+fn warmup(given: &Given, count: u64) -> Result<u64, Exit> {
     let warmup = given.number::<i64>("--warmup-records")?.unwrap_or_default().max(0).unsigned_abs();
     if warmup >= count {
         return Err(given.refuse(
@@ -106,14 +106,14 @@ fn warmup(given: &Given, count: u64) -> Result<u64, Refusal> {
 }
 
 /// The number of an option that can be left out, but not be 0 or less.
-fn positive(given: &Given, option: &str) -> Result<Option<u64>, Refusal> {
+fn positive(given: &Given, option: &str) -> Result<Option<u64>, Exit> {
     match given.number::<i64>(option)? {
         Some(..=0) => Err(given.refuse(&format!("{option} should be greater than zero."))),
         number => Ok(number.map(i64::unsigned_abs)),
     }
 }
 
-fn properties(given: &Given, mut properties: Properties) -> Result<Properties, Refusal> {
+fn properties(given: &Given, mut properties: Properties) -> Result<Properties, Exit> {
     let (file, pairs) = (given.value("--producer.config"), given.values("--producer-props"));
     let servers = given.value("--bootstrap-server");
     if file.is_none() && pairs.is_empty() && servers.is_none() {
@@ -139,7 +139,7 @@ struct Transactions {
 
 impl Transactions {
     /// `None` if no argument and no property asks for transactions.
-    fn new(given: &Given, properties: &mut Properties) -> Result<Option<Self>, Refusal> {
+    fn new(given: &Given, properties: &mut Properties) -> Result<Option<Self>, Exit> {
         let option = "--transaction-duration-ms";
         let duration: Option<i64> = given.number(option)?;
         let duration = duration.map(u64::try_from).transpose().ok().filter(|duration| *duration != Some(0));
@@ -179,7 +179,7 @@ enum Keys {
 }
 
 impl Keys {
-    fn new(given: &Given, seed: i64) -> Result<Self, Refusal> {
+    fn new(given: &Given, seed: i64) -> Result<Self, Exit> {
         let refuse = |message: &str| Err(given.refuse(message));
         match (given.value("--key-distribution").unwrap_or("none"), positive(given, "--record-key-range")?) {
             ("none", None) => Ok(Keys::None),
@@ -232,7 +232,7 @@ fn next(random: &mut u64) -> u64 {
 }
 
 impl Payloads {
-    fn new(given: &Given, random: u64) -> Result<Self, Refusal> {
+    fn new(given: &Given, random: u64) -> Result<Self, Exit> {
         if given.has("--payload-monotonic") {
             return Ok(Payloads::Numbers(String::new()));
         }

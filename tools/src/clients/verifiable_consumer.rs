@@ -1,4 +1,4 @@
-//! `kafka-verifiable-consumer`: reads a topic as a member of a group, and tells of everything that happens to it.
+//! `kafka-verifiable-consumer`: consumes a topic in a group, and prints each event as JSON.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use client::{Consumer, Received, TopicPartition};
 
 use crate::args::argparse::{Commands, Given};
-use crate::args::jopt::{Refusal, exit_with};
+use crate::args::jopt::{Exit, exit_with};
 use crate::args::newer_options;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::events::{self, text_or_null};
@@ -19,16 +19,16 @@ pub(crate) const COMMANDS: Commands =
         .with_newer(newer_options::VERIFIABLE_CONSUMER);
 const CLASS: &str = "org.apache.kafka.tools.VerifiableConsumer";
 /// A change of the assignment is seen so soon, even without a record.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 /// How long the consumer may take to close, if the arguments do not say it.
 const CLOSE_MS: u32 = 30_000;
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
-        return Err(Refusal::Answer(COMMANDS.usage().to_owned()));
+        return Err(Exit::Answer(COMMANDS.usage().to_owned()));
     }
-    let mut task = Task::new(arguments).map_err(Refusal::failing_help)?;
+    let mut task = Task::new(arguments).map_err(Exit::failing_help)?;
     events::print("startup_complete", &[]);
     let code = tokio::select! {
         ended = task.consume() => {
@@ -66,7 +66,7 @@ struct Task {
 }
 
 impl Task {
-    fn new(arguments: &[String]) -> Result<Self, Refusal> {
+    fn new(arguments: &[String]) -> Result<Self, Exit> {
         let given = COMMANDS.read(arguments)?;
         given.required("--topic")?;
         given.required("--group-id")?;
@@ -89,7 +89,7 @@ impl Task {
 
     async fn consume(&mut self) -> Thrown<()> {
         while self.limit.is_none_or(|limit| self.count < limit) {
-            let records = self.consumer.poll(PAUSE).await?;
+            let records = self.consumer.poll(POLL_TIMEOUT).await?;
             self.follow_assignment();
             if records.is_empty() {
                 continue;
@@ -145,7 +145,7 @@ impl Task {
     }
 }
 
-fn properties(given: &Given) -> Result<connect::Properties, Refusal> {
+fn properties(given: &Given) -> Result<connect::Properties, Exit> {
     let mut properties = connect::properties(given.value("--consumer.config"))?;
     let mut set = |key: &str, value: &str| properties.insert(key.to_owned(), value.to_owned());
     let protocol = given.value("--group-protocol").unwrap_or("classic").to_lowercase();

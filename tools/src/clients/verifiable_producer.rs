@@ -1,4 +1,4 @@
-//! `kafka-verifiable-producer`: sends 0, 1, 2 and so on, and tells of each record whether it was written.
+//! `kafka-verifiable-producer`: produces 0, 1, 2 and so on, and prints the result of each record as JSON.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use tokio::sync::mpsc;
 
 use crate::args::argparse::Commands;
-use crate::args::jopt::{Refusal, exit_with};
+use crate::args::jopt::{Exit, exit_with};
 use crate::args::newer_options;
 use crate::java::exception::Exception;
 use crate::java::numbers::double;
@@ -19,16 +19,16 @@ pub(crate) const COMMANDS: Commands =
     Commands::new(include_str!("../../usage/kafka-verifiable-producer.txt"))
         .with_newer(newer_options::VERIFIABLE_PRODUCER);
 /// Records whose results are not printed yet. Sending is faster than printing, and the tool only ends after the last one.
-const AHEAD: usize = 10_000;
+const MAX_PENDING_RECORDS: usize = 10_000;
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     if arguments.is_empty() {
-        return Err(Refusal::Answer(COMMANDS.usage().to_owned()));
+        return Err(Exit::Answer(COMMANDS.usage().to_owned()));
     }
-    let task = Task::new(arguments).map_err(Refusal::failing_help)?;
+    let task = Task::new(arguments).map_err(Exit::failing_help)?;
     let start = Instant::now();
-    let (results, sent) = mpsc::channel(AHEAD);
+    let (results, sent) = mpsc::channel(MAX_PENDING_RECORDS);
     let telling = tokio::spawn(tell(sent));
     let mut count = 0;
     let code = tokio::select! {
@@ -77,7 +77,7 @@ struct Sent {
 }
 
 impl Task {
-    fn new(arguments: &[String]) -> Result<Self, Refusal> {
+    fn new(arguments: &[String]) -> Result<Self, Exit> {
         let given = COMMANDS.read(arguments)?;
         let topic = given.required("--topic")?.to_owned();
         let acks = given.number::<i32>("--acks")?.unwrap_or(-1);

@@ -7,7 +7,7 @@ use tokio::net::{TcpStream, ToSocketAddrs};
 
 /// ZooKeeper's status command. Servers of text protocols reject it as a malformed request, and a broker just disconnects.
 const PROBE: &[u8] = b"srvr\r\n\r\n";
-const TIMEOUT: Duration = Duration::from_secs(2);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The kind of server, if its response proves that it is not a broker.
 pub(super) async fn identify(address: impl ToSocketAddrs) -> Option<&'static str> {
@@ -17,7 +17,7 @@ pub(super) async fn identify(address: impl ToSocketAddrs) -> Option<&'static str
         stream.write_all(PROBE).await?;
         stream.read_exact(&mut start).await
     };
-    tokio::time::timeout(TIMEOUT, exchange).await.ok()?.ok()?;
+    tokio::time::timeout(PROBE_TIMEOUT, exchange).await.ok()?.ok()?;
     match &start {
         // A TLS alert can come from a broker.
         [0x15, 3, ..] => None,

@@ -1,5 +1,5 @@
-//! Warnings about the keys of a client that a tool leaves out. The value of an unknown key is never shown: it may be a secret.
-//! Neither is a key that may be a line of a secret.
+//! Warnings about client properties that a tool ignores. The value of an unknown property is never shown, because it may be a
+//! secret. Neither is a name that may be a line of a multi-line secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Write, stderr};

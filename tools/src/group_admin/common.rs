@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::{Admin, ErrorCode, GroupListing, TopicPartition};
 
 use super::group_type;
-use crate::args::jopt::{Options, Refusal, exit_with, usage_error};
+use crate::args::jopt::{Exit, Options, exit_with, usage_error};
 use crate::args::usage::Usage;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::listing::{JSON, Listing};
@@ -23,7 +23,7 @@ pub(super) struct GroupTool {
     /// The states that such a group can have.
     pub(super) states: &'static [&'static str],
     /// Checks that the options fit together.
-    pub(super) check: fn(&Options) -> Result<(), Refusal>,
+    pub(super) check: fn(&Options) -> Result<(), Exit>,
     /// Whether an exception is answered with the usage.
     pub(super) is_misuse: fn(&Exception) -> bool,
     /// The exit code after any other exception.
@@ -40,15 +40,13 @@ impl GroupTool {
     pub(super) async fn run(
         &self,
         arguments: &[String],
-        act: impl AsyncFnOnce(&Options) -> Result<(), Refusal>,
-    ) -> Result<(), Refusal> {
+        act: impl AsyncFnOnce(&Options) -> Result<(), Exit>,
+    ) -> Result<(), Exit> {
         let options = Options::read(self.usage, arguments)?;
         (self.check)(&options)?;
         match act(&options).await {
-            Err(Refusal::Thrown(exception)) if (self.is_misuse)(&exception) => {
-                usage_error(exception.message())
-            }
-            Err(Refusal::Thrown(exception)) => {
+            Err(Exit::Thrown(exception)) if (self.is_misuse)(&exception) => usage_error(exception.message()),
+            Err(Exit::Thrown(exception)) => {
                 error(format!(
                     "Executing {} group command failed due to {}",
                     self.kind,
@@ -163,7 +161,7 @@ impl GroupTool {
 }
 
 /// Checks that `--describe` asks for at most one part of the description.
-pub(super) fn check_describe(options: &Options) -> Result<(), Refusal> {
+pub(super) fn check_describe(options: &Options) -> Result<(), Exit> {
     let mut parts = vec!["members", "offsets", "state"];
     parts.extend(options.names().find(|name| *name == "topology"));
     if options.has("describe") && options.count(&parts) > 1 {

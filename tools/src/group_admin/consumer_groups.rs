@@ -10,7 +10,7 @@ use regex::Regex;
 
 use self::reset::{Kind, Movable};
 use super::common::{GroupTool, check_describe, error, quoted};
-use crate::args::jopt::{Options, Refusal, parts, usage_error};
+use crate::args::jopt::{Exit, Options, parts, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::group_admin::group_type;
@@ -45,7 +45,7 @@ const TOOL: GroupTool = GroupTool {
 };
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     TOOL.run(arguments, act).await
 }
 
@@ -54,7 +54,7 @@ const ACTIONS: [&str; 6] =
     ["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
 
 /// Checks that the options fit together.
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     options.only_with(&["members", "offsets", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.only_with(&["type"], &["list"])?;
@@ -89,7 +89,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_reset(options: &Options) -> Result<(), Refusal> {
+fn check_reset(options: &Options) -> Result<(), Exit> {
     if options.has("dry-run") && options.has("execute") {
         let message = "Option [reset-offsets] only accepts one of [execute] and [dry-run]";
         return usage_error(message);
@@ -100,7 +100,7 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
     options.exclusive(&reset::SCENARIOS)
 }
 
-async fn act(options: &Options) -> Result<(), Refusal> {
+async fn act(options: &Options) -> Result<(), Exit> {
     if let Some(expression) = options.value("validate-regex")? {
         validate(expression);
         return Ok(());

@@ -2,7 +2,7 @@
 
 use client::{Admin, GroupListing};
 
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::usage::Usage;
 use crate::connect;
 use crate::group_admin::group_type;
@@ -14,8 +14,8 @@ pub(crate) const USAGE: Usage = Usage::with_json(include_str!("../../usage/kafka
 const CLASS: &str = "org.apache.kafka.tools.GroupsCommand";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
     if !options.has("list") {
         return usage_error("Command must include exactly one action: --list.");
     }
@@ -24,7 +24,7 @@ pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
     options.exclude("share", &["consumer", "group-type", "protocol", "streams"])?;
     options.exclude("streams", &["consumer", "group-type", "protocol", "share"])?;
     let admin = connect::to_brokers(&options)?;
-    list(&wanted, &admin, options.has(JSON)).await.map_err(|error| Refusal::logged(error, "groups", CLASS))
+    list(&wanted, &admin, options.has(JSON)).await.map_err(|error| Exit::logged(error, "groups", CLASS))
 }
 
 /// The groups that the options ask for.

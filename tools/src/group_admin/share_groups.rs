@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::{Admin, ErrorCode, GroupDescription};
 
 use super::common::{ACTIONS, GroupTool, assignment, check_describe, error};
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect;
@@ -28,12 +28,12 @@ const TOOL: GroupTool = GroupTool {
 };
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     TOOL.run(arguments, act).await
 }
 
 /// Checks that the options fit together.
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     options.only_with(&["members", "offsets", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.require(&["bootstrap-server"])?;
@@ -68,9 +68,9 @@ fn check(options: &Options) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_reset(options: &Options) -> Result<(), Refusal> {
+fn check_reset(options: &Options) -> Result<(), Exit> {
     const SCOPES: &[&str] = &["all-topics", "from-file", "topic"];
-    const PLACES: &[&str] =
+    const RESET_TARGETS: &[&str] =
         &["from-file", "to-current", "to-datetime", "to-earliest", "to-latest", "to-offset"];
     let refuse = |what: &str| usage_error(format!("Option [reset-offsets] {what}"));
     match (options.has("execute"), options.has("dry-run")) {
@@ -79,7 +79,7 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
         _ if !options.has("group") => return refuse("takes the option: [group]"),
         _ => {}
     }
-    for names in [SCOPES, PLACES] {
+    for names in [SCOPES, RESET_TARGETS] {
         // Apache Kafka's tool names the later one first.
         let given: Vec<&str> = names.iter().rev().copied().filter(|name| options.has(name)).collect();
         match given.split_first() {
@@ -90,7 +90,7 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
     Ok(())
 }
 
-async fn act(options: &Options) -> Result<(), Refusal> {
+async fn act(options: &Options) -> Result<(), Exit> {
     let admin = connect::to_groups(options)?;
     if options.has("list") {
         return Ok(TOOL.list(options, &admin).await?);

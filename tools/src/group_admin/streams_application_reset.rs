@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use client::{Admin, Committed, Each, ErrorCode, GroupMember, OffsetAt, TopicPartition};
 use jiff::Timestamp;
 
-use crate::args::jopt::{Options, Refusal};
+use crate::args::jopt::{Exit, Options};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::group_admin::consumer_groups::reset::{ago, date_time};
@@ -20,7 +20,7 @@ use crate::{connect, files};
 pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-streams-application-reset.txt"))
     .with_newer(newer_options::STREAMS_RESET);
 /// The options of which at most one says where the application goes.
-const PLACES: [&str; 7] =
+const RESET_TARGETS: [&str; 7] =
     ["to-offset", "to-datetime", "by-duration", "to-earliest", "to-latest", "from-file", "shift-by"];
 /// How the names of topics end that applications create for themselves.
 const INTERNAL: [&str; 4] =
@@ -30,19 +30,19 @@ const NUMBERED: [&str; 2] =
     ["-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-", "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-"];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    let options = Options::read(USAGE, arguments).map_err(Refusal::with_usage)?;
-    options.exclusive(&PLACES)?;
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    let options = Options::read(USAGE, arguments).map_err(Exit::with_usage)?;
+    options.exclusive(&RESET_TARGETS)?;
     let report = |exception: Exception| {
         let trace = exception.trace();
         screen::err(format!("ERROR: {}", trace.lines().next().unwrap_or_default()));
         advice::on(&exception);
         screen::err(trace);
     };
-    reset(&options).await.map_err(|refusal| refusal.reported(report))
+    reset(&options).await.map_err(|exit| exit.reported(report))
 }
 
-async fn reset(options: &Options) -> Result<(), Refusal> {
+async fn reset(options: &Options) -> Result<(), Exit> {
     let group = options.text("application-id")?;
     let properties = connect::properties(options.value("config-file")?)?;
     let servers = options.value("bootstrap-server")?.unwrap_or("localhost:9092");
@@ -58,7 +58,7 @@ async fn reset(options: &Options) -> Result<(), Refusal> {
     }
     let found = move_group(options, &admin, &known).await?;
     delete_internal(options, &admin, &known).await?;
-    if found { Ok(()) } else { Err(Refusal::Failed) }
+    if found { Ok(()) } else { Err(Exit::Failed) }
 }
 
 /// Makes sure that the group has no members.

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use client::{Admin, StreamsGroupDescription};
 
 use super::common::{ACTIONS, GroupTool, check_describe, error};
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::args::newer_options;
 use crate::args::usage::Usage;
 use crate::connect;
@@ -32,12 +32,12 @@ const TOOL: GroupTool = GroupTool {
 };
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     TOOL.run(arguments, act).await
 }
 
 /// Checks that the options fit together.
-fn check(options: &Options) -> Result<(), Refusal> {
+fn check(options: &Options) -> Result<(), Exit> {
     options.only_with(&["members", "offsets", "topology", "verbose"], &["describe"])?;
     options.only_with(&["state"], &["describe", "list"])?;
     options.require(&["bootstrap-server"])?;
@@ -82,7 +82,7 @@ fn check(options: &Options) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn check_reset(options: &Options) -> Result<(), Refusal> {
+fn check_reset(options: &Options) -> Result<(), Exit> {
     let (resets, executes) = (options.has("reset-offsets"), options.has("execute"));
     if resets && options.has("dry-run") == executes {
         return usage_error(match executes {
@@ -108,7 +108,7 @@ fn check_reset(options: &Options) -> Result<(), Refusal> {
     Ok(())
 }
 
-async fn act(options: &Options) -> Result<(), Refusal> {
+async fn act(options: &Options) -> Result<(), Exit> {
     let admin = connect::to_groups(options)?;
     if options.has("list") {
         return Ok(TOOL.list(options, &admin).await?);
@@ -116,7 +116,7 @@ async fn act(options: &Options) -> Result<(), Refusal> {
     let groups = TOOL.chosen(options, &admin).await?;
     if options.has("topology") {
         if !topology::describe(admin.client(), &groups, Listing::new(options.has(JSON))).await? {
-            return Err(Refusal::Failed);
+            return Err(Exit::Failed);
         }
     } else if options.has("describe") {
         describe::describe(options, &admin, &groups).await?;
@@ -135,7 +135,7 @@ fn input_topics(group: &StreamsGroupDescription) -> BTreeSet<String> {
     group.subtopologies.iter().flat_map(|part| &part.sources).cloned().collect()
 }
 
-async fn reset_offsets(options: &Options, admin: &Admin, groups: &[String]) -> Result<(), Refusal> {
+async fn reset_offsets(options: &Options, admin: &Admin, groups: &[String]) -> Result<(), Exit> {
     let ids: Vec<&str> = groups.iter().map(String::as_str).collect();
     let mut movable = Vec::new();
     let mut internal = Vec::new();

@@ -1,6 +1,6 @@
 //! `kafka-dump-log`: prints the files of a partition: its records, and its indexes.
 //!
-//! It reads the files alone, so the node can run or not.
+//! It only reads files, so the node need not be running.
 
 mod indexes;
 
@@ -12,7 +12,7 @@ use protocol::batch::{self, BatchHeader, NO_TIMESTAMP, RawBatch, TimestampType, 
 use protocol::compress::{LOG_RATIO, max_decompressed};
 use storage::producer_state::ProducerStates;
 
-use crate::args::jopt::{Options, Refusal, parts};
+use crate::args::jopt::{Exit, Options, parts};
 use crate::args::usage::Usage;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
@@ -23,15 +23,15 @@ pub(crate) const USAGE: Usage = Usage::new(include_str!("../../usage/kafka-dump-
 const NOT_YET: [&str; 3] = ["key-decoder-class", "remote-log-metadata-decoder", "value-decoder-class"];
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
-    dump(arguments).map_err(|refusal| refusal.reported(|exception| screen::err(exception.trace())))
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
+    dump(arguments).map_err(|exit| exit.reported(|exception| screen::err(exception.trace())))
 }
 
-fn dump(arguments: &[String]) -> Result<(), Refusal> {
+fn dump(arguments: &[String]) -> Result<(), Exit> {
     let options = Options::read(USAGE, arguments)?;
     options.require(&["files"])?;
     if let Some(option) = NOT_YET.into_iter().find(|option| options.has(option)) {
-        return Err(Refusal::Terse(format!("minikafka's kafka-dump-log does not support --{option} yet.")));
+        return Err(Exit::Terse(format!("minikafka's kafka-dump-log does not support --{option} yet.")));
     }
     let decoder = Decoder::new(&options);
     let with_content = options.has("print-data-log") || decoder != Decoder::Text;

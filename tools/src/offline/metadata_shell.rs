@@ -19,7 +19,7 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 
 use self::commands::Shell;
 use crate::args::argparse::Commands;
-use crate::args::jopt::Refusal;
+use crate::args::jopt::Exit;
 use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 
@@ -27,15 +27,15 @@ pub(crate) const COMMANDS: Commands = Commands::new(include_str!("../../usage/ka
 const PROMPT: &str = ">> ";
 
 /// Runs the tool.
-pub(crate) async fn run(arguments: &[String]) -> Result<(), Refusal> {
+pub(crate) async fn run(arguments: &[String]) -> Result<(), Exit> {
     let report = |exception: Exception| {
         screen::err(format!("Unexpected error: {}", exception.message()));
         screen::err(exception.trace());
     };
-    act(arguments).map_err(|refusal| refusal.reported(report).failing_help())
+    act(arguments).map_err(|exit| exit.reported(report).failing_help())
 }
 
-fn act(arguments: &[String]) -> Result<(), Refusal> {
+fn act(arguments: &[String]) -> Result<(), Exit> {
     let given = COMMANDS.read(arguments)?;
     let path = Path::new(given.required("--snapshot")?);
     let _lock = lock(path)?;

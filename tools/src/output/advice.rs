@@ -1,7 +1,6 @@
-//! What a person can do next: a near word for a wrong one, and a remedy for an error.
+//! Suggestions for the user: a spelling correction, or a remedy for an error.
 //!
-//! Apache Kafka's tools say nothing of this. So it comes after their output, and only on a terminal. A program that reads
-//! the output never sees it.
+//! Apache Kafka's tools print none, so they follow the normal output and appear only on a terminal.
 
 use std::io::{IsTerminal, stderr};
 

@@ -1,4 +1,4 @@
-//! What the verifiable producer and consumer tell: one JSON object a line.
+//! The events of the verifiable producer and consumer, as one JSON object per line.
 
 use jiff::Timestamp;
 

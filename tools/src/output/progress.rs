@@ -4,9 +4,9 @@ use std::io::{IsTerminal, Write, stderr};
 use std::time::{Duration, Instant};
 
 /// The bar is drawn so often.
-const PAUSE: Duration = Duration::from_millis(100);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 /// The characters between its ends.
-const WIDTH: u64 = 30;
+const BAR_WIDTH: u64 = 30;
 
 /// How much of the work is done.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ impl Progress {
     /// Begins now.
     pub(crate) fn new(total: u64) -> Self {
         let start = Instant::now();
-        let due = (total > 0 && stderr().is_terminal()).then(|| start + PAUSE);
+        let due = (total > 0 && stderr().is_terminal()).then(|| start + REDRAW_INTERVAL);
         Self { total, start, due, is_drawn: false }
     }
 
@@ -31,7 +31,7 @@ impl Progress {
         let Some(due) = self.due else { return };
         let now = Instant::now();
         if now >= due {
-            self.due = Some(now + PAUSE);
+            self.due = Some(now + REDRAW_INTERVAL);
             self.is_drawn = true;
             // Errors are ignored, as with all output.
             let _ = write!(stderr(), "\r{}\x1b[K", bar(done, self.total, now - self.start));
@@ -55,8 +55,8 @@ impl Drop for Progress {
 /// `[###############...............]  50%, 12 s left`.
 fn bar(done: u64, total: u64, elapsed: Duration) -> String {
     let done = done.min(total);
-    let full = done * WIDTH / total;
-    let (full, empty) = ("#".repeat(full as usize), ".".repeat((WIDTH - full) as usize));
+    let full = done * BAR_WIDTH / total;
+    let (full, empty) = ("#".repeat(full as usize), ".".repeat((BAR_WIDTH - full) as usize));
     let left = elapsed.as_secs_f64() * (total - done) as f64 / done.max(1) as f64;
     let left = if done == 0 { String::new() } else { format!(", {:.0} s left", left.ceil()) };
     format!("[{full}{empty}] {:3}%{left}", done * 100 / total)

@@ -13,7 +13,7 @@ use smallvec::SmallVec;
 use crate::steered::refusals::{Observer, Subject};
 
 /// The most names and partitions in one entry.
-const ITEMS: usize = 256;
+const MAX_ITEMS: usize = 256;
 /// The most bytes of all names in one entry.
 const TEXT_BYTES: usize = 2048;
 const NO_OFFSET: i64 = i64::MIN;
@@ -89,7 +89,7 @@ impl Contents {
     }
 
     fn push(&mut self, kind: Kind, value: i32, name_len: u8) {
-        self.is_cut |= self.items.len() == ITEMS;
+        self.is_cut |= self.items.len() == MAX_ITEMS;
         if !self.is_cut {
             self.items.push(Item { kind, value, name_len, error: 0.into(), offset: NO_OFFSET.into() });
         }

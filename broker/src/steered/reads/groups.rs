@@ -1,4 +1,4 @@
-//! The four kinds of groups in one form.
+//! A common view of classic, consumer, share and streams groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

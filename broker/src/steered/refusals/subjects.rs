@@ -1,6 +1,6 @@
 //! Finds the topics, partitions, groups and transactional ids that a request is about.
 //!
-//! This runs for every request that the journal has. So Produce and Fetch are read in place, without an allocation.
+//! This runs for every request in the request log, so Produce and Fetch are read in place, without an allocation.
 
 use std::cell::LazyCell;
 use std::collections::HashSet;

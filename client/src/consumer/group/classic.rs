@@ -1,4 +1,4 @@
-//! The classic protocol: one of the members shares the partitions out. Does what [`Membership`] says.
+//! Drives [`Membership`] for the classic protocol, in which the group leader assigns the partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ use protocol::{Encodable, ErrorCode, StrBytes};
 use tokio_util::sync::CancellationToken;
 
 use super::sticky::{decode, encode};
-use super::{Command, GroupEvent, Line, MARGIN, outlast};
+use super::{Command, GroupEvent, Line, REBALANCE_MARGIN, outlast};
 use crate::admin::assignment;
 use crate::assignor::{Assignment, Assignor, Member};
 use crate::client::{Client, timeout_ms};
@@ -61,7 +61,7 @@ impl Task {
             None => self.client = self.client.with_own_connections(),
         }
         // Others need not wait for the end of the session.
-        let _ = tokio::time::timeout(MARGIN, self.leave()).await;
+        let _ = tokio::time::timeout(REBALANCE_MARGIN, self.leave()).await;
     }
 
     /// Does one step after the other. Ends with the first error that another attempt cannot cure.
@@ -127,9 +127,9 @@ impl Task {
     }
 
     /// The coordinator answers JoinGroup and SyncGroup when all members have done their part, or at the end of this time.
-    fn patience(&self) -> Duration {
+    fn response_timeout(&self) -> Duration {
         let config = self.client.config();
-        config.request_timeout.max(config.max_poll_interval + MARGIN)
+        config.request_timeout.max(config.max_poll_interval + REBALANCE_MARGIN)
     }
 
     fn group(&self) -> GroupId {
@@ -163,8 +163,10 @@ impl Task {
                 .with_protocol_type(StrBytes::from_static_str(PROTOCOL_TYPE))
                 .with_protocols(protocols.clone())
         };
-        let answer =
-            self.client.call_within(Target::Group(&config.group_id), self.patience(), request).await?;
+        let answer = self
+            .client
+            .call_within(Target::Group(&config.group_id), self.response_timeout(), request)
+            .await?;
         let (node, body) = (answer.node, answer.body);
         let credentials =
             Credentials { member_id: body.member_id.to_string(), generation: body.generation_id };
@@ -236,7 +238,7 @@ impl Task {
                 .with_assignments(assignments.clone())
         };
         let target = Target::Group(&self.client.config().group_id);
-        let answer = self.client.call_within(target, self.patience(), request).await?;
+        let answer = self.client.call_within(target, self.response_timeout(), request).await?;
         let (node, body) = (answer.node, answer.body);
         let assigned = self::assignment(body.assignment).unwrap_or_default().into_iter().collect();
         let synced = self.membership.synced(ErrorCode(body.error_code), assigned, Instant::now());

@@ -1,4 +1,4 @@
-//! The protocol of KIP-848: the coordinator shares the partitions out. Does what [`EpochMembership`] says.
+//! Drives [`EpochMembership`] for the KIP-848 protocol, in which the coordinator assigns the partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use protocol::{ErrorCode, StrBytes, base64_id};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::{Command, GroupEvent, Line, MARGIN, outlast};
+use super::{Command, GroupEvent, Line, REBALANCE_MARGIN, outlast};
 use crate::client::{Answer, Client, timeout_ms};
 use crate::config::ConfigError;
 use crate::consumer::epoch_membership::{Beat, Beaten, EpochMembership, EpochStep, Partitions};
@@ -53,7 +53,7 @@ impl Task {
         }
         if let Some(epoch) = self.membership.leaving() {
             // Others need not wait for the end of the session.
-            let _ = tokio::time::timeout(MARGIN, self.leave(epoch)).await;
+            let _ = tokio::time::timeout(REBALANCE_MARGIN, self.leave(epoch)).await;
         }
     }
 
@@ -116,7 +116,7 @@ impl Task {
             return Err(error);
         }
         tracing::debug!("retrying the heartbeat: {error}");
-        self.client.doubt(Target::Group(&self.client.config().group_id));
+        self.client.invalidate(Target::Group(&self.client.config().group_id));
         self.membership.failed(Instant::now() + self.backoff.pause(random()));
         Ok(())
     }

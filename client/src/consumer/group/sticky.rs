@@ -1,7 +1,7 @@
-//! What a member with the strategy `sticky` tells of its last partitions: the user data of Apache Kafka's `StickyAssignor`.
+//! The user data of Apache Kafka's `StickyAssignor`, in which a member reports its previous assignment.
 //!
-//! For each topic its name and its partitions, and then the generation. Lists begin with their length in four bytes, texts in
-//! two.
+//! It has the name and partitions of each topic, followed by the generation. Arrays have an int32 length, and strings an
+//! int16.
 
 use std::collections::BTreeSet;
 

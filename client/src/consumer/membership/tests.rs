@@ -1,4 +1,4 @@
-//! The life of members, with a model of their coordinator.
+//! Tests the classic member's state machine against a model of the coordinator.
 
 use super::*;
 

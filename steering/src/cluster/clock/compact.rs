@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 use crate::cluster::Cluster;
 use crate::cluster::route::Route;
 use crate::cluster::topics::TopicInPath;
-use crate::cluster::topics::asking::{ORDER_TIMEOUT, topic_in};
+use crate::cluster::topics::asking::{WRITE_TIMEOUT, topic_in};
 use crate::problem::Problem;
 
 /// How long a follower gets to learn the high watermark. Its leader may be unreachable.
@@ -56,7 +56,7 @@ impl Cluster {
                     .all(|(slot, broker)| slot.id() != node || broker.high_watermark(key) >= Some(end))
             };
             self.wait_until(HIGH_WATERMARK_TIMEOUT, knows_end).await;
-            let removed = self.ask_node(node, ORDER_TIMEOUT, |broker| broker.compact(key)).await?;
+            let removed = self.ask_node(node, WRITE_TIMEOUT, |broker| broker.compact(key)).await?;
             records_removed += removed.map_err(|why| {
                 Problem::conflict(format!("node {node} cannot compact {name}-{index}: {why}"))
             })?;

@@ -7,10 +7,10 @@ use crate::cluster::Cluster;
 use crate::cluster::journal::RequestFilter;
 
 /// How many of each are shown.
-const SHOWN: usize = 10;
+const MAX_SHOWN: usize = 10;
 
 fn last<T>(all: &[T]) -> &[T] {
-    &all[all.len().saturating_sub(SHOWN)..]
+    &all[all.len().saturating_sub(MAX_SHOWN)..]
 }
 
 impl Cluster {
@@ -31,7 +31,7 @@ impl Cluster {
         }
         let filter = |conditions| serde_json::from_value::<RequestFilter>(conditions).unwrap_or_default();
         let each: Vec<_> = conditions.iter().map(|(name, value)| filter(json!({name: value}))).collect();
-        let [requests, nearest] = self.requests_near(&filter(conditions.into()), &each, SHOWN);
+        let [requests, nearest] = self.requests_near(&filter(conditions.into()), &each, MAX_SHOWN);
         json!({"requests": requests, "nearest": nearest, "events": last(&self.events(0).events)})
     }
 }

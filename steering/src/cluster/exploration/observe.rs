@@ -14,7 +14,7 @@ use super::exchange::{Observation, Request, Written};
 use crate::cluster::Cluster;
 use crate::cluster::journal::{RequestFilter, RequestView};
 use crate::cluster::records::walk::{RecordFate, walk};
-use crate::cluster::topics::asking::{Logs, aside};
+use crate::cluster::topics::asking::{Logs, read_blocking};
 
 /// The state in which a test found the cluster.
 #[derive(Clone, Default)]
@@ -66,7 +66,7 @@ impl Cluster {
                 .map(|topic| ((topic.name.to_string(), topic.id), written(topic, &logs, &from)))
                 .collect()
         };
-        Work { topics: aside(count).await.unwrap_or_default(), committed }
+        Work { topics: read_blocking(count).await.unwrap_or_default(), committed }
     }
 
     /// `work` is what was counted before deletions.

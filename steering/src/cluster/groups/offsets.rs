@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 use super::GroupView;
 use crate::cluster::Cluster;
 use crate::cluster::changes::Changes;
-use crate::cluster::topics::asking::{Logs, ORDER_TIMEOUT, check_partition, topic_in};
+use crate::cluster::topics::asking::{Logs, WRITE_TIMEOUT, check_partition, topic_in};
 use crate::cluster::topics::check_code;
 use crate::problem::Problem;
 
@@ -76,7 +76,7 @@ impl Cluster {
     /// Sets committed offsets, or the start offsets of a share group. Creates the group if it does not exist.
     pub async fn set_offsets(&self, id: &str, new: &NewOffsets) -> Result<GroupView, Problem> {
         let offsets = self.resolve_offsets(&new.offsets).await?;
-        let mut changes = Changes::within(self, ORDER_TIMEOUT);
+        let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
             let (coordinator, seen) = self.existing_or_new_group(id).await?;
             if !seen.members.is_empty() && !new.remove_members {
@@ -89,7 +89,7 @@ impl Cluster {
                 self.refuse_stale_commits(id);
             }
             let write = |broker| write_offsets(broker, id.to_owned(), seen, offsets.clone());
-            let error = self.ask_node(coordinator, ORDER_TIMEOUT, write).await??;
+            let error = self.ask_node(coordinator, WRITE_TIMEOUT, write).await??;
             let has_new_member = matches!(error, ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::NON_EMPTY_GROUP);
             if !(has_new_member && changes.next().await) {
                 check_code(error.code(), None)?;
@@ -145,7 +145,7 @@ impl Cluster {
 
     /// The coordinator of a group that need not exist, and what it knows.
     async fn existing_or_new_group(&self, id: &str) -> Result<(i32, SeenGroup), Problem> {
-        let mut changes = Changes::within(self, ORDER_TIMEOUT);
+        let mut changes = Changes::within(self, WRITE_TIMEOUT);
         loop {
             let seen = self.ask_coordinator(GROUPS_TOPIC, id, |broker, id| async move {
                 Ok(Some(broker.seen_group(&id).await?.unwrap_or_default()))

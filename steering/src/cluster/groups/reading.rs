@@ -12,7 +12,7 @@ use broker::selector::Selector;
 use protocol::versions::ApiKey;
 
 use crate::cluster::Cluster;
-use crate::cluster::topics::asking::aside;
+use crate::cluster::topics::asking::read_blocking;
 use crate::problem::Problem;
 
 /// A number for each topic, partition and client id.
@@ -90,7 +90,7 @@ impl Cluster {
         }
         let selector = Selector { apis: Some(vec![ApiKey::FETCH]), ..Selector::default() };
         let (journal, query) = (self.journal.clone(), Query { selector, since, ..Query::default() });
-        aside(move || {
+        read_blocking(move || {
             let (fetches, _) = journal.find(&query);
             let found = connections(&fetches);
             let missing = needed.iter().find(|(reader, count)| found.get(*reader) < Some(count));

@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::view::RecordView;
 use super::walk::{Batch, walk};
 use crate::cluster::Cluster;
-use crate::cluster::topics::asking::{aside, check_partition, topic_in};
+use crate::cluster::topics::asking::{check_partition, read_blocking, topic_in};
 use crate::problem::Problem;
 
 /// The usual and the largest value of `limit`, and of `maxBytes`.
@@ -379,6 +379,6 @@ impl Cluster {
         };
         let logs: Vec<_> =
             (0..).take(topic.partitions.len()).map(|index| logs.remove(&(topic.id, index))).collect();
-        aside(move || query.page(&search, logs, cursor)).await
+        read_blocking(move || query.page(&search, logs, cursor)).await
     }
 }

@@ -1,6 +1,6 @@
-//! Walks over the records of a log. It reads files, so it does not belong on the runtime of steering.
+//! Iterates over the records of a log. It reads files, so it must not run on the control API's runtime.
 //!
-//! Invariants: markers are no records. One piece of the log and one decompressed batch are in memory at a time.
+//! Invariants: transaction markers are skipped. Only one chunk of the log and one decompressed batch are in memory at a time.
 
 use std::ops::{ControlFlow, Range};
 

@@ -1,10 +1,10 @@
-//! Does to the requests of one connection what the rules say.
+//! Applies rules to the requests of one connection.
 //!
 //! A request that waits at its arrival stays in the connection's buffer ([`RequestOutcome::Early`]). One that may be hit at its
 //! answer is served first, and then parked as an exclusive request. Either way the requests behind it wait, so the order stays.
 //!
-//! Invariant: if the peer leaves while a rule keeps its request, the request ends and nothing more is done for it. It goes
-//! on only if the rule says so, or if it is a Produce with acks=0, whose sender never meant to wait.
+//! Invariant: if the client disconnects while a rule blocks its request, the request is discarded. The exceptions are a rule
+//! with `serveAbandoned`, and a Produce with acks=0, whose sender expects no response.
 
 use std::future::{pending, poll_fn, ready};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,4 @@
-//! One rule: what it says, which requests it takes, and how it counts them.
+//! A rule's definition, validation and counters.
 
 use std::time::Duration;
 

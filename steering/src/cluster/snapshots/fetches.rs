@@ -1,4 +1,4 @@
-//! The last step of a reset: members that have joined again get to their positions.
+//! The last step of a reset: waits until the group members have rejoined and are fetching.
 //!
 //! A member that has its partitions must still ask for their offsets, and it may wait out the errors of the reset first. A record
 //! that is written meanwhile is late, and with `auto.offset.reset=latest` it is missed. A fetch shows that all this is over.

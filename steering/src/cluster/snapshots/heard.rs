@@ -1,6 +1,6 @@
-//! What clients may have heard from the nodes of this cluster, over all its resets.
+//! The highest epochs and the topic ids that clients may have seen, across all resets.
 //!
-//! Invariant: a node tells each change here before it shows it to a client. So no client knows a higher epoch.
+//! Invariant: a node records each change here before clients can see it, so no client knows a higher epoch.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Makes the directories of nodes from a snapshot, as if all had stopped in order a moment ago.
+//! Writes the nodes' log directories from a snapshot, as if after a clean shutdown.
 //!
 //! The metadata has no broker, so that the start of a node changes no partition: each has the leader of the snapshot, all its
 //! replicas in sync, and a leader epoch above all earlier ones. Its partition epoch is 0, so a replica without a folder has lost

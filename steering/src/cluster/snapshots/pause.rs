@@ -1,4 +1,4 @@
-//! Holds the requests of clients back, before anything is done for them.
+//! Blocks new client requests during a snapshot or a reset.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 

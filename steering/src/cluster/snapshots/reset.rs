@@ -36,7 +36,7 @@ const CATCH_UP_TIME: Duration = Duration::from_millis(20);
 /// The requests that wait for other clients, and so need not finish by themselves.
 const WAITING_APIS: [i16; 4] = [ApiKey::FETCH, ApiKey::SHARE_FETCH, ApiKey::JOIN_GROUP, ApiKey::SYNC_GROUP];
 /// How long the brokers may take to know of each other, and to take their roles.
-const KNOWN_TIMEOUT: Duration = Duration::from_secs(10);
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The connections of clients, with the backlog of their listener.
 type Connections = Vec<(Arc<Backlog>, Vec<Recalled>)>;
@@ -159,7 +159,7 @@ impl Cluster {
         let caught_up = frozen.map(|slot| {
             thaw(slot);
             // This is a timer of the node's own runtime, which polls its sockets before it fires a timer.
-            self.ask_node(slot.id(), KNOWN_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
+            self.ask_node(slot.id(), READY_TIMEOUT, |_| async { sleep(CATCH_UP_TIME).await })
         });
         !join_all(caught_up).await.is_empty()
     }
@@ -185,7 +185,7 @@ impl Cluster {
         self.resign(BrokerService::resign_as_coordinator).await;
         let ports = self.slots.iter().flat_map(|slot| slot.ports.lock().clone());
         let backlogs: Vec<_> =
-            ports.filter(|port| port.door().is_some()).filter_map(|port| port.listener().backlog()).collect();
+            ports.filter(|port| port.http().is_some()).filter_map(|port| port.listener().backlog()).collect();
         let mut recall = pin!(join_all(backlogs.iter().map(|backlog| backlog.recall(RECALL_TIMEOUT))));
         // The recall ends parked fetches without an error. After NOT_LEADER_OR_FOLLOWER, kafkajs would join its group once
         // for each broker, and the surplus members would block the group until their sessions expire.
@@ -232,7 +232,7 @@ impl Cluster {
 
     /// Waits until all brokers know of each other, and have taken their roles.
     async fn wait_until_all_serve(&self) -> Result<(), Problem> {
-        if self.wait_until(KNOWN_TIMEOUT, || self.do_all_serve()).await {
+        if self.wait_until(READY_TIMEOUT, || self.do_all_serve()).await {
             return Ok(());
         }
         Err(Problem::conflict("the brokers did not become ready in time. Reset again"))

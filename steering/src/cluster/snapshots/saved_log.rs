@@ -1,7 +1,7 @@
 //! The files of one log, in memory.
 //!
-//! A saved log knows no producer. Living ones have gone on with their sequence numbers, and only an unknown producer may begin
-//! with any number.
+//! A saved log has no producer state. Running producers have advanced their sequence numbers since the snapshot, and only an
+//! unknown producer may start at any sequence number.
 
 use std::collections::BTreeMap;
 use std::error::Error;

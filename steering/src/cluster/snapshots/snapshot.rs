@@ -51,14 +51,14 @@ pub struct Snapshot {
 }
 
 /// Why no snapshot was taken.
-pub(super) enum Setback {
+pub(super) enum CaptureError {
     /// It may be over in a moment.
-    Passing(String),
-    Lasting(String),
+    Retriable(String),
+    Fatal(String),
 }
 
-impl From<Setback> for Problem {
-    fn from((Setback::Passing(why) | Setback::Lasting(why)): Setback) -> Self {
+impl From<CaptureError> for Problem {
+    fn from((CaptureError::Retriable(why) | CaptureError::Fatal(why)): CaptureError) -> Self {
         Self::conflict(why)
     }
 }
@@ -72,7 +72,7 @@ impl Snapshot {
         znodes: Option<Znodes>,
         (clock, settings): (Vec<u8>, Settings),
         mut room: u64,
-    ) -> Result<Self, Setback> {
+    ) -> Result<Self, CaptureError> {
         let known: Vec<_> = brokers.values().map(|broker| broker.image()).collect();
         let (image, mut logs) = (MetadataImage::clone(&newest.image()), BTreeMap::new());
         for topic in image.topics.iter() {
@@ -90,7 +90,7 @@ impl Snapshot {
                         "{name} has no working leader. Start its replicas' nodes and clear any disk faults"
                     )
                 };
-                if let Some(log) = copied.ok_or_else(|| Setback::Passing(no_leader()))?? {
+                if let Some(log) = copied.ok_or_else(|| CaptureError::Retriable(no_leader()))?? {
                     room = room.saturating_sub(log.bytes());
                     logs.insert(name, log);
                 }
@@ -127,13 +127,15 @@ fn copy(
     log: &mut Log,
     leader_epoch: i32,
     room: u64,
-) -> Result<Option<SavedLog>, Setback> {
+) -> Result<Option<SavedLog>, CaptureError> {
     if log.log_end_offset() == 0 {
         return Ok(None);
     }
     // Its producer will have moved on by the time of a reset, so nobody would end this transaction.
     if log.producers().first_undecided_offset().is_some() {
-        return Err(Setback::Passing(format!("{name} has an open transaction. Commit or abort it first")));
+        return Err(CaptureError::Retriable(format!(
+            "{name} has an open transaction. Commit or abort it first"
+        )));
     }
     if log.size() > room {
         let most = BYTES_MAX >> 20;
@@ -141,7 +143,7 @@ fn copy(
             "snapshots are limited to {most} MiB of logs in total, or a quarter of the memory if that is less. \
              Delete snapshots or topics"
         );
-        return Err(Setback::Lasting(why));
+        return Err(CaptureError::Fatal(why));
     }
     let mut copy = || {
         let mut saved = SavedLog::of(log)?;
@@ -155,5 +157,5 @@ fn copy(
         }
         Ok::<_, Box<dyn Error>>(Some(saved))
     };
-    copy().map_err(|error| Setback::Passing(format!("{name} cannot be copied: {error}")))
+    copy().map_err(|error| CaptureError::Retriable(format!("{name} cannot be copied: {error}")))
 }

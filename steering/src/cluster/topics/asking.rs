@@ -21,9 +21,9 @@ use crate::cluster::{Cluster, NodeState};
 use crate::problem::{Problem, unknown};
 
 /// How long a broker may take to tell what it knows.
-pub(in crate::cluster) const LOOK_TIMEOUT: Duration = Duration::from_secs(2);
+pub(in crate::cluster) const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a broker may take to change something.
-pub(in crate::cluster) const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(in crate::cluster) const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Logs by the id of their topic and their partition. One is missing unless its leader runs.
 pub(in crate::cluster) type Logs = BTreeMap<(Uuid, i32), LedLog>;
@@ -51,7 +51,7 @@ impl Cluster {
     pub(in crate::cluster) async fn ask_node<T, F>(
         &self,
         node: i32,
-        patience: Duration,
+        timeout: Duration,
         work: impl FnOnce(Arc<BrokerService>) -> F,
     ) -> Result<T, Problem>
     where
@@ -62,7 +62,7 @@ impl Cluster {
         let running = || self.slot(node).ok()?.running().map(|node| (node.runtime, node.broker));
         let (runtime, broker) = running().ok_or_else(|| not_running(node))?;
         let work = work(broker);
-        self.run_on(node, runtime, patience, Box::pin(async move { drop(sender.send(work.await)) })).await?;
+        self.run_on(node, runtime, timeout, Box::pin(async move { drop(sender.send(work.await)) })).await?;
         result.await.map_err(|_| not_running(node))
     }
 
@@ -77,14 +77,14 @@ impl Cluster {
         Q: Request<Response: Send> + Encodable + Send + 'static,
     {
         let send = async move |broker: Arc<BrokerService>| broker.request(version, request).await;
-        Ok(self.ask_node(node, ORDER_TIMEOUT, send).await??)
+        Ok(self.ask_node(node, WRITE_TIMEOUT, send).await??)
     }
 
     async fn run_on(
         &self,
         node: i32,
         runtime: Handle,
-        patience: Duration,
+        timeout: Duration,
         work: BoxFuture<'static, ()>,
     ) -> Result<(), Problem> {
         let mut task = runtime.spawn(work);
@@ -93,8 +93,8 @@ impl Cluster {
             biased;
             done = &mut task => done.map_err(|_| not_running(node)),
             _ = state.wait_for(|state| *state != NodeState::Running) => Err(not_running(node)),
-            () = sleep(patience) => Err(Problem::conflict(format!(
-                "node {node} has not responded within {patience:?}; it may be waiting for a frozen or disconnected node"
+            () = sleep(timeout) => Err(Problem::conflict(format!(
+                "node {node} has not responded within {timeout:?}; it may be waiting for a frozen or disconnected node"
             ))),
         };
         task.abort();
@@ -121,7 +121,7 @@ impl Cluster {
             }
         }
         let asked = by_leader.into_iter().map(|(leader, partitions)| {
-            self.ask_node(leader, LOOK_TIMEOUT, |broker| async move {
+            self.ask_node(leader, QUERY_TIMEOUT, |broker| async move {
                 let logs = broker.led_logs(&partitions).await;
                 partitions
                     .into_iter()
@@ -155,7 +155,7 @@ pub(in crate::cluster) fn check_partition(topic: &TopicImage, partition: i32) ->
 
 /// Runs work that reads files, so that steering goes on meanwhile. Work that has begun goes on if its caller leaves, so only a
 /// few run at a time. Each may hold a decompressed batch of 64 MiB.
-pub(in crate::cluster) async fn aside<T: Send + 'static>(
+pub(in crate::cluster) async fn read_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Problem> {
     static TURNS: Semaphore = Semaphore::const_new(2);

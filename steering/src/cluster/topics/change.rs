@@ -17,7 +17,7 @@ use protocol::{Encodable, ErrorCode, Request, StrBytes};
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use super::asking::ORDER_TIMEOUT;
+use super::asking::WRITE_TIMEOUT;
 use crate::cluster::Cluster;
 use crate::problem::{Problem, unknown};
 
@@ -27,7 +27,7 @@ const PARTITIONS_MAX: i32 = 1_000;
 const VALUE_BYTES: usize = i16::MAX as usize;
 /// How long a change waits for an election, and then for brokers that have not heard of it.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
-const TIMEOUT_MS: i32 = ORDER_TIMEOUT.as_millis() as i32;
+const TIMEOUT_MS: i32 = WRITE_TIMEOUT.as_millis() as i32;
 
 /// Topic settings. Omitted settings use the broker defaults for a new topic, and are left unchanged for an existing one.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
@@ -134,10 +134,11 @@ impl Cluster {
             refuse_internal(name)?;
         }
         if is_there || !self.create_after_deletion(name, wish).await? {
-            self.all_hear(|image| image.topics.by_name(name).is_some()).await;
+            self.wait_for_metadata(|image| image.topics.by_name(name).is_some()).await;
             self.change_topic(name, wish).await?;
         }
-        self.all_hear(|image| wish.has_partitions(image, name) && wish.has_configs(image, name)).await;
+        self.wait_for_metadata(|image| wish.has_partitions(image, name) && wish.has_configs(image, name))
+            .await;
         Ok(())
     }
 
@@ -219,7 +220,7 @@ impl Cluster {
         for result in self.change_metadata(5, request).await?.responses {
             check_code(result.error_code, result.error_message.as_ref())?;
         }
-        self.all_hear(|image| image.topics.by_id(topic.id).is_none()).await;
+        self.wait_for_metadata(|image| image.topics.by_id(topic.id).is_none()).await;
         Ok(())
     }
 
@@ -235,7 +236,7 @@ impl Cluster {
     }
 
     /// Waits until the running brokers have metadata that `is_wanted`. One that is cut off never has.
-    async fn all_hear(&self, is_wanted: impl Fn(&MetadataImage) -> bool + Copy) {
+    async fn wait_for_metadata(&self, is_wanted: impl Fn(&MetadataImage) -> bool + Copy) {
         let heard = join_all(self.brokers().map(|(_, broker)| broker.wait_for_image(is_wanted)));
         let _ = tokio::time::timeout(CHANGE_TIMEOUT, heard).await;
     }

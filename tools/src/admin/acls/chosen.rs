@@ -6,7 +6,7 @@ use std::fmt;
 use protocol::acl::{ANY, CLUSTER, MATCH, Operation, PatternType, Permission, ResourceType, WILDCARD};
 use serde_json::{Value, json};
 
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::java::exception::{Exception, Thrown};
 
 /// A pattern for resources, or a filter for such patterns.
@@ -87,7 +87,7 @@ impl fmt::Display for Entry {
 }
 
 /// The entries to add. Each resource needs one.
-pub(super) fn to_add(options: &Options) -> Result<Chosen, Refusal> {
+pub(super) fn to_add(options: &Options) -> Result<Chosen, Exit> {
     let pattern = pattern(options)?;
     if PatternType::from_code(pattern).is_none() {
         let name = if pattern == ANY { "ANY" } else { "MATCH" };
@@ -103,7 +103,7 @@ pub(super) fn to_add(options: &Options) -> Result<Chosen, Refusal> {
 }
 
 /// The entries to remove. A resource without entries means all of its entries.
-pub(super) fn to_remove(options: &Options) -> Result<Chosen, Refusal> {
+pub(super) fn to_remove(options: &Options) -> Result<Chosen, Exit> {
     let mut resources = resources(options)?;
     if options.has("idempotent") {
         // This right is for the cluster, whatever the pattern of the topics is.
@@ -150,7 +150,7 @@ fn operation(name: &str) -> i8 {
 }
 
 /// Refuses operations that the type of a resource does not have.
-fn check_operations(chosen: &Chosen) -> Result<(), Refusal> {
+fn check_operations(chosen: &Chosen) -> Result<(), Exit> {
     for (resource, entries) in chosen {
         let Some(kind) = ResourceType::from_code(resource.kind) else { continue };
         let has =

@@ -1,8 +1,8 @@
-//! Whose configuration is meant: `--entity-type topics --entity-name orders`, or in short `--topic orders`.
+//! Parses the entity options: `--entity-type topics --entity-name orders`, or the short form `--topic orders`.
 
 use std::net::ToSocketAddrs;
 
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::java::exception::{Exception, Thrown};
 
 /// What has a configuration.
@@ -52,13 +52,13 @@ pub(super) struct Entities {
     pub(super) names: Vec<String>,
 }
 
-fn refuse<T>(message: impl Into<String>) -> Result<T, Refusal> {
+fn refuse<T>(message: impl Into<String>) -> Result<T, Exit> {
     Err(Exception::illegal_argument(message).into())
 }
 
 impl Entities {
     /// Checks that the options fit together.
-    pub(super) fn check(options: &Options) -> Result<Self, Refusal> {
+    pub(super) fn check(options: &Options) -> Result<Self, Exit> {
         if options.has("alter") == options.has("describe") {
             let message = "Command must include exactly one action: --describe, --alter";
             return usage_error(message);
@@ -84,7 +84,7 @@ impl Entities {
         Ok(entities)
     }
 
-    fn read(options: &Options) -> Result<Self, Refusal> {
+    fn read(options: &Options) -> Result<Self, Exit> {
         let mut kinds: Vec<Kind> = Vec::new();
         for name in options.values("entity-type") {
             let Some((kind, ..)) = KINDS.iter().find(|(_, plural, ..)| *plural == name) else {
@@ -158,7 +158,7 @@ impl Entities {
         matches!(self.kinds[0], Kind::User | Kind::Client | Kind::Broker | Kind::Ip)
     }
 
-    fn check_describe(&self, options: &Options) -> Result<(), Refusal> {
+    fn check_describe(&self, options: &Options) -> Result<(), Exit> {
         let kind = self.kinds[0].plural();
         if options.has("entity-default") && !self.has_default() {
             return refuse(format!("--entity-default must not be specified with --describe of {kind}"));
@@ -169,7 +169,7 @@ impl Entities {
         Ok(())
     }
 
-    fn check_alter(&self, options: &Options) -> Result<(), Refusal> {
+    fn check_alter(&self, options: &Options) -> Result<(), Exit> {
         if self.names.is_empty() && self.has_default() {
             return refuse(
                 "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips",

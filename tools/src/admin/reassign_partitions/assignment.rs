@@ -1,4 +1,4 @@
-//! The file that says where replicas belong.
+//! The reassignment JSON file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,4 @@
-//! `kafka-reassign-partitions --execute` and `--cancel`: starts moves, and takes them back.
+//! `kafka-reassign-partitions --execute` and `--cancel`: starts and cancels reassignments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ const MUST_VERIFY: &str = "Warning: You must run --verify periodically, until th
                            throttle is removed.";
 
 /// How replicas are moved.
-pub(super) struct How {
+pub(super) struct ExecuteOptions {
     /// Whether other moves may be in progress.
     is_additional: bool,
     /// Whether each partition must keep its number of replicas.
@@ -30,7 +30,7 @@ pub(super) struct How {
     timeout: Duration,
 }
 
-impl How {
+impl ExecuteOptions {
     /// Reads the options.
     pub(super) fn read(options: &Options) -> Thrown<Self> {
         let rate = |name| Thrown::Ok(options.number::<i64>(name)?.filter(|rate| *rate >= 0));
@@ -51,7 +51,7 @@ pub(super) fn timeout(options: &Options) -> Thrown<Duration> {
 }
 
 /// Starts the moves.
-pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &How) -> Thrown<()> {
+pub(super) async fn execute(admin: &Admin, assignment: &Assignment, how: &ExecuteOptions) -> Thrown<()> {
     assignment.check()?;
     let moving = admin.list_reassignments(None).await?;
     if !how.is_additional && !moving.is_empty() {

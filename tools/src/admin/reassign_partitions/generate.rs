@@ -71,10 +71,10 @@ pub(super) async fn generate(options: &Options, admin: &Admin) -> Thrown<()> {
 }
 
 /// A broker and its rack.
-type Place = (i32, Option<String>);
+type BrokerRack = (i32, Option<String>);
 
 /// The brokers in an order in which neighbours stand in different racks, as far as possible.
-fn ring(nodes: &[Node], with_racks: bool) -> Thrown<Vec<Place>> {
+fn ring(nodes: &[Node], with_racks: bool) -> Thrown<Vec<BrokerRack>> {
     let mut racks: BTreeMap<Option<String>, VecDeque<i32>> = BTreeMap::new();
     for node in nodes {
         racks.entry(node.rack.clone().filter(|_| with_racks)).or_default().push_back(node.id);
@@ -94,12 +94,12 @@ fn ring(nodes: &[Node], with_racks: bool) -> Thrown<Vec<Place>> {
 
 /// The replicas of a partition. Leaders go around the ring. The others follow at a distance that grows with each round,
 /// and stand in racks of their own while there are any.
-fn replicas(ring: &[Place], start: usize, partition: usize, count: usize) -> Vec<i32> {
+fn replicas(ring: &[BrokerRack], start: usize, partition: usize, count: usize) -> Vec<i32> {
     let others = ring.len().saturating_sub(1).max(1);
     let leader = (start % ring.len().max(1)) + partition;
     let distance = partition / ring.len().max(1);
     let followers = (0..ring.len().saturating_sub(1)).map(|at| leader + 1 + (distance + at) % others);
-    let mut open: Vec<&Place> =
+    let mut open: Vec<&BrokerRack> =
         std::iter::once(leader).chain(followers).map(|at| &ring[at % ring.len()]).collect();
     let (mut replicas, mut racks) = (Vec::with_capacity(count), BTreeSet::new());
     while replicas.len() < count && !open.is_empty() {

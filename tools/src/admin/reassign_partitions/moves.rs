@@ -10,20 +10,20 @@ use crate::java::exception::{Exception, Thrown};
 use crate::output::screen;
 
 /// How long the tool waits before it tries again.
-const PAUSE: Duration = Duration::from_millis(100);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How long the tool waits for log directories that it can do without.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The place of a replica.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Place {
+pub(super) struct ReplicaDirs {
     /// The directory that has the replica.
     pub(super) current: Option<String>,
     /// The directory that it moves to.
     pub(super) future: Option<String>,
 }
 
-impl Place {
+impl ReplicaDirs {
     /// Whether no move is in progress. A replica that is missing can still be on its way.
     pub(super) fn is_settled(&self) -> bool {
         self.current.is_some() && self.future.is_none()
@@ -61,8 +61,9 @@ impl Place {
 pub(super) async fn places<'a>(
     admin: &Admin,
     replicas: impl Iterator<Item = &'a Replica>,
-) -> Thrown<BTreeMap<&'a Replica, Place>> {
-    let mut places: BTreeMap<&Replica, Place> = replicas.map(|replica| (replica, Place::default())).collect();
+) -> Thrown<BTreeMap<&'a Replica, ReplicaDirs>> {
+    let mut places: BTreeMap<&Replica, ReplicaDirs> =
+        replicas.map(|replica| (replica, ReplicaDirs::default())).collect();
     let brokers: BTreeSet<i32> = places.keys().map(|replica| replica.broker).collect();
     for broker in brokers {
         let dirs = admin.describe_log_dirs(broker).await?;
@@ -131,7 +132,7 @@ pub(super) async fn start(
                 format!("Timed out before log directory move{ending} could be started for: {replicas}");
             return Err(Exception::terse(message));
         }
-        tokio::time::sleep(PAUSE).await;
+        tokio::time::sleep(RETRY_BACKOFF).await;
     }
 }
 
@@ -162,7 +163,8 @@ mod tests {
     fn a_move_has_a_state() {
         let replica = Replica { broker: 1, partition: ("orders", 0).into() };
         let state = |current: Option<&str>, future: Option<&str>| {
-            let place = Place { current: current.map(str::to_owned), future: future.map(str::to_owned) };
+            let place =
+                ReplicaDirs { current: current.map(str::to_owned), future: future.map(str::to_owned) };
             place.describe(&replica, "/new")
         };
         assert_eq!(state(Some("/new"), None), "Reassignment of replica orders-0-1 completed successfully.");
@@ -177,7 +179,7 @@ mod tests {
 
     #[test]
     fn a_missing_replica_keeps_its_throttles() {
-        assert!(!Place::default().is_settled());
-        assert!(Place { current: Some("/old".to_owned()), future: None }.is_settled());
+        assert!(!ReplicaDirs::default().is_settled());
+        assert!(ReplicaDirs { current: Some("/old".to_owned()), future: None }.is_settled());
     }
 }

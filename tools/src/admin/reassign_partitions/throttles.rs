@@ -1,4 +1,4 @@
-//! Limits for the traffic of moving replicas. The tool sets them, and removes them when all moves are done.
+//! Sets replication throttles, and clears them when all reassignments are complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 

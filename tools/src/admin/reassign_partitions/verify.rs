@@ -1,4 +1,4 @@
-//! `kafka-reassign-partitions --verify`: says how far the moves are, and ends the limits for their traffic.
+//! `kafka-reassign-partitions --verify`: reports the progress of reassignments, and clears their throttles.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `kafka-consumer-groups --delete-offsets`: lets a group forget offsets.
+//! `kafka-consumer-groups --delete-offsets`: deletes committed offsets.
 
 use client::{Admin, ErrorCode, TopicPartition};
 

@@ -6,7 +6,7 @@ use client::{Admin, Committed, Each, ErrorCode, FoundOffset, OffsetAt, TopicPart
 use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 use super::{error, partitions_of, plan};
-use crate::args::jopt::{Options, Refusal, usage_error};
+use crate::args::jopt::{Exit, Options, usage_error};
 use crate::files;
 use crate::group_admin::leaders;
 use crate::java::exception::{Exception, Thrown};
@@ -76,7 +76,7 @@ pub(crate) async fn reset(
     admin: &Admin,
     groups: Vec<Movable>,
     kind: Kind,
-) -> Result<(), Refusal> {
+) -> Result<(), Exit> {
     // With `--all-groups`, the form of a plan must not depend on how many groups there are today.
     let only = options.value("group").ok().flatten();
     let reset = Reset { admin, kind, topics: Topics::read(options, kind)?, to: To::read(options, only)? };
@@ -97,7 +97,7 @@ pub(crate) async fn reset(
                 reset.store(&group, &offsets).await?;
             }
         } else if kind == Kind::Share {
-            return Err(Refusal::Terse(format!("Share group '{group}' is not empty.")));
+            return Err(Exit::Terse(format!("Share group '{group}' is not empty.")));
         } else {
             error(format!(
                 "Assignments can only be reset if the group '{group}' is inactive, but the current state is {state}."
@@ -138,7 +138,7 @@ enum Topics {
 }
 
 impl Topics {
-    fn read(options: &Options, kind: Kind) -> Result<Self, Refusal> {
+    fn read(options: &Options, kind: Kind) -> Result<Self, Exit> {
         let (all, one) = kind.scope();
         if options.has(all) {
             return Ok(Topics::Committed);
@@ -172,7 +172,7 @@ enum To {
 }
 
 impl To {
-    fn read(options: &Options, only: Option<&str>) -> Result<Self, Refusal> {
+    fn read(options: &Options, only: Option<&str>) -> Result<Self, Exit> {
         if let Some(offset) = options.number("to-offset")? {
             return Ok(To::Offset(offset));
         }

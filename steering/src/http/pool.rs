@@ -23,16 +23,16 @@ use crate::problem::Problem;
 pub(super) type RouteName = (&'static str, &'static str);
 
 /// The places of one kind of visitors.
-pub(super) struct Places {
+pub(super) struct Pool {
     most: usize,
     memory: Memory,
-    taken: Mutex<Vec<Weak<Place>>>,
+    taken: Mutex<Vec<Weak<PoolEntry>>>,
     requests: Mutex<BTreeMap<RouteName, Arc<Semaphore>>>,
 }
 
 /// The place of one connection.
-pub(super) struct Place {
-    places: Arc<Places>,
+pub(super) struct PoolEntry {
+    pool: Arc<Pool>,
     pub(super) visit: Mutex<Visit>,
     /// Whether the last read emptied the socket.
     pub(super) is_drained: AtomicBool,
@@ -43,46 +43,46 @@ pub(super) struct Place {
 }
 
 /// While this lives, a connection keeps its place.
-pub(super) struct Busy<'a>(&'a Place);
+pub(super) struct Busy<'a>(&'a PoolEntry);
 
-impl Places {
+impl Pool {
     pub(super) fn new(most: usize, memory: Memory) -> Arc<Self> {
         Arc::new(Self { most, memory, taken: Mutex::default(), requests: Mutex::default() })
     }
 
     /// A free place, or that of the connection that is idle for the longest time. `None` if all are busy.
-    pub(super) fn take(self: &Arc<Self>, visit: Visit) -> Option<Arc<Place>> {
+    pub(super) fn take(self: &Arc<Self>, visit: Visit) -> Option<Arc<PoolEntry>> {
         let mut taken = self.taken.lock();
-        taken.retain(|place| place.strong_count() > 0);
+        taken.retain(|entry| entry.strong_count() > 0);
         if taken.len() >= self.most {
-            let idle = |(at, place): (usize, &Weak<Place>)| Some((place.upgrade()?.idle_since()?, at));
+            let idle = |(at, entry): (usize, &Weak<PoolEntry>)| Some((entry.upgrade()?.idle_since()?, at));
             let (_, at) = taken.iter().enumerate().filter_map(idle).min()?;
-            taken.remove(at).upgrade().inspect(|place| place.lost.cancel());
+            taken.remove(at).upgrade().inspect(|entry| entry.lost.cancel());
         }
-        let place = Arc::new(Place {
-            places: self.clone(),
+        let entry = Arc::new(PoolEntry {
+            pool: self.clone(),
             visit: Mutex::new(visit),
             is_drained: AtomicBool::new(false),
             activity: Mutex::new((Instant::now(), None)),
             lost: CancellationToken::new(),
         });
-        taken.push(Arc::downgrade(&place));
-        Some(place)
+        taken.push(Arc::downgrade(&entry));
+        Some(entry)
     }
 
     /// Closes the connections whose clients may have abandoned a request of this route.
     fn evict_half_closed(&self, route: RouteName) {
-        for place in self.taken.lock().iter().filter_map(Weak::upgrade) {
-            if place.activity.lock().1 == Some(route) && place.visit.lock().has_peer_closed() {
-                place.lost.cancel();
+        for entry in self.taken.lock().iter().filter_map(Weak::upgrade) {
+            if entry.activity.lock().1 == Some(route) && entry.visit.lock().has_peer_closed() {
+                entry.lost.cancel();
             }
         }
     }
 }
 
-impl Place {
+impl PoolEntry {
     pub(super) fn memory(&self) -> &Memory {
-        &self.places.memory
+        &self.pool.memory
     }
 
     /// `None` while the cluster works for a client that is known to be waiting.
@@ -93,16 +93,11 @@ impl Place {
 
     /// Begins the work for a request. It counts for its route until the permit is dropped.
     pub(super) async fn begin(&self, route: RouteName) -> Result<(Busy<'_>, OwnedSemaphorePermit), Problem> {
-        let most = self.places.most / 4 * 3;
-        let of_route = self
-            .places
-            .requests
-            .lock()
-            .entry(route)
-            .or_insert_with(|| Arc::new(Semaphore::new(most)))
-            .clone();
+        let most = self.pool.most / 4 * 3;
+        let of_route =
+            self.pool.requests.lock().entry(route).or_insert_with(|| Arc::new(Semaphore::new(most))).clone();
         if of_route.available_permits() == 0 {
-            self.places.evict_half_closed(route);
+            self.pool.evict_half_closed(route);
             // The evicted tasks run on this thread, and return their permits now.
             tokio::task::yield_now().await;
         }
