@@ -147,7 +147,7 @@ mod tests {
         let options =
             Options::parse(Usage::new(include_str!("../usage/kafka-consumer-groups.txt")).options(), &words);
         assert_eq!(
-            to_groups(&options.unwrap()).unwrap().config().default_api_timeout,
+            to_groups(&options.unwrap()).unwrap().client().config().default_api_timeout,
             Duration::from_secs(2)
         );
     }
@@ -158,6 +158,6 @@ mod tests {
             [(SERVERS, "a:1"), ("partitioner.class", "com.example.Mine"), ("enable.auto.commit", "FALSE")];
         let properties = Properties::from(pairs.map(|(key, value)| (key.to_owned(), value.to_owned())));
         let client = with_addresses(properties, None, Some("b:2")).unwrap();
-        assert_eq!(client.config().bootstrap_controllers, "b:2");
+        assert_eq!(client.client().config().bootstrap_controllers, "b:2");
     }
 }

@@ -2,7 +2,6 @@
 
 mod new_voter;
 
-use client::messages::describe_quorum_response::{PartitionData, ReplicaState};
 use client::{Admin, Quorum, QuorumReplica, Target};
 use jiff::Timestamp;
 use protocol::{base64_id, parse_base64_id};
@@ -78,23 +77,28 @@ fn list(replicas: &[QuorumReplica]) -> Shown<Value> {
     Shown(list.clone(), serde_json::from_str(&list).unwrap_or_default())
 }
 
-async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
-    let cluster_id = admin.describe_cluster().await?.cluster_id;
-    let quorum = admin.describe_quorum().await?;
-    let leader = leader(&quorum)?;
-    let slowest = quorum.voters.iter().min_by_key(|voter| voter.log_end_offset).unwrap_or(leader);
+/// How far the slowest voter is behind: in records, and in milliseconds (-1: unknown).
+fn max_lag(leader: &QuorumReplica, voters: &[QuorumReplica]) -> (i64, i64) {
+    let slowest = voters.iter().min_by_key(|voter| voter.log_end_offset).unwrap_or(leader);
     let lag_ms = match (leader.last_caught_up, slowest.last_caught_up) {
         _ if slowest.id == leader.id => 0,
         (Some(leader), Some(slowest)) => leader - slowest,
         _ => -1,
     };
+    (leader.log_end_offset - slowest.log_end_offset, lag_ms)
+}
+
+async fn status(admin: &Admin, given: &Given) -> Thrown<()> {
+    let cluster_id = admin.describe_cluster().await?.cluster_id;
+    let quorum = admin.describe_quorum().await?;
+    let (lag, lag_ms) = max_lag(leader(&quorum)?, &quorum.voters);
     let number = |number: i64| Shown(number.to_string(), number.into());
     let fields = [
         ("ClusterId", Shown(cluster_id.clone(), cluster_id.into())),
         ("LeaderId", number(quorum.leader.into())),
         ("LeaderEpoch", number(quorum.leader_epoch.into())),
         ("HighWatermark", number(quorum.high_watermark)),
-        ("MaxFollowerLag", number(leader.log_end_offset - slowest.log_end_offset)),
+        ("MaxFollowerLag", number(lag)),
         ("MaxFollowerLagTimeMs", number(lag_ms)),
         ("CurrentVoters", list(&quorum.voters)),
         ("CurrentObservers", list(&quorum.observers)),
@@ -200,21 +204,20 @@ async fn remove(given: &Given, admin: impl FnOnce() -> Thrown<Admin>) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use client::messages::BrokerId;
 
     use super::*;
 
     #[test]
     fn the_last_voter_decides_the_lag() {
-        let voter = |id: i32, end: i64, caught_up: i64| {
-            let voter = ReplicaState::default().with_id(BrokerId(id)).with_log_end_offset(end);
-            voter.with_last_caught_up(caught_up)
+        let voter = |id, log_end_offset, caught_up: i64| QuorumReplica {
+            id,
+            directory: uuid::Uuid::nil(),
+            log_end_offset,
+            last_fetch: None,
+            last_caught_up: (caught_up >= 0).then_some(caught_up),
+            listeners: Vec::new(),
         };
-        let lag = |voters: Vec<ReplicaState>| {
-            let leader = voters[0].clone();
-            let partition = PartitionData::default().with_voters(voters);
-            Quorum { partition, leader, nodes: Vec::new() }.lag()
-        };
+        let lag = |voters: Vec<QuorumReplica>| max_lag(&voters[0], &voters);
         assert_eq!(lag(vec![voter(1, 100, 5000)]), (0, 0));
         assert_eq!(lag(vec![voter(1, 100, 5000), voter(2, 90, 4000), voter(3, 95, 1)]), (10, 1000));
         assert_eq!(lag(vec![voter(1, 100, 5000), voter(2, 90, -1)]), (10, -1));

@@ -367,7 +367,7 @@ mod tests {
         Options::read(USAGE, &words).map_err(|exit| match exit {
             Exit::Usage(text) | Exit::Answer(text) | Exit::Terse(text) => text,
             Exit::Thrown(exception) => exception.message(),
-            Exit::Failed => String::new(),
+            Exit::Failed | Exit::Code(_) => String::new(),
         })
     }
 

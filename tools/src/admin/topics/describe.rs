@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use client::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use client::messages::describe_topic_partitions_response::DescribeTopicPartitionsResponsePartition;
 use client::messages::{BrokerId, DescribeTopicPartitionsRequest};
-use client::{Admin, ConfigEntry, ErrorCode, Reassignment, Resource, Target, TopicPartition};
+use client::{Admin, ConfigEntry, Reassignment, Resource, Target, TopicPartition};
 use metadata::zookeeper::znode::{PartitionStateZnode, TopicZnode};
 use protocol::base64_id;
 use serde_json::{Map, Value, json};
@@ -401,6 +401,8 @@ fn partition_line(
 
 #[cfg(test)]
 mod tests {
+    use client::ErrorCode;
+
     use super::*;
 
     fn partition(replicas: &[i32], isr: &[i32]) -> Partition {
