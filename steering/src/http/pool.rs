@@ -22,7 +22,7 @@ use crate::problem::Problem;
 /// The method and the path of a route.
 pub(super) type RouteName = (&'static str, &'static str);
 
-/// The places of one kind of visitors.
+/// The connections of local clients, or those of remote ones.
 pub(super) struct Pool {
     most: usize,
     memory: Memory,
@@ -30,7 +30,7 @@ pub(super) struct Pool {
     requests: Mutex<BTreeMap<RouteName, Arc<Semaphore>>>,
 }
 
-/// The place of one connection.
+/// One connection in a pool.
 pub(super) struct PoolEntry {
     pool: Arc<Pool>,
     pub(super) visit: Mutex<Visit>,
@@ -38,11 +38,11 @@ pub(super) struct PoolEntry {
     pub(super) is_drained: AtomicBool,
     /// When the connection was opened or last got a response, and the route that is working for it now.
     activity: Mutex<(Instant, Option<RouteName>)>,
-    /// Is cancelled when another connection has got the place.
+    /// Cancelled when the connection is evicted.
     pub(super) lost: CancellationToken,
 }
 
-/// While this lives, a connection keeps its place.
+/// While this lives, the connection is not idle.
 pub(super) struct Busy<'a>(&'a PoolEntry);
 
 impl Pool {
@@ -50,7 +50,7 @@ impl Pool {
         Arc::new(Self { most, memory, taken: Mutex::default(), requests: Mutex::default() })
     }
 
-    /// A free place, or that of the connection that is idle for the longest time. `None` if all are busy.
+    /// Adds a connection, evicting the longest idle one if the pool is full. `None` if all are busy.
     pub(super) fn take(self: &Arc<Self>, visit: Visit) -> Option<Arc<PoolEntry>> {
         let mut taken = self.taken.lock();
         taken.retain(|entry| entry.strong_count() > 0);

@@ -17,7 +17,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use protocol::request::HeaderView;
 use protocol::versions::{ApiKey, is_flexible};
-use protocol::wire::Reader;
+use protocol::wire::{Form, Reader};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -219,9 +219,10 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
         _ => return None,
     };
     let header = HeaderView::parse(frame).ok()?;
-    let (mut body, is_compact) =
-        (Reader::new(&frame[header.body_start..]), is_flexible(header.api_key, header.api_version));
-    let group = text(&mut body, is_compact)?;
+    let form =
+        Form { version: header.api_version, flexible: is_flexible(header.api_key, header.api_version) };
+    let mut body = Reader::new(&frame[header.body_start..]);
+    let group = text(&mut body, form)?;
     if header.api_key == ApiKey::LEAVE_GROUP {
         // Its connection tells which member it is.
         return Some((header, (group, String::new()), Sign::Leaves));
@@ -229,10 +230,10 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
     if is_classic {
         let _generation = body.array::<4>().ok()?;
         let sign = if header.api_key == ApiKey::OFFSET_COMMIT { Sign::Commits } else { Sign::Stays };
-        return Some((header, (group, text(&mut body, is_compact)?), sign));
+        return Some((header, (group, text(&mut body, form)?), sign));
     }
-    let member = text(&mut body, is_compact)?;
-    let sign = match i32::from_be_bytes(body.array().ok()?) {
+    let member = text(&mut body, form)?;
+    let sign = match body.i32().ok()? {
         ..0 => Sign::Leaves,
         0 => Sign::Joins,
         1.. => Sign::Stays,
@@ -240,11 +241,6 @@ fn read(frame: &[u8]) -> Option<(HeaderView, Ids, Sign)> {
     Some((header, (group, member), sign))
 }
 
-fn text(body: &mut Reader<'_>, is_compact: bool) -> Option<String> {
-    let len = match is_compact {
-        true => (body.uvarint().ok()? as usize).checked_sub(1)?,
-        false => usize::from(u16::from_be_bytes(body.array().ok()?)),
-    };
-    let bytes = body.bytes(len).ok().filter(|_| len <= ID_BYTES)?;
-    String::from_utf8(bytes.to_vec()).ok()
+fn text(body: &mut Reader<'_>, form: Form) -> Option<String> {
+    body.nullable_string(form).ok()?.filter(|id| id.len() <= ID_BYTES).map(str::to_owned)
 }

@@ -16,9 +16,8 @@ use broker::selector::Selector;
 use parking_lot::Mutex;
 use protocol::request::HeaderView;
 use protocol::versions::{ApiKey, is_flexible};
-use protocol::wire::Reader;
+use protocol::wire::{DecodeError, Form, Reader};
 use storage::TopicPartition;
-use uuid::Uuid;
 
 use super::snapshot::Snapshot;
 
@@ -72,10 +71,11 @@ impl Positions {
     /// Lowers the offsets of removed records, if the frame is a commit without a member id.
     pub(in crate::cluster) fn truncate(&self, peer: SocketAddr, frame: &mut [u8], journal: &Journal) {
         if frame.starts_with(&ApiKey::OFFSET_COMMIT.to_be_bytes())
+            && let Ok(header @ HeaderView { api_version: 2.., .. }) = HeaderView::parse(frame)
             && let Some(restored) = self.0.lock().as_mut()
             && (restored.has_closed_connections || restored.peers.contains(&peer))
         {
-            for (at, end) in restored.removed_offsets(frame, journal).unwrap_or_default() {
+            for (at, end) in restored.removed_offsets(&header, frame, journal).unwrap_or_default() {
                 frame[at..at + 8].copy_from_slice(&end.to_be_bytes());
             }
         }
@@ -83,31 +83,39 @@ impl Positions {
 }
 
 impl Restored {
-    /// The index in the frame of each offset to lower, and its new value.
-    fn removed_offsets(&mut self, frame: &[u8], journal: &Journal) -> Option<Vec<(usize, i64)>> {
-        let header = HeaderView::parse(frame).ok().filter(|header| header.api_version >= 2)?;
-        let (version, client) = (header.api_version, header.client_id(frame).unwrap_or_default());
-        let is_compact = is_flexible(header.api_key, version);
-        let mut body = Body { bytes: Reader::new(&frame[header.body_start..]), is_compact };
-        let (_group, _generation, _member) =
-            (body.text()?, body.i32()?, body.text().filter(|id| id.is_empty())?);
-        let _instance = if version >= 7 { body.text()? } else { "" };
+    /// The index in the frame of each offset to lower, and its new value. A decoded request would not have the indexes.
+    fn removed_offsets(
+        &mut self,
+        header: &HeaderView,
+        frame: &[u8],
+        journal: &Journal,
+    ) -> Result<Vec<(usize, i64)>, DecodeError> {
+        let version = header.api_version;
+        let client = header.client_id(frame).unwrap_or_default();
+        let form = Form { version, flexible: is_flexible(header.api_key, version) };
+        let mut body = Reader::new(&frame[header.body_start..]);
+        let (_group, _generation) = (body.nullable_string(form)?, body.i32()?);
+        if body.nullable_string(form)?.is_some_and(|member| !member.is_empty()) {
+            return Ok(Vec::new());
+        }
+        let _instance = if version >= 7 { body.nullable_string(form)? } else { None };
         let _retention_ms = if version <= 4 { body.i64()? } else { -1 };
         if self.fetched.keys().any(|(reader, ..)| *reader == client) {
             let since = fetched(journal);
             self.fetched.retain(|reader, _| !since.contains_key(reader));
         }
         let mut removed = Vec::new();
-        for _ in 0..body.count()? {
+        for _ in 0..body.count(form)? {
             let topic = if version >= FIRST_VERSION_WITH_TOPIC_IDS {
-                let id = Uuid::from_bytes(body.bytes.array().ok()?);
+                let id = body.uuid()?;
                 self.snapshot.image.topics.by_id(id).map_or("", |topic| topic.name.as_str())
             } else {
-                body.text()?
+                body.nullable_string(form)?.unwrap_or_default()
             };
-            for _ in 0..body.count()? {
-                let (index, at, offset) = (body.i32()?, frame.len() - body.bytes.left(), body.i64()?);
-                let (epoch, _metadata) = (if version >= 6 { body.i32()? } else { -1 }, body.text()?);
+            for _ in 0..body.count(form)? {
+                let (index, at, offset) = (body.i32()?, frame.len() - body.left(), body.i64()?);
+                let (epoch, _metadata) =
+                    (if version >= 6 { body.i32()? } else { -1 }, body.nullable_string(form)?);
                 let end = self.snapshot.logs.get(&TopicPartition::new(topic, index)).map_or(0, |log| log.end);
                 let is_old = if version >= FIRST_VERSION_WITH_RELIABLE_EPOCH && epoch >= 0 {
                     epoch < self.leader_epoch
@@ -119,48 +127,10 @@ impl Restored {
                 if is_old && offset > end {
                     removed.push((at, end));
                 }
-                body.no_tagged_fields()?;
+                body.end_struct(form)?;
             }
-            body.no_tagged_fields()?;
+            body.end_struct(form)?;
         }
-        Some(removed)
-    }
-}
-
-/// Reads a request in place, because a decoded one would not tell where its offsets are.
-struct Body<'a> {
-    bytes: Reader<'a>,
-    is_compact: bool,
-}
-
-impl<'a> Body<'a> {
-    fn i32(&mut self) -> Option<i32> {
-        self.bytes.array().ok().map(i32::from_be_bytes)
-    }
-
-    fn i64(&mut self) -> Option<i64> {
-        self.bytes.array().ok().map(i64::from_be_bytes)
-    }
-
-    fn count(&mut self) -> Option<usize> {
-        if self.is_compact {
-            return Some(self.bytes.uvarint().ok()?.saturating_sub(1) as usize);
-        }
-        usize::try_from(self.i32()?).ok()
-    }
-
-    /// Null counts as empty.
-    fn text(&mut self) -> Option<&'a str> {
-        let len = if self.is_compact {
-            self.count()?
-        } else {
-            usize::try_from(i16::from_be_bytes(self.bytes.array().ok()?)).unwrap_or(0)
-        };
-        std::str::from_utf8(self.bytes.bytes(len).ok()?).ok()
-    }
-
-    /// No version of the request defines any.
-    fn no_tagged_fields(&mut self) -> Option<()> {
-        (!self.is_compact || self.bytes.uvarint().ok()? == 0).then_some(())
+        Ok(removed)
     }
 }

@@ -62,7 +62,8 @@ impl Cluster {
         let running = || self.slot(node).ok()?.running().map(|node| (node.runtime, node.broker));
         let (runtime, broker) = running().ok_or_else(|| not_running(node))?;
         let work = work(broker);
-        self.run_on(node, runtime, timeout, Box::pin(async move { drop(sender.send(work.await)) })).await?;
+        let work = Box::pin(async move { drop(sender.send(work.await)) });
+        Box::pin(self.run_on(node, runtime, timeout, work)).await?;
         result.await.map_err(|_| not_running(node))
     }
 
