@@ -22,6 +22,8 @@ class Told(ConsumerRebalanceListener):
 class Client:
     def __init__(self, bootstrap):
         self.base = {"bootstrap_servers": bootstrap}
+        # kafka-python 3.0 overlooks a topic that is added while a Metadata request is in flight, until its next periodic refresh.
+        self.base["metadata_max_age_ms"] = 1000
         self.members = {}
 
     def create(self, r):

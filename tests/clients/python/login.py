@@ -64,6 +64,8 @@ def kafka_python(bootstrap, to):
             return to["token"]
 
     conf = options(bootstrap, to, Tokens())
+    # kafka-python 3.0 overlooks a topic that is added while a Metadata request is in flight, until its next periodic refresh.
+    conf["metadata_max_age_ms"] = 1000
     said = []
     handler = logging.Handler(logging.ERROR)
     handler.emit = lambda record: said.append(record.getMessage())
