@@ -46,10 +46,10 @@ verify() {
   [ "${KIT_BUILD:-}" = no ] || env -u MINIKAFKA_URL CARGO_TARGET_DIR="$outside/target" cargo test
 }
 
-# The options of `cargo xtask test`, so that nothing is compiled again. The broker is not optimised, as in a user's tests.
+# The broker is not optimised, as in a user's tests.
 measure() {
   cd "$root"
-  RUSTC_WORKSPACE_WRAPPER=clippy-driver cargo test --profile bench --workspace --test kit -- --ignored --nocapture measure::
+  cargo test -p minikafka-kit --test kit -- --ignored --nocapture measure::
 }
 
 case ${1:-} in

@@ -63,7 +63,7 @@ pub(crate) fn run(shell: &Shell, names: &[&str]) -> Result<(), Failed> {
     // The tests mostly wait for the end of a session.
     test.extend(["--ignored", "--test-threads=3", "--skip", "librdkafka_epochs"]);
     test.extend(names);
-    Builder::new(shell).cargo_test(&[], &test)
+    Builder::new(shell)?.cargo_test(&[], &test)
 }
 
 fn compile(shell: &Shell, dir: &Path, source: &Path) -> Result<(), Failed> {

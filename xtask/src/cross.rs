@@ -52,7 +52,7 @@ pub(crate) fn run(shell: &Shell, checks: &[Check]) -> Result<(), Failed> {
     }
     for (target, package) in checks {
         let settings = without_c(shell, target)?;
-        let mut words = vec!["check", "-q", "--profile", "bench", "-p", package];
+        let mut words = vec!["check", "-q", "--release", "-p", package];
         words.extend(["--target", target, "--target-dir", &target_dir]);
         words.extend(settings.iter().flat_map(|setting| ["--config", setting]));
         shell.run_with(&env, "cargo", &words)?;

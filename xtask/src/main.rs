@@ -72,9 +72,8 @@ fn main() -> ExitCode {
         ["setup"] => setup::run(&shell),
         ["tidy"] => tidy::run(&shell),
         ["codegen"] => codegen::run(&shell),
-        ["run", words @ ..] => {
-            test::Builder::new(&shell).unoptimised_node().and_then(|node| shell.run(&node, words))
-        }
+        ["run", words @ ..] => test::Builder::incremental(&shell)
+            .and_then(|mut builder| shell.run(&builder.unoptimised_node()?, words)),
         ["check", filters @ ..] if are_names(filters) => test::run(&shell, test::Scope::Check, filters),
         ["test"] => test::run(&shell, test::Scope::Test, &[]),
         ["test", "--all"] => test::run(&shell, test::Scope::All, &[]),
@@ -179,7 +178,7 @@ fn soak_options<'a>(words: &[&'a str]) -> Option<Vec<(&'static str, &'a str)>> {
 /// A run can start at any round, because the rounds share only the data.
 fn soak_kill(shell: &Shell, env: &[(&str, &str)]) -> Result<(), Failed> {
     shell.build_node("release")?;
-    test::Builder::new(shell).cargo_test(env, &["--test", "disk", "--", "--nocapture", "kill::"])
+    test::Builder::new(shell)?.cargo_test(env, &["--test", "disk", "--", "--nocapture", "kill::"])
 }
 
 /// Environment variables with their values.
@@ -217,7 +216,7 @@ fn soak_chaos(shell: &Shell, faults: &str, mode: &str, env: &[(&str, &str)]) -> 
         _ => ("cluster", "chaos"),
     };
     let tests = format!("{module}::{mode}::");
-    test::Builder::new(shell).cargo_test(env, &["--test", program, "--", "--nocapture", &tests])
+    test::Builder::new(shell)?.cargo_test(env, &["--test", program, "--", "--nocapture", &tests])
 }
 
 /// Builds the node and runs the failover measurement.

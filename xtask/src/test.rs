@@ -35,6 +35,12 @@ pub(crate) enum Scope {
     All,
 }
 
+impl Scope {
+    fn builder(self, shell: &Shell) -> Result<Builder<'_>, Failed> {
+        if self == Self::Check { Builder::incremental(shell) } else { Builder::new(shell) }
+    }
+}
+
 /// The groups that did not run, and why not.
 type LeftOut = BTreeMap<String, String>;
 
@@ -106,7 +112,7 @@ fn kits_and_packages(shell: &Shell, unmet: &BTreeMap<Need, String>) -> Result<Op
 
 /// Builds the node and the tests.
 fn build(shell: &Shell, scope: Scope, is_whole: bool, steps: &mut Vec<Step>) -> Result<Vec<Test>, Failed> {
-    let mut builder = Builder::new(shell);
+    let mut builder = scope.builder(shell)?;
     let tests = match scope {
         Scope::Check => builder.tests_with_unoptimised_node()?,
         Scope::Test | Scope::All => build_for_release(shell, &mut builder, scope, is_whole, steps)?,
@@ -153,7 +159,7 @@ fn build_for_release(
 /// The steps that only need processor time. They get what the tests leave.
 fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     let shell = shell.at_lowest_priority();
-    let doc_tests = |shell: &Shell| Builder::new(shell).cargo_test(&[], &["-q", "--doc"]);
+    let doc_tests = |shell: &Shell| scope.builder(shell)?.cargo_test(&[], &["-q", "--doc"]);
     let mut steps = vec![("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None))];
     if scope != Scope::Check {
         steps.push((

@@ -6,17 +6,14 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::shell::{Failed, Shell, WORKSPACE, is_ci};
+use crate::shell::{Failed, Shell, WORKSPACE};
 
-/// `Cargo.toml` says why the tests have this profile.
-const OPTIONS: &[&str] = &["--profile", "bench"];
-/// In CI nobody builds a second time, or starts a debugger. Without what serves those, a crate compiles in three fifths of the time.
-/// A panic still names its line.
-const BUILT_ONCE: [(&str, &str); 3] = [
-    ("CARGO_PROFILE_BENCH_INCREMENTAL", "false"),
-    ("CARGO_PROFILE_BENCH_DEBUG", "false"),
-    ("CARGO_PROFILE_BENCH_CODEGEN_UNITS", "4"),
-];
+/// Tests are built with `--release`, to reuse the node's dependencies. These settings make the workspace's own crates a debug build.
+const DEBUG_BUILD: &str = "opt-level = 0, debug-assertions = true, overflow-checks = true";
+/// The fastest first build, which takes about three fifths of the time of [`INCREMENTAL`]. A panic still names its line.
+const FROM_SCRATCH: &str = "codegen-units = 4";
+/// The fastest rebuild after an edit.
+const INCREMENTAL: &str = "codegen-units = 256, incremental = true, debug = 'line-tables-only'";
 /// The test programs that are built once more with the feature `portable`.
 const PORTABLE_PROGRAMS: [&str; 3] = ["log", "net", "broker"];
 /// The beginnings of the process tests that run once more with that feature.
@@ -61,6 +58,8 @@ impl fmt::Display for Test {
 /// The compiler is clippy: a run of its own would read every crate once more.
 pub(crate) struct Builder<'a> {
     shell: &'a Shell,
+    /// The cargo configuration file with the profile overrides.
+    overrides: String,
     /// Without clippy, the tests still run.
     pub(super) has_clippy: bool,
     /// Whether the compiler has printed a warning. It does so again for a crate that has not changed.
@@ -68,8 +67,28 @@ pub(crate) struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    pub(crate) fn new(shell: &'a Shell) -> Self {
-        Self { shell, has_clippy: shell.succeeds("cargo", &["clippy", "--version"]), has_warned: false }
+    pub(crate) fn new(shell: &'a Shell) -> Result<Self, Failed> {
+        Self::with_settings(shell, "tests", FROM_SCRATCH)
+    }
+
+    /// A builder for the commands that are repeated after each edit.
+    pub(crate) fn incremental(shell: &'a Shell) -> Result<Self, Failed> {
+        Self::with_settings(shell, "incremental", INCREMENTAL)
+    }
+
+    /// Cargo has no override for all members of a workspace, so this writes one for each.
+    fn with_settings(shell: &'a Shell, name: &str, settings: &str) -> Result<Self, Failed> {
+        let metadata = shell.read("cargo", &["metadata", "--no-deps", "--format-version=1"])?;
+        let metadata: Value =
+            serde_json::from_str(&metadata).map_err(|e| Failed(format!("cargo metadata: {e}")))?;
+        let mut text = "[profile.release.package]\n".to_owned();
+        for package in metadata["packages"].as_array().into_iter().flatten() {
+            text += &format!("{} = {{ {DEBUG_BUILD}, {settings} }}\n", package["name"]);
+        }
+        let overrides = shell.program(&format!("profile-{name}.toml"));
+        fs::write(&overrides, text).map_err(|e| Failed(format!("{overrides}: {e}")))?;
+        let has_clippy = shell.succeeds("cargo", &["clippy", "--version"]);
+        Ok(Self { shell, overrides, has_clippy, has_warned: false })
     }
 
     /// Runs `cargo test` with these words and more variables.
@@ -77,7 +96,7 @@ impl<'a> Builder<'a> {
         self.shell.run_with(
             &[&self.env(), env].concat(),
             "cargo",
-            &[&["test"], OPTIONS, WORKSPACE, words].concat(),
+            &[&["test", "--release", "--config", &self.overrides], WORKSPACE, words].concat(),
         )
     }
 
@@ -138,7 +157,9 @@ impl<'a> Builder<'a> {
 
     /// Builds the test programs that this command of cargo selects.
     pub(crate) fn compile(&mut self, command: &[&str]) -> Result<Vec<Program>, Failed> {
-        let words = [command, OPTIONS, WORKSPACE, &["--message-format=json"]].concat();
+        let words =
+            [command, &["--release", "--config", &self.overrides], WORKSPACE, &["--message-format=json"]]
+                .concat();
         let mut programs = Vec::new();
         self.shell.read_lines(&self.env(), "cargo", &words, |line| {
             let message: Value = serde_json::from_str(line).unwrap_or_default();
@@ -153,8 +174,7 @@ impl<'a> Builder<'a> {
     }
 
     fn env(&self) -> Vec<(&'static str, &'static str)> {
-        let clippy = self.has_clippy.then_some(("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"));
-        clippy.into_iter().chain(BUILT_ONCE.into_iter().filter(|_| is_ci())).collect()
+        self.has_clippy.then_some(("RUSTC_WORKSPACE_WRAPPER", "clippy-driver")).into_iter().collect()
     }
 }
 
