@@ -18,6 +18,7 @@ mod error;
 #[cfg(test)]
 mod examples;
 mod leaders;
+pub mod messages;
 mod metadata;
 mod node;
 mod partition;
@@ -50,7 +51,7 @@ pub use protocol::acl::{Operation, PatternType, Permission, ResourceType};
 pub use protocol::batch::HeaderRef;
 pub use protocol::compress::Codec;
 pub use protocol::scram::ScramMechanism;
-pub use protocol::{ErrorCode, Principal, messages};
+pub use protocol::{ErrorCode, Principal};
 pub use records::{Received, RecordError};
 pub use share::{Acknowledge, ShareConsumer, SharedRecord};
 pub use target::Target;
