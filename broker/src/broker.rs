@@ -177,7 +177,7 @@ impl BoundListeners {
 }
 
 /// The parts of the node that a broker needs.
-pub struct Surroundings {
+pub struct NodeServices {
     /// The connection to the active controller.
     pub channel: Arc<dyn ControllerChannel>,
     /// The committed metadata.
@@ -243,7 +243,7 @@ impl Broker {
         config: BrokerConfig,
         bound: BoundListeners,
         dirs: Vec<LockedDir>,
-        mut node: Surroundings,
+        mut node: NodeServices,
     ) -> Result<Self, StartError> {
         node.probe.enter(Stage::LoadingLogs);
         let faults = bound.front.as_ref().map(|front| front.faults());
@@ -279,7 +279,7 @@ impl Broker {
         config: BrokerConfig,
         bound: BoundListeners,
         opened: OpenedLogs,
-        mut node: Surroundings,
+        mut node: NodeServices,
         begun: &StartedTasks,
     ) -> Result<Self, StartError> {
         let OpenedLogs { settings_source, metadata, replicas, task_receivers, previous_epoch, backlog } =
@@ -423,7 +423,7 @@ async fn open(
     config: &BrokerConfig,
     dirs: Vec<LockedDir>,
     leniency: net::Leniency,
-    node: &mut Surroundings,
+    node: &mut NodeServices,
 ) -> Result<OpenedLogs, StartError> {
     let zk_metadata = node.zk_metadata.as_ref();
     let dirs: Vec<_> =
@@ -486,7 +486,7 @@ fn context(
     settings_source: Arc<SettingsSource>,
     metadata: Arc<MetadataCache>,
     replicas: Arc<ReplicaManager>,
-    node: &Surroundings,
+    node: &NodeServices,
     lifecycle: &Arc<Lifecycle>,
 ) -> (Context, mpsc::UnboundedReceiver<Order>) {
     let controller = node.channel.clone();

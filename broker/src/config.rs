@@ -78,7 +78,7 @@ pub struct BrokerConfig {
 
 /// This broker, as it asks others.
 #[derive(Clone)]
-pub(crate) struct Asker {
+pub(crate) struct PeerIdentity {
     pub(crate) node_id: i32,
     /// How it connects to them.
     pub(crate) security: ClientSecurity,
@@ -86,8 +86,8 @@ pub(crate) struct Asker {
 
 impl BrokerConfig {
     /// This broker, as it asks others.
-    pub(crate) fn asker(&self) -> Asker {
-        Asker { node_id: self.node_id, security: self.to_brokers.clone() }
+    pub(crate) fn asker(&self) -> PeerIdentity {
+        PeerIdentity { node_id: self.node_id, security: self.to_brokers.clone() }
     }
 
     /// The names of the listeners.

@@ -14,7 +14,7 @@ use protocol::{ErrorCode, Principal};
 use self::address::Reached;
 pub use self::release::Release;
 use crate::limits::client_quotas::Muting;
-use crate::limits::decompression::Unpacking;
+use crate::limits::decompression::DecompressionBudget;
 use crate::metrics::OpenConnection;
 use crate::replica::partition::Partition;
 use crate::share::SessionGuard;
@@ -68,7 +68,7 @@ impl Refusal {
 pub(crate) struct Produced {
     /// Partitions with new records, for which followers or consumers may wait.
     pub(crate) grown: Vec<Arc<Partition>>,
-    pub(crate) unpacking: Unpacking,
+    pub(crate) unpacking: DecompressionBudget,
     /// Whether the next request may append the batches of its transaction.
     pub(crate) permits: Option<Permits>,
 }

@@ -50,7 +50,7 @@ pub use api::fuzzing;
 pub use blocking::disk_wait::DiskWait;
 pub use blocking::serving_threads;
 pub use broker::probe::{DirSnapshot, PartitionSnapshot, Probe, Snapshot, Stage};
-pub use broker::{BoundListeners, Broker, LockedDir, StartError, Surroundings};
+pub use broker::{BoundListeners, Broker, LockedDir, NodeServices, StartError};
 pub use cluster::controller_channel::{
     ControllerCall, ControllerChannel, ControllerResponse, ControllerUnavailable, Origin,
 };

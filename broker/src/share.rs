@@ -38,4 +38,4 @@ pub(crate) use in_flight::{
 };
 pub(crate) use partitions::{Dependencies, SharePartition, SharePartitions, Wanted, log_start};
 pub(crate) use persister::{Ends, Persister};
-pub(crate) use sessions::{ENDS, Member, OPENS, SessionGuard, SessionRequest, TopicPartition};
+pub(crate) use sessions::{FINAL_EPOCH, INITIAL_EPOCH, Member, SessionGuard, SessionRequest, TopicPartition};

@@ -32,7 +32,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::commit::GroupCredentials;
 use self::group::{Command, Group, GroupEvent};
-use self::listener::{Listener, News};
+use self::listener::{Listener, RebalanceEvent};
 pub use self::listener::{Rebalance, RebalanceListener};
 use self::membership::{Credentials, Release};
 use self::offsets::Offsets;
@@ -740,7 +740,7 @@ impl Consumer {
             self.changes += 1;
             let rebalance = self.rebalance(new, Offsets::new());
             self.tasks.spawn(async move {
-                listener.hear(News::Assigned, &rebalance).await;
+                listener.hear(RebalanceEvent::Assigned, &rebalance).await;
                 Event::Prepared(rebalance)
             });
         }

@@ -185,7 +185,7 @@ fn rules(config: &Config) -> Result<Rules> {
         delivery_timeout: config.delivery_timeout,
         max_request_size: config.max_request_size,
         // With more, the sender would wait for one connection, and stand still for all others.
-        max_in_flight: max_in_flight.min(net::client::QUEUE),
+        max_in_flight: max_in_flight.min(net::client::MAX_QUEUED_REQUESTS),
         is_idempotent,
         partitioner: config.partitioner.clone(),
         ignores_keys: config.later().partitioner_ignore_keys,

@@ -61,10 +61,10 @@ pub use shard::{
     CommitRequest, DescribedGroup, DescribedMember, FetchedOffset, FetchedTopics, GroupCounts, ListedGroup,
     PartitionCommit,
 };
-pub use share::Beat;
+pub use share::Heartbeat;
 pub use share::Settings as ShareSettings;
 pub use streams::Settings as StreamsSettings;
-pub use streams::{Beat as StreamsBeat, IfMissing};
+pub use streams::{Heartbeat as StreamsHeartbeat, IfMissing};
 
 pub use protocol::internal_topics::offsets::OFFSETS_TOPIC;
 

@@ -48,7 +48,7 @@ use crate::links::{self, Link};
 use crate::transport::{TlsStream, Transport};
 
 /// Requests that may wait for the socket. Further calls wait for a place.
-pub const QUEUE: usize = 64;
+pub const MAX_QUEUED_REQUESTS: usize = 64;
 /// The buffer grows by at least this many bytes. This is enough to read several batches of
 /// a follower's fetch at once.
 const READ_BUFFER_BYTES: usize = 64 * 1024;
@@ -240,7 +240,7 @@ impl Connection {
     }
 
     fn on(stream: Transport, link: Option<Link>, session: SessionEnd, limits: Arc<ClientLimits>) -> Self {
-        let (queue, requests) = mpsc::channel(QUEUE);
+        let (queue, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let closed = Closed::default();
         let work = Work { session, requests, limits: limits.clone() };
         tokio::spawn(drive(stream, link, work, closed.clone()));

@@ -37,7 +37,7 @@ use crate::backlog::Backlog;
 use crate::budget::{Account, MemoryBudget, OWN_BYTES, Pressure};
 use crate::cancellation::Cancellation;
 use crate::http::site::{Site, Visit, is_http};
-use crate::login::{Entrance, Expiring, ExpiringState, Protection, Refused};
+use crate::login::{Expiring, ExpiringState, PendingLogin, Protection, Refused};
 use crate::outbox::{Outbox, Sent};
 use crate::pool::BUFFER_BYTES;
 use crate::quotas::{Admission, ConnectionQuotas};
@@ -160,7 +160,7 @@ async fn serve_protected<S: Reception>(
             Ok(())
         }
     };
-    let (service, entrance) = (&context.service, Entrance::new(&context.protection));
+    let (service, entrance) = (&context.service, PendingLogin::new(&context.protection));
     let entered = tokio::select! {
         entered = entrance.secure(socket, &mut info) => entered,
         () = context.cancel.cancelled() => return Ok(()),

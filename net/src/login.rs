@@ -126,12 +126,12 @@ pub(crate) fn nonce() -> io::Result<String> {
 }
 
 /// A client that is not known yet. The time for all that it has to do runs from the beginning.
-pub(crate) struct Entrance<'a> {
+pub(crate) struct PendingLogin<'a> {
     protection: &'a Protection,
     deadline: Instant,
 }
 
-impl<'a> Entrance<'a> {
+impl<'a> PendingLogin<'a> {
     pub(crate) fn new(protection: &'a Protection) -> Self {
         Self { protection, deadline: Instant::now() + LOGIN_TIMEOUT }
     }

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use broker::config::{BrokerConfig, ListenerConfig};
 use broker::{
-    BoundListeners, Broker, ControllerChannel, Front, LockedDir, MetadataSource, Probe, Surroundings,
+    BoundListeners, Broker, ControllerChannel, Front, LockedDir, MetadataSource, NodeServices, Probe,
     ZkMetadata,
 };
 use controller::{ActiveController, ControllerHandle, Joining, StartArgs, ZkBroker};
@@ -221,7 +221,7 @@ async fn serve(
     if config.is_broker {
         let locked = dirs.into_iter().map(|(dir, id)| LockedDir { dir, id }).collect();
         let (control, cancel) = (control.clone(), CancellationToken::new());
-        let context = Surroundings { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
+        let context = NodeServices { channel, metadata, zk_metadata, control, probe, cancel: cancel.clone() };
         // Boxed, because the future of the start is larger than everything after it.
         let starting = Box::pin(Broker::start(broker_config, bound, locked, context));
         match start_broker(starting, cancel, &mut stops, &mut ended).await? {

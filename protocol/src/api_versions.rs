@@ -15,7 +15,7 @@ use crate::versions::{APIS, ApiKey, Listener, range};
 
 /// The part of an ApiVersions response about features.
 #[derive(Debug, Clone, Default)]
-pub struct FeaturesAnswer<'a> {
+pub struct FeatureLevels<'a> {
     /// The features that this software knows.
     pub supported: &'a [Feature],
     /// The levels that the cluster has finalized.
@@ -31,7 +31,7 @@ pub fn put_api_versions(
     version: i16,
     correlation_id: i32,
     is_served: impl Fn(i16) -> bool,
-    features: &FeaturesAnswer<'_>,
+    features: &FeatureLevels<'_>,
     out: &mut BytesMut,
 ) {
     let api_keys = APIS.iter().filter(|api| is_served(api.key)).filter_map(|api| {

@@ -28,7 +28,7 @@ use crate::faults::network::Network;
 use crate::node::WAIT_TIMEOUT;
 use crate::random::Random;
 use crate::setup;
-use crate::verify::history::{Chain, Event, History, Limits, Place, now, violations};
+use crate::verify::history::{Chain, Event, History, Limits, PartitionId, now, violations};
 use crate::wire::{Wire, name};
 
 pub mod breaker;
@@ -237,7 +237,7 @@ impl<S: Stage + ?Sized> Run<S> {
         self.create_topic(topic, PARTITIONS, &[("segment.ms", "400")]);
         for partition in 0..PARTITIONS {
             let broker = self.brokers[0].0;
-            let (place, deadline) = (Place::new(topic, partition), Instant::now() + WAIT_TIMEOUT);
+            let (place, deadline) = (PartitionId::new(topic, partition), Instant::now() + WAIT_TIMEOUT);
             let view = loop {
                 match self.view(broker, &place) {
                     Some(view) if view.isr.len() == 3 => break view,
@@ -277,7 +277,7 @@ impl<S: Stage + ?Sized> Run<S> {
             let mut writers = vec![scope.spawn(move || work.produce(stop))];
             scope.spawn(move || work.consume(protocol, ends));
             for (process, (partition, care)) in (1..).zip(PRODUCERS) {
-                let (place, random) = (Place::new(topic, *partition), random.fork());
+                let (place, random) = (PartitionId::new(topic, *partition), random.fork());
                 let mut producer = Producer::new(process, place, *care, brokers, history, random);
                 writers.push(scope.spawn(move || producer.run(stop)));
             }
@@ -357,7 +357,8 @@ impl<S: Stage + ?Sized> Run<S> {
     /// its event is missing in the history.
     fn recover(&mut self, topic: &str, history: &History, random: &mut Random) -> Duration {
         let started = Instant::now();
-        let mut missing: Vec<Place> = (0..PARTITIONS).map(|partition| Place::new(topic, partition)).collect();
+        let mut missing: Vec<PartitionId> =
+            (0..PARTITIONS).map(|partition| PartitionId::new(topic, partition)).collect();
         let mut probes: BTreeMap<i32, Producer> = BTreeMap::new();
         for place in &missing {
             let process = PROBE + place.partition as u32;
@@ -387,12 +388,12 @@ impl<S: Stage + ?Sized> Run<S> {
     }
 
     /// A partition in the metadata of a broker.
-    fn view(&self, broker: usize, place: &Place) -> Option<PartitionView> {
+    fn view(&self, broker: usize, place: &PartitionId) -> Option<PartitionView> {
         partition_view(&mut self.connect(broker, Duration::from_millis(500))?, &place.topic, place.partition)
     }
 
     /// Whether all brokers report all replicas as in sync.
-    fn is_in_sync(&self, place: &Place) -> bool {
+    fn is_in_sync(&self, place: &PartitionId) -> bool {
         let is_full = |view: PartitionView| view.leader.is_some() && view.isr.len() == 3;
         self.brokers.iter().all(|(broker, _)| self.view(*broker, place).is_some_and(is_full))
     }
@@ -402,11 +403,11 @@ impl<S: Stage + ?Sized> Run<S> {
         let end = |partition| {
             let deadline = Instant::now() + WAIT_TIMEOUT;
             loop {
-                let view = self.view(self.brokers[0].0, &Place::new(topic, partition));
+                let view = self.view(self.brokers[0].0, &PartitionId::new(topic, partition));
                 let leader = view.and_then(|view| Some((view.leader?, view.epoch)));
                 let asked = leader.and_then(|(leader, epoch)| {
                     let mut wire = self.connect(leader, WAIT_TIMEOUT)?;
-                    latest(&mut wire, &Place::new(topic, partition), epoch, 0).ok()
+                    latest(&mut wire, &PartitionId::new(topic, partition), epoch, 0).ok()
                 });
                 if let Some(end) = asked {
                     return (partition, end);
@@ -422,7 +423,7 @@ impl<S: Stage + ?Sized> Run<S> {
     fn look(&mut self, topic: &str, history: &History, time: u32) {
         let ends = self.ends(topic);
         for (partition, end) in &ends {
-            let place = Place::new(topic, *partition);
+            let place = PartitionId::new(topic, *partition);
             for broker in &self.brokers {
                 let process = WHOLE + time * 1000 + *partition as u32 * 10 + broker.0 as u32;
                 read_whole(process, &place, broker, *end, history);
@@ -436,7 +437,7 @@ impl<S: Stage + ?Sized> Run<S> {
     }
 
     /// Notes the content of the replicas on the disks. First waits until they are equal, or until the time is over.
-    fn copy(&self, place: &Place, history: &History) {
+    fn copy(&self, place: &PartitionId, history: &History) {
         let deadline = Instant::now() + Duration::from_secs(20);
         let copies = || -> Vec<(usize, Chain)> {
             let chain = |id| chain(&log_bytes(&self.stage.data(id), &place.topic, place.partition));

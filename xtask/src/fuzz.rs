@@ -38,7 +38,7 @@ pub(crate) fn run(shell: &Shell, options: &Options<'_>) -> Result<(), Failed> {
         if options.target.is_some_and(|wanted| wanted != name) {
             continue;
         }
-        let place = Place::new(shell, &name)?;
+        let place = TargetFiles::new(shell, &name)?;
         if options.merge {
             place.merge(&fuzzer)?;
         } else if !place.search(&fuzzer, options.seconds, &max_len)? {
@@ -79,7 +79,7 @@ fn targets(fuzzer: &Path) -> Result<Vec<(String, String)>, Failed> {
 }
 
 /// The files of one target.
-struct Place {
+struct TargetFiles {
     name: String,
     seeds: PathBuf,
     corpus: PathBuf,
@@ -87,10 +87,10 @@ struct Place {
     log: PathBuf,
 }
 
-impl Place {
+impl TargetFiles {
     fn new(shell: &Shell, name: &str) -> Result<Self, Failed> {
         let root = shell.target().join("fuzz-data");
-        let place = Place {
+        let place = TargetFiles {
             name: name.to_owned(),
             seeds: shell.root().join("tests/fuzz/corpus").join(name),
             corpus: root.join("corpus").join(name),

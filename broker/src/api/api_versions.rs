@@ -7,7 +7,7 @@
 use bytes::BytesMut;
 use net::{Outbox, RequestOutcome};
 use protocol::api_versions::{
-    FeaturesAnswer, is_valid, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
+    FeatureLevels, is_valid, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
 };
 use protocol::features::{FEATURES, FinalizedFeature};
 use protocol::messages::ApiVersionsRequest;
@@ -55,8 +55,8 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
             .collect();
         let features = match ctx.listeners {
             // There, no broker has features.
-            Listener::ZooKeeperBroker => FeaturesAnswer::default(),
-            Listener::Broker | Listener::Controller => FeaturesAnswer {
+            Listener::ZooKeeperBroker => FeatureLevels::default(),
+            Listener::Broker | Listener::Controller => FeatureLevels {
                 supported: &FEATURES,
                 finalized: &finalized,
                 finalized_epoch: image.provenance.last_offset,

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::clock::millis;
-use crate::config::{Asker, BrokerSettings};
+use crate::config::{BrokerSettings, PeerIdentity};
 use crate::metadata_cache::MetadataCache;
 
 /// The largest number of requests in progress for each broker.
@@ -49,7 +49,7 @@ impl Peer {
 impl Peers {
     /// `purpose` is the end of the client id.
     pub(crate) fn new(
-        me: Asker,
+        me: PeerIdentity,
         purpose: &str,
         settings: Arc<ArcSwap<BrokerSettings>>,
         metadata: Arc<MetadataCache>,

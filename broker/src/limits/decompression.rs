@@ -18,19 +18,19 @@ const REWRITE_WEIGHT: usize = 8;
 
 /// The recent decompression work of one connection.
 #[derive(Debug)]
-pub(crate) struct Unpacking {
+pub(crate) struct DecompressionBudget {
     /// The bytes that may still be decompressed before the connection yields.
     left: usize,
     is_heavy: bool,
 }
 
-impl Default for Unpacking {
+impl Default for DecompressionBudget {
     fn default() -> Self {
         Self { left: TURN_BYTES, is_heavy: false }
     }
 }
 
-impl Unpacking {
+impl DecompressionBudget {
     /// Whether the last batch alone exceeded [`TURN_BYTES`]. The next one probably does too.
     pub(crate) fn is_heavy(&self) -> bool {
         self.is_heavy

@@ -119,7 +119,7 @@ impl ZkMetadata {
         }
     }
 
-    /// The source for [`crate::Surroundings`]. Only the first one gets the changes.
+    /// The source for [`crate::NodeServices`]. Only the first one gets the changes.
     pub fn source(&self) -> Box<dyn MetadataSource> {
         Box::new(Source {
             changes: self.shared.inner.lock().unread.take(),

@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 use uuid::Uuid;
 
 /// The epoch of a request that opens a session.
-pub(crate) const OPENS: i32 = 0;
+pub(crate) const INITIAL_EPOCH: i32 = 0;
 /// The epoch of the last request of a session.
-pub(crate) const ENDS: i32 = -1;
+pub(crate) const FINAL_EPOCH: i32 = -1;
 
 /// A partition of a topic.
 pub(crate) type TopicPartition = (Uuid, i32);
@@ -92,7 +92,7 @@ impl ShareSessions {
         added.retain(|partition| new.insert(*partition));
         let forgotten: HashSet<_> = forgotten.into_iter().collect();
         let mut open = self.open.lock();
-        if epoch == OPENS {
+        if epoch == INITIAL_EPOCH {
             if has_acknowledgements {
                 return Err(ErrorCode::INVALID_REQUEST);
             }
@@ -106,7 +106,7 @@ impl ShareSessions {
             return Ok(Fetching { partitions: added, guard: Some(guard) });
         }
         let session = next(&mut open, &member, epoch)?;
-        if epoch == ENDS {
+        if epoch == FINAL_EPOCH {
             return Ok(Fetching { partitions: Vec::new(), guard: None });
         }
         for known in &session.partitions {
@@ -148,7 +148,7 @@ impl ShareSessions {
     /// A ShareAcknowledge belongs to a session too.
     pub(crate) fn acknowledge(&self, member: &Member, epoch: i32) -> Result<(), ErrorCode> {
         match epoch {
-            OPENS => Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH),
+            INITIAL_EPOCH => Err(ErrorCode::INVALID_SHARE_SESSION_EPOCH),
             _ => next(&mut self.open.lock(), member, epoch).map(|_| ()),
         }
     }
@@ -170,7 +170,7 @@ fn next<'a>(
     epoch: i32,
 ) -> Result<&'a mut Session, ErrorCode> {
     let session = open.get_mut(member).ok_or(ErrorCode::SHARE_SESSION_NOT_FOUND)?;
-    if epoch == ENDS {
+    if epoch == FINAL_EPOCH {
         return Ok(session);
     }
     if session.epoch != epoch {

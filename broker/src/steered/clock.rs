@@ -16,7 +16,7 @@ use protocol::{ErrorCode, Principal};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use super::reads::News;
+use super::reads::ChangeListener;
 use crate::blocking::blocking;
 use crate::clock;
 use crate::clock::advances::{Ages, SavedAges};
@@ -257,7 +257,7 @@ fn age_led_logs(replicas: &ReplicaManager, report: &Report) {
 
 /// A follower may not know yet that its last records are committed. It would keep them, and show them if it leads next.
 async fn log_starts_replicated(ctx: &Context, report: &Report) {
-    let news = News::subscribe();
+    let news = ChangeListener::subscribe();
     let log_starts = report.lock().log_starts.clone();
     for ((topic, index), start) in log_starts {
         let Ok(partition) = ctx.replicas.by_id(topic, index) else { continue };

@@ -22,7 +22,7 @@ pub use self::groups::{SeenGroup, SeenMember};
 pub use self::logs::{LedLog, LogPiece};
 use crate::api;
 use crate::connection_state::ConnectionState;
-pub use crate::hooks::changes::News;
+pub use crate::hooks::changes::ChangeListener;
 use crate::metadata_cache::{self, GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
 use crate::metrics::OpenConnection;
 use crate::server::BrokerService;

@@ -13,7 +13,7 @@ use metadata::image::MetadataImage;
 use minikafka_broker::config::{BrokerConfig, ListenerConfig};
 use minikafka_broker::{
     BoundListeners, Broker, ControllerCall, ControllerChannel, ControllerResponse, ControllerUnavailable,
-    LockedDir, MetadataSource, Origin, Probe, Stage, StartError, Surroundings,
+    LockedDir, MetadataSource, NodeServices, Origin, Probe, Stage, StartError,
 };
 use protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -290,7 +290,7 @@ impl TestBroker {
             std::fs::create_dir_all(&path).unwrap();
             LockedDir { dir: open_when_free(&path), id: *id }
         });
-        let around = Surroundings {
+        let around = NodeServices {
             channel: Arc::new(Channel(controller.clone())),
             metadata: Box::new(Source(receiver)),
             zk_metadata: None,

@@ -12,7 +12,7 @@ use bytes::{Bytes, BytesMut};
 use minikafka_broker::config::{BrokerConfig, ListenerConfig};
 use minikafka_broker::{
     BoundListeners, Broker, ControllerCall, ControllerChannel, ControllerResponse, ControllerUnavailable,
-    LockedDir, Origin, Probe, StartError, Surroundings, ZkMetadata, ZnodeReader, Znodes,
+    LockedDir, NodeServices, Origin, Probe, StartError, ZkMetadata, ZnodeReader, Znodes,
 };
 use protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use protocol::messages::{
@@ -103,7 +103,7 @@ impl Starting {
         let channel = Arc::new(Channel { epoch: AtomicI64::new(epoch), here: Mutex::default() });
         let told = ZkMetadata::new(ME, "PLAINTEXT", Arc::new(NoZnodes));
         told.observe(&[]);
-        let around = Surroundings {
+        let around = NodeServices {
             channel: channel.clone(),
             metadata: told.source(),
             zk_metadata: Some(told),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use super::group::{Command, Group};
-use super::listener::{News, Rebalance};
+use super::listener::{Rebalance, RebalanceEvent};
 use super::membership::{Credentials, Release};
 use super::offsets::{Offsets, is_outdated, store, with_epochs};
 use super::{Consumer, Event};
@@ -186,7 +186,8 @@ impl Consumer {
                 tracing::warn!("offsets were not committed before the rebalance: {error}");
             }
             if let Some(listener) = listener {
-                let news = if release == Release::InOrder { News::Revoked } else { News::Lost };
+                let news =
+                    if release == Release::InOrder { RebalanceEvent::Revoked } else { RebalanceEvent::Lost };
                 listener.hear(news, &rebalance).await;
             }
             if let Some(group) = group {

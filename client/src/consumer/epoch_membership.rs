@@ -35,7 +35,7 @@ pub(super) type Partitions = BTreeSet<(Uuid, i32)>;
 pub(super) enum EpochStep {
     /// Send a heartbeat, and call [`EpochMembership::beaten`], [`EpochMembership::refused`] or
     /// [`EpochMembership::failed`].
-    Heartbeat(Beat),
+    Heartbeat(HeartbeatFields),
     /// Send a heartbeat with this epoch, and call [`EpochMembership::left`].
     Leave(i32),
     /// Find the names of these topics, and call [`EpochMembership::named`].
@@ -50,7 +50,7 @@ pub(super) enum EpochStep {
 
 /// The fields of a heartbeat. What is `None` has not changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Beat {
+pub(super) struct HeartbeatFields {
     pub(super) epoch: i32,
     /// Also send the fields that never change.
     pub(super) is_full: bool,
@@ -61,7 +61,7 @@ pub(super) struct Beat {
 
 /// What the coordinator answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Beaten {
+pub(super) struct HeartbeatResult {
     pub(super) epoch: i32,
     pub(super) interval: Duration,
     /// What the member should read; `None` if that has not changed.
@@ -70,13 +70,14 @@ pub(super) struct Beaten {
 
 /// What the coordinator does not know yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct News {
+struct ChangedFields {
     everything: bool,
     subscription: bool,
     partitions: bool,
 }
 
-const NOTHING_NEW: News = News { everything: false, subscription: false, partitions: false };
+const NOTHING_NEW: ChangedFields =
+    ChangedFields { everything: false, subscription: false, partitions: false };
 
 /// See the module.
 #[derive(Debug)]
@@ -99,7 +100,7 @@ pub(super) struct EpochMembership {
     is_unsettled: bool,
     /// The epoch that the consumer knows.
     told_epoch: i32,
-    news: News,
+    news: ChangedFields,
     /// The next heartbeat; `None` for at once.
     heartbeat_at: Option<Instant>,
     /// When names that were not found are looked up again.
@@ -247,10 +248,10 @@ impl EpochMembership {
     }
 
     /// The fields that the coordinator does not know yet.
-    fn beat(&self) -> Beat {
+    fn beat(&self) -> HeartbeatFields {
         let is_full = self.is_full();
         let held = || self.owned.iter().chain(self.releasing.iter().flatten()).copied().collect();
-        Beat {
+        HeartbeatFields {
             epoch: self.epoch,
             is_full,
             subscription: (is_full || self.news.subscription).then(|| self.subscription.clone()),
@@ -264,9 +265,9 @@ impl EpochMembership {
     }
 
     /// The coordinator has accepted the last heartbeat.
-    pub(super) fn beaten(&mut self, answer: Beaten, now: Instant) {
+    pub(super) fn beaten(&mut self, answer: HeartbeatResult, now: Instant) {
         let told_partitions = self.is_full() || self.tells_partitions();
-        self.news = News { partitions: self.news.partitions && !told_partitions, ..NOTHING_NEW };
+        self.news = ChangedFields { partitions: self.news.partitions && !told_partitions, ..NOTHING_NEW };
         self.heartbeat_at = Some(now + answer.interval);
         self.is_unsettled |= self.epoch != answer.epoch || answer.target.is_some();
         self.epoch = answer.epoch;

@@ -59,7 +59,7 @@ pub trait RebalanceListener: Send + 'static {
 
 /// What a listener hears.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum News {
+pub(super) enum RebalanceEvent {
     Assigned,
     Revoked,
     Lost,
@@ -75,7 +75,7 @@ impl Listener {
     }
 
     /// Tells the listener, and waits until it has done what it wants.
-    pub(super) async fn hear(&self, news: News, rebalance: &Rebalance) {
+    pub(super) async fn hear(&self, news: RebalanceEvent, rebalance: &Rebalance) {
         self.0.lock().await.hear(news, rebalance).await;
     }
 }
@@ -87,15 +87,15 @@ impl fmt::Debug for Listener {
 }
 
 trait Hear: Send {
-    fn hear<'a>(&'a mut self, news: News, rebalance: &'a Rebalance) -> BoxFuture<'a, ()>;
+    fn hear<'a>(&'a mut self, news: RebalanceEvent, rebalance: &'a Rebalance) -> BoxFuture<'a, ()>;
 }
 
 impl<L: RebalanceListener> Hear for L {
-    fn hear<'a>(&'a mut self, news: News, rebalance: &'a Rebalance) -> BoxFuture<'a, ()> {
+    fn hear<'a>(&'a mut self, news: RebalanceEvent, rebalance: &'a Rebalance) -> BoxFuture<'a, ()> {
         match news {
-            News::Assigned => Box::pin(self.assigned(rebalance)),
-            News::Revoked => Box::pin(self.revoked(rebalance)),
-            News::Lost => Box::pin(self.lost(rebalance)),
+            RebalanceEvent::Assigned => Box::pin(self.assigned(rebalance)),
+            RebalanceEvent::Revoked => Box::pin(self.revoked(rebalance)),
+            RebalanceEvent::Lost => Box::pin(self.lost(rebalance)),
         }
     }
 }

@@ -8,7 +8,7 @@
 use bytes::{Bytes, BytesMut};
 use protocol::ErrorCode;
 use protocol::api_versions::{
-    FeaturesAnswer, is_valid, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
+    FeatureLevels, is_valid, put_api_versions, put_api_versions_error, put_api_versions_unsupported,
 };
 use protocol::features::{FEATURES, FinalizedFeature};
 use protocol::messages::ApiVersionsRequest;
@@ -34,7 +34,7 @@ pub(super) fn answer(
         let finalized = image.features.finalized().into_iter();
         let finalized: Vec<_> = finalized.map(|(name, level)| FinalizedFeature { name, level }).collect();
         let finalized_epoch = image.provenance.last_offset;
-        let features = FeaturesAnswer { supported: &FEATURES, finalized: &finalized, finalized_epoch };
+        let features = FeatureLevels { supported: &FEATURES, finalized: &finalized, finalized_epoch };
         // The listener answers these two before the controller sees a request.
         let has = |key| is_served(key) || [ApiKey::SASL_HANDSHAKE, ApiKey::SASL_AUTHENTICATE].contains(&key);
         put_api_versions(Listener::Controller, version, correlation_id, has, &features, &mut out);

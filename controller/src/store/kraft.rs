@@ -29,7 +29,7 @@ use raft::{Log as _, OffsetAndEpoch, QuorumState};
 use storage::StorageError;
 use tokio::sync::{Notify, oneshot};
 
-use self::quorum::{News, Peers, Quorum};
+use self::quorum::{Peers, Quorum, QuorumEvent};
 use self::snapshot_file::Header;
 use super::{AppendError, CommittedBatch, KraftQuorum, MetadataStore, StoreEvent, UpgradeError};
 
@@ -174,31 +174,31 @@ impl<A: Access> KraftStore<A> {
         }
     }
 
-    fn take_up(&mut self, news: News) -> Result<Option<StoreEvent>, String> {
+    fn take_up(&mut self, news: QuorumEvent) -> Result<Option<StoreEvent>, String> {
         Ok(Some(match news {
-            News::Records { bytes, end } => match self.observe(&bytes, end)? {
+            QuorumEvent::Records { bytes, end } => match self.observe(&bytes, end)? {
                 batches if batches.is_empty() => return Ok(None),
                 batches => StoreEvent::Observed(batches),
             },
-            News::Snapshot(id) => match self.load_snapshot(id)? {
+            QuorumEvent::Snapshot(id) => match self.load_snapshot(id)? {
                 Some(event) => event,
                 None => return Ok(None),
             },
-            News::Leading { epoch } => {
+            QuorumEvent::Leading { epoch } => {
                 self.leading = Some(epoch);
                 StoreEvent::Leading { epoch }
             }
-            News::Committed(offset) => {
+            QuorumEvent::Committed(offset) => {
                 self.observed = offset;
                 StoreEvent::Committed(offset)
             }
-            News::Heard => StoreEvent::Heard,
-            News::Fenced => {
+            QuorumEvent::Heard => StoreEvent::Heard,
+            QuorumEvent::Fenced => {
                 self.leading = None;
                 StoreEvent::Fenced
             }
-            News::Stopped => StoreEvent::Stopped,
-            News::Failed(reason) => StoreEvent::Failed(reason),
+            QuorumEvent::Stopped => StoreEvent::Stopped,
+            QuorumEvent::Failed(reason) => StoreEvent::Failed(reason),
         }))
     }
 

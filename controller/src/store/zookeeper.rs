@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   controller's loop ──append──▶ records ──ops──▶ multis ──Command──▶ Keeper ──▶ ZooKeeper
-//!                     ◀──next──── records ◀─diff── znodes ◀───News───  (a task)  ◀── watches
+//!                     ◀──next──── records ◀─diff── znodes ◀───QuorumEvent───  (a task)  ◀── watches
 //! ```
 //!
 //! Invariants:

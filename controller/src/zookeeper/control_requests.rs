@@ -141,7 +141,7 @@ struct Link {
 }
 
 /// What a sender waits for.
-enum News {
+enum SenderEvent {
     Delta(Arc<MetadataDelta>),
     /// The broker has lost a log directory.
     DirFailed,
@@ -156,21 +156,21 @@ impl BrokerSender {
         loop {
             let news = tokio::select! {
                 delta = next_of(&mut committed, self.controller_epoch) => match delta {
-                    Some(delta) => News::Delta(delta),
+                    Some(delta) => SenderEvent::Delta(delta),
                     None => return,
                 },
-                _ = failed_dirs.wait_for(|all| all.get(&id) != failures.as_ref()) => News::DirFailed,
-                () = self.disconnected() => News::Disconnected,
+                _ = failed_dirs.wait_for(|all| all.get(&id) != failures.as_ref()) => SenderEvent::DirFailed,
+                () = self.disconnected() => SenderEvent::Disconnected,
             };
             match news {
-                News::Delta(delta) => self.queue.begin(&delta),
-                News::DirFailed => {
+                SenderEvent::Delta(delta) => self.queue.begin(&delta),
+                SenderEvent::DirFailed => {
                     failures = self.failures();
                     // The response tells which replicas are gone.
                     let image = self.brokers.publisher.image();
                     self.queue.repeat_roles(&image);
                 }
-                News::Disconnected => {
+                SenderEvent::Disconnected => {
                     self.link = None;
                     continue;
                 }

@@ -33,7 +33,7 @@ use super::shard::{
     CLASSIC, CONSUMER, CommitRequest, Cx, DescribedGroup, FetchRequest, FetchedTopics, GroupCounts,
     ListedGroup, STREAMS, Shard, ShardResponse, Wait,
 };
-use super::{ClientContext, GroupConfig, Groups, IfMissing, StreamsBeat, TopicLookup};
+use super::{ClientContext, GroupConfig, Groups, IfMissing, StreamsHeartbeat, TopicLookup};
 
 /// The pause before a shard whose lock was not free is asked again.
 const BUSY_RETRY_BACKOFF: Duration = Duration::from_millis(500);
@@ -163,7 +163,7 @@ impl GroupCoordinator {
         client: ClientContext<'_>,
         request: &StreamsGroupHeartbeatRequest,
         if_missing: IfMissing,
-    ) -> Reply<Result<StreamsBeat, Refused>> {
+    ) -> Reply<Result<StreamsHeartbeat, Refused>> {
         self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             shard.streams_heartbeat((request, client), if_missing, token, cx)
         })

@@ -28,7 +28,7 @@ use super::consumer::Partitions;
 use super::modern::{Applied, ModernGroup};
 use super::name_counts::NameCounts;
 
-pub use self::heartbeat::Beat;
+pub use self::heartbeat::Heartbeat;
 pub(crate) use self::states::StatePartitions;
 
 /// A share group.

@@ -33,7 +33,7 @@ use std::sync::Arc;
 use protocol::internal_topics::offsets::{OffsetsRecord, StreamsGroupTopologyValue};
 
 pub(crate) use self::commit::Committer;
-pub use self::heartbeat::Beat;
+pub use self::heartbeat::Heartbeat;
 use self::member::{Current, Member};
 use self::task_offsets::TaskOffsets;
 use self::tasks::{Role, TaskId, Tasks};

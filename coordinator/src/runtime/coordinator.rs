@@ -459,7 +459,7 @@ impl<S: Shard> Coordinator<S> {
         let mut left: Vec<_> =
             self.known_partitions().into_iter().map(|partition| (partition, None)).collect();
         let mut done = Vec::new();
-        let changes = changes::News::subscribe();
+        let changes = changes::ChangeListener::subscribe();
         loop {
             let changed = changes.coming();
             left.retain_mut(|(partition, begun)| {

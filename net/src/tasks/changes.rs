@@ -19,9 +19,9 @@ pub fn tell() {
 }
 
 /// Brokers tell of their changes for as long as one of these exists.
-pub struct News(());
+pub struct ChangeListener(());
 
-impl News {
+impl ChangeListener {
     /// Begins to listen.
     pub fn subscribe() -> Self {
         READERS.fetch_add(1, Ordering::SeqCst);
@@ -34,7 +34,7 @@ impl News {
     }
 }
 
-impl Drop for News {
+impl Drop for ChangeListener {
     fn drop(&mut self) {
         READERS.fetch_sub(1, Ordering::SeqCst);
     }

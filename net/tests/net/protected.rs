@@ -15,7 +15,7 @@ use minikafka_net::{
     Protection, QuotaSettings, Reception, RequestOutcome, SaslListener, Service,
 };
 use protocol::Principal;
-use protocol::api_versions::{FeaturesAnswer, put_api_versions};
+use protocol::api_versions::{FeatureLevels, put_api_versions};
 use protocol::records::UserScramCredentialRecord;
 use protocol::request::{HeaderView, put_response_header};
 use protocol::scram::ScramMechanism;
@@ -68,7 +68,7 @@ impl Service for Files {
         let mut answer = BytesMut::new();
         if key == ApiKey::API_VERSIONS {
             let broker = protocol::versions::Listener::Broker;
-            put_api_versions(broker, version, id, |_| true, &FeaturesAnswer::default(), &mut answer);
+            put_api_versions(broker, version, id, |_| true, &FeatureLevels::default(), &mut answer);
             out.buffer().extend_from_slice(&answer);
         } else {
             put_response_header(key, version, id, &mut answer);

@@ -104,7 +104,7 @@ pub(crate) struct DevCluster {
     /// The first node, without the ports of the controllers.
     first: Member,
     plan: Arc<Plan>,
-    place: Arc<Place>,
+    place: Arc<DataDir>,
     /// The snapshot of `--from`.
     from: Option<Snapshot>,
     /// A line that goes before the bootstrap address.
@@ -135,7 +135,7 @@ impl DevCluster {
         }
         let data =
             plan.data.as_deref().or(temporary.as_ref().map(|(dir, _)| dir.path())).unwrap_or(Path::new("."));
-        let place = Place { data: data.to_owned(), is_temporary: temporary.is_some() };
+        let place = DataDir { data: data.to_owned(), is_temporary: temporary.is_some() };
         place.check_mode(plan.zookeeper.as_deref())?;
         let brokers = place.brokers(plan.brokers)?;
         if brokers > 1
@@ -265,7 +265,7 @@ fn first_id(plan: &Plan, stored: Option<i32>, brokers: u32) -> Result<i32, Strin
 /// Where the metadata is, and the server if it runs in this process.
 fn metadata_of(
     plan: &Plan,
-    place: &Place,
+    place: &DataDir,
     brokers: u32,
     first_id: i32,
 ) -> Result<(Metadata, Option<BuiltInZooKeeper>), StartError> {
@@ -294,7 +294,7 @@ fn metadata_of(
 /// What steering must know before a node starts, and the configuration of the first node.
 fn setup(
     plan: &Plan,
-    place: &Place,
+    place: &DataDir,
     first: &Member,
     access: Access,
 ) -> Result<(Setup, NodeConfig), StartError> {
@@ -368,13 +368,13 @@ enum Metadata {
 }
 
 /// Where the data is, if neither the environment nor an override sets another directory.
-struct Place {
+struct DataDir {
     data: PathBuf,
     /// True if the directory is deleted at the end.
     is_temporary: bool,
 }
 
-impl Place {
+impl DataDir {
     /// The directory of the node with this [`Member::number`].
     fn of_node(&self, number: u32) -> PathBuf {
         if number == 1 && self.is_of_one_node() {
@@ -522,7 +522,12 @@ impl Member {
 }
 
 /// Runs one node until it is told to stop.
-fn run_node(plan: &Plan, place: &Place, member: &Member, slot: Option<&Arc<Slot>>) -> Result<(), StartError> {
+fn run_node(
+    plan: &Plan,
+    place: &DataDir,
+    member: &Member,
+    slot: Option<&Arc<Slot>>,
+) -> Result<(), StartError> {
     let data = place.of_node(member.number).display().to_string();
     let mut properties = properties_of(member, &data, plan.given.clone());
     // Only the first node uses a fixed address for metrics.

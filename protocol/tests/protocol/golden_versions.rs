@@ -4,7 +4,7 @@
 
 use bytes::{Bytes, BytesMut};
 use minikafka_protocol::api_versions::{
-    FeaturesAnswer, is_software_name, is_valid, put_api_versions, put_api_versions_error,
+    FeatureLevels, is_software_name, is_valid, put_api_versions, put_api_versions_error,
     put_api_versions_unsupported,
 };
 use minikafka_protocol::features::{FEATURES, FinalizedFeature, MetadataVersion, feature};
@@ -43,7 +43,7 @@ fn answer(listener: Listener, request: &Bytes, theirs: &Bytes) -> BytesMut {
         .iter()
         .map(|theirs| FinalizedFeature { name: theirs.name.to_string(), level: theirs.max_version_level })
         .collect();
-    let features = FeaturesAnswer {
+    let features = FeatureLevels {
         supported: &FEATURES,
         finalized: &finalized,
         finalized_epoch: theirs.finalized_features_epoch,
@@ -113,7 +113,7 @@ fn only_what_is_served_is_named() {
         0,
         1,
         |key| served.contains(&key),
-        &FeaturesAnswer::default(),
+        &FeatureLevels::default(),
         &mut out,
     );
     let answer = ApiVersionsResponse::decode(&mut out.freeze().slice(4..), 0).unwrap();

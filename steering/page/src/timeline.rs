@@ -67,7 +67,7 @@ pub fn told(delta: &MetadataDelta) -> Vec<(&'static str, String)> {
     for topic in delta.changes.topics_created.iter().filter_map(|id| after.topics.by_id(*id)) {
         told.push(("topic", format!("Topic {} was created", topic.name)));
     }
-    for (kind, what, news) in [("leader", "leaders", leader_news as News), ("isr", "ISRs", isr_news)] {
+    for (kind, what, news) in [("leader", "leaders", leader_news as Describe), ("isr", "ISRs", isr_news)] {
         let news = partition_news(delta, news);
         match news.len() {
             0..=FEW_PARTITIONS => told.extend(news.into_iter().map(|news| (kind, news))),
@@ -91,7 +91,7 @@ fn broker_news(was: Option<&BrokerRegistration>, is: Option<&BrokerRegistration>
 }
 
 /// Tells a change of a partition. It takes the topic, the index, the old state and the new one.
-type News = fn(&str, i32, &PartitionRegistration, &PartitionRegistration) -> Option<String>;
+type Describe = fn(&str, i32, &PartitionRegistration, &PartitionRegistration) -> Option<String>;
 
 fn leader_news(
     topic: &str,
@@ -114,7 +114,7 @@ fn isr_news(
     (was.isr != is.isr).then(|| format!("The ISR of {topic}-{index} is {:?}", is.isr))
 }
 
-fn partition_news(delta: &MetadataDelta, news: News) -> Vec<String> {
+fn partition_news(delta: &MetadataDelta, news: Describe) -> Vec<String> {
     let mut all = Vec::new();
     for (topic, partitions) in &delta.changes.partitions {
         if let (Some(was), Some(is)) =

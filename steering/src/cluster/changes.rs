@@ -5,7 +5,7 @@
 use std::pin::Pin;
 use std::time::Duration;
 
-use broker::reads::News;
+use broker::reads::ChangeListener;
 use tokio::sync::futures::Notified;
 use tokio::time::{Instant, sleep_until};
 
@@ -33,7 +33,7 @@ impl Cluster {
 /// A subscription to changes: check the state, and then call [`Changes::next`]. No change after its creation is missed.
 pub(super) struct Changes<'a> {
     cluster: &'a Cluster,
-    news: News,
+    news: ChangeListener,
     coming: [Pin<Box<Notified<'a>>>; 2],
     check_began: Instant,
     deadline: Instant,
@@ -41,7 +41,7 @@ pub(super) struct Changes<'a> {
 
 impl<'a> Changes<'a> {
     pub(super) fn within(cluster: &'a Cluster, timeout: Duration) -> Self {
-        let news = News::subscribe();
+        let news = ChangeListener::subscribe();
         let coming = [news.coming(), cluster.changed.notified()].map(Box::pin);
         let now = Instant::now();
         Self { cluster, news, coming, check_began: now, deadline: now + timeout }

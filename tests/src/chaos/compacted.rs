@@ -17,7 +17,7 @@ use super::library::run;
 use super::reader::latest;
 use crate::node::WAIT_TIMEOUT;
 use crate::random::Random;
-use crate::verify::history::{Event, History, Place, Value};
+use crate::verify::history::{Event, History, PartitionId, Value};
 use crate::wire::{Wire, name};
 
 /// The settings of the topic.
@@ -32,7 +32,7 @@ const PROCESS: u32 = 800;
 const OPEN: Duration = Duration::from_millis(40);
 /// A transaction that takes longer may have repeated a request. With transactions v1, only a new epoch stops the first one.
 const SLOW: Duration = Duration::from_millis(1_500);
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The name of the compacted topic beside the topic of a round.
 pub fn topic_beside(topic: &str) -> String {
@@ -67,7 +67,7 @@ pub fn transact(brokers: &Addresses, topic: &str, history: &History, mut random:
                 let is_committed = (goes_on || !commits).then_some(commits);
                 history.add(Event::Transacted { writes, is_committed });
             }
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     });
 }
@@ -101,7 +101,7 @@ async fn transaction(
 
 /// Notes what a reader of committed records makes of each replica.
 pub fn read_tables(brokers: &Addresses, topic: &str, history: &History) {
-    let (place, deadline) = (Place::new(topic, 0), Instant::now() + WAIT_TIMEOUT);
+    let (place, deadline) = (PartitionId::new(topic, 0), Instant::now() + WAIT_TIMEOUT);
     let mut directory = Directory::new(brokers, topic, Random::new(0));
     let end = loop {
         directory.refresh();
@@ -115,14 +115,14 @@ pub fn read_tables(brokers: &Addresses, topic: &str, history: &History) {
             break end;
         }
         assert!(Instant::now() < deadline, "{topic} has no end");
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     };
     for (node, address) in brokers {
         let read = || Wire::connect(address).and_then(|mut wire| read_table(&mut wire, topic, end)).ok();
         // A tombstone can go while a reader is on its way to it. The next read does not see its key either.
         let (mut before, mut table) = (None, read());
         while (table.is_none() || table != before) && Instant::now() < deadline {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
             before = std::mem::replace(&mut table, read());
         }
         history.add(Event::Tabled { node: *node, table });
@@ -133,7 +133,7 @@ pub fn read_tables(brokers: &Addresses, topic: &str, history: &History) {
 fn read_table(wire: &mut Wire, topic: &str, end: i64) -> io::Result<BTreeMap<String, Value>> {
     let (mut table, mut position) = (BTreeMap::new(), 0);
     while position < end {
-        let data = fetch_committed(wire, &Place::new(topic, 0), position)?;
+        let data = fetch_committed(wire, &PartitionId::new(topic, 0), position)?;
         let next = visit_committed(&data, |_, key, value| {
             let key = String::from_utf8_lossy(key?).into_owned();
             match value {
@@ -148,7 +148,11 @@ fn read_table(wire: &mut Wire, topic: &str, end: i64) -> io::Result<BTreeMap<Str
 }
 
 /// Fetches from a leader or a follower with `read_committed`.
-pub(super) fn fetch_committed(wire: &mut Wire, place: &Place, position: i64) -> io::Result<PartitionData> {
+pub(super) fn fetch_committed(
+    wire: &mut Wire,
+    place: &PartitionId,
+    position: i64,
+) -> io::Result<PartitionData> {
     let partition = FetchPartition::default()
         .with_partition(place.partition)
         .with_fetch_offset(position)

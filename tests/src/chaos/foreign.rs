@@ -6,7 +6,7 @@ use serde_json::{Value as Json, json};
 use super::directory::Addresses;
 use crate::clients::program::Program;
 use crate::setup;
-use crate::verify::history::{BatchOutcome, Event, History, Place, Value};
+use crate::verify::history::{BatchOutcome, Event, History, PartitionId, Value};
 
 /// The process number of the consumer.
 const CONSUMER: u32 = 801;
@@ -65,7 +65,7 @@ impl Foreign {
 fn event(topic: &str, line: &Json) -> Option<Event> {
     let number = |key: &str| line[key].as_i64();
     let time = |key: &str| line[key].as_u64();
-    let place = || Some(Place::new(topic, number("p")? as i32));
+    let place = || Some(PartitionId::new(topic, number("p")? as i32));
     let value = || Value::parse(format!("{}.", line["v"].as_str()?).as_bytes());
     Some(match line["e"].as_str()? {
         "sent" => Event::Sent { at: time("at")?, place: place()?, values: vec![value()?], idempotent: true },

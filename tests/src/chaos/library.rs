@@ -11,12 +11,12 @@ use tokio::task::JoinSet;
 
 use super::directory::Addresses;
 use super::reader::Ends;
-use crate::verify::history::{BatchOutcome, Event, History, Place, Value, now};
+use crate::verify::history::{BatchOutcome, Event, History, PartitionId, Value, now};
 
 const PRODUCER: u32 = 700;
 const CONSUMER: u32 = 701;
 /// The time between two records.
-const PAUSE: Duration = Duration::from_millis(5);
+const RECORD_INTERVAL: Duration = Duration::from_millis(5);
 /// How long the consumer may take to reach the end. It may have to wait for the end of its own earlier session.
 const CATCH_UP: Duration = Duration::from_secs(60);
 
@@ -55,7 +55,7 @@ impl Work<'_> {
                     break;
                 }
                 let value = Value { process: PRODUCER, life: 0, number };
-                let (place, text) = (Place::new(self.topic, partition), value.text(100));
+                let (place, text) = (PartitionId::new(self.topic, partition), value.text(100));
                 self.history.add(Event::Sent { at: now(), place, values: vec![value], idempotent: true });
                 let sent = producer.send(Record::to(self.topic).partition(partition).value(&text)).await;
                 let history = self.history.clone();
@@ -66,7 +66,7 @@ impl Work<'_> {
                     let outcome = BatchOutcome::Acknowledged { offset: position.offset, leader: None };
                     history.add(Event::Answered { at: now(), first: value, outcome });
                 });
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RECORD_INTERVAL).await;
             }
             results.join_all().await;
         });
@@ -100,7 +100,7 @@ impl Work<'_> {
                         process: CONSUMER,
                         generation: generation.load(Ordering::Relaxed),
                         source: None,
-                        place: Place::new(self.topic, record.partition),
+                        place: PartitionId::new(self.topic, record.partition),
                         position: None,
                         high_watermark: None,
                         records: vec![(record.offset, record.value.as_deref().and_then(Value::parse))],

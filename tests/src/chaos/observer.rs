@@ -13,12 +13,12 @@ use uuid::Uuid;
 use super::directory::{Addresses, Directory};
 use crate::cluster::{describe_quorum, metadata};
 use crate::random::Random;
-use crate::verify::history::{Event, History, Place, TopicEvent, now};
+use crate::verify::history::{Event, History, PartitionId, TopicEvent, now};
 use crate::wire::{Wire, name};
 
 const ANSWER: Duration = Duration::from_millis(400);
 const CREATED: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Above this number, the client deletes topics again.
 const TOPICS_KEPT: usize = 3;
 
@@ -65,7 +65,7 @@ pub fn watch(nodes: &[Asked], topic: &str, history: &History, stop: &AtomicBool)
             links.extend(wire.map(|wire| (*observer, wire)));
             events.into_iter().filter(|event| seen.insert(key(event))).for_each(|event| history.add(event));
         }
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -82,7 +82,7 @@ fn leaders(wire: &mut Wire, observer: usize, topic: &str, events: &mut Vec<Event
     let answer = metadata(wire, topic)?;
     for partition in answer.topics.iter().flat_map(|topic| &topic.partitions) {
         if let Ok(leader) = usize::try_from(partition.leader_id.0) {
-            let place = Place::new(topic, partition.partition_index);
+            let place = PartitionId::new(topic, partition.partition_index);
             events.push(Event::Led { at: now(), observer, place, epoch: partition.leader_epoch, leader });
         }
     }

@@ -27,7 +27,7 @@ use crate::cluster::{Cluster, Mode, Role};
 use crate::faults::power::{LoopDisk, PrivateMounts};
 use crate::node::Target;
 use crate::random::Random;
-use crate::verify::history::{Event, History, Place, now, violations};
+use crate::verify::history::{Event, History, PartitionId, now, violations};
 
 const TOPIC: &str = "power";
 /// A topic with transactions that is not compacted, so only its transaction indexes hide the aborted records.
@@ -163,7 +163,7 @@ impl Round {
                 scope.spawn(|| observer::make_topics(brokers, "made", history, d, stop)),
             ];
             for (partition, care) in (0..).zip(PRODUCERS) {
-                let (place, random) = (Place::new(TOPIC, partition), self.random.fork());
+                let (place, random) = (PartitionId::new(TOPIC, partition), self.random.fork());
                 let mut producer = Producer::new(partition as u32 + 1, place, care, brokers, history, random);
                 writers.push(scope.spawn(move || producer.run(stop)));
             }

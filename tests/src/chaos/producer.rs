@@ -12,7 +12,7 @@ use protocol::compress::Codec;
 
 use super::directory::{Addresses, Directory, Leader};
 use crate::random::Random;
-use crate::verify::history::{BatchOutcome, Event, History, Place, Value, now};
+use crate::verify::history::{BatchOutcome, Event, History, PartitionId, Value, now};
 use crate::wire::{Wire, produce_request};
 
 const IN_FLIGHT: usize = 4;
@@ -21,7 +21,7 @@ const REPLICATED_MS: i32 = 1_000;
 const ANSWER: Duration = Duration::from_millis(1_800);
 /// How long a producer that has to stop waits for its last batches.
 const DRAIN: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
 /// The guarantees that a producer asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ struct Batch {
 /// A producer that writes to one partition.
 pub struct Producer {
     process: u32,
-    place: Place,
+    place: PartitionId,
     care: Care,
     codec: Option<Codec>,
     producer_id: i64,
@@ -60,7 +60,7 @@ impl Producer {
     /// A producer before its first batch.
     pub fn new(
         process: u32,
-        place: Place,
+        place: PartitionId,
         care: Care,
         brokers: &Addresses,
         history: &History,
@@ -96,7 +96,7 @@ impl Producer {
                     return;
                 }
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(RETRY_BACKOFF);
             self.directory.refresh();
         }
     }

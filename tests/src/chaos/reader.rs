@@ -13,7 +13,7 @@ use protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
 
 use super::directory::{Addresses, Directory};
 use crate::random::Random;
-use crate::verify::history::{Event, History, Micros, Place, Value, now};
+use crate::verify::history::{Event, History, Micros, PartitionId, Value, now};
 use crate::wire::{Wire, name};
 
 /// The timestamp that asks for the latest offset.
@@ -22,7 +22,7 @@ const LATEST: i64 = -1;
 const WAIT_MS: i32 = 20;
 const MAX_BYTES: i32 = 1 << 20;
 const MAX_DECOMPRESSED: usize = 4 << 20;
-const PAUSE: Duration = Duration::from_millis(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(15);
 /// How long a reader may take to reach the end.
 const CATCH_UP: Duration = Duration::from_secs(30);
 
@@ -79,7 +79,7 @@ impl Reader {
                     return;
                 }
             }
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -96,7 +96,7 @@ impl Reader {
             Some(leader) => (leader.node, leader.epoch),
             None => return Err(io::ErrorKind::NotFound.into()),
         };
-        let place = Place::new(&self.topic, partition);
+        let place = PartitionId::new(&self.topic, partition);
         let position = self.positions[&partition];
         let isolation = self.isolation();
         let mut fetch = Fetch { process: self.process, isolation, node, place: &place, epoch, position };
@@ -123,7 +123,7 @@ struct Fetch<'a> {
     process: u32,
     isolation: i8,
     node: usize,
-    place: &'a Place,
+    place: &'a PartitionId,
     /// The leader epoch; -1 accepts any epoch.
     epoch: i32,
     position: i64,
@@ -220,7 +220,7 @@ fn add(bytes: &[u8], position: i64, read: &mut Records) -> Option<()> {
 }
 
 /// Asks the leader of this epoch for the latest offset with ListOffsets.
-pub fn latest(wire: &mut Wire, place: &Place, epoch: i32, isolation: i8) -> io::Result<i64> {
+pub fn latest(wire: &mut Wire, place: &PartitionId, epoch: i32, isolation: i8) -> io::Result<i64> {
     let partition = ListOffsetsPartition::default()
         .with_partition_index(place.partition)
         .with_current_leader_epoch(epoch)
@@ -241,7 +241,7 @@ pub fn latest(wire: &mut Wire, place: &Place, epoch: i32, isolation: i8) -> io::
 /// Reads a replica from its start to `end`. If the deadline comes first, the rest is missing in the history.
 pub fn read_whole(
     process: u32,
-    place: &Place,
+    place: &PartitionId,
     (node, address): &(usize, String),
     end: i64,
     history: &History,
@@ -257,7 +257,7 @@ pub fn read_whole(
             wire = Some(open);
         }
         if !matches!(done, Ok(Ok(_))) {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
     history.add(Event::ReadWhole { began, process, place: place.clone(), node: *node });

@@ -13,7 +13,7 @@ use super::chain;
 use super::compacted::{fetch_committed, topic_beside, visit_committed};
 use super::stage::Stage;
 use crate::cluster::log_bytes;
-use crate::verify::history::Place;
+use crate::verify::history::PartitionId;
 use crate::wire::Wire;
 
 /// An entry of a `.txnindex`: version, producer id, first offset, last offset and last stable offset.
@@ -23,14 +23,14 @@ const TXN_INDEX_ENTRY_BYTES: usize = 34;
 type Content = BTreeMap<String, String>;
 
 /// The leader of each partition. An error unless all brokers report all replicas as in sync.
-pub(super) fn leaders_in_sync(stage: &impl Stage) -> io::Result<BTreeMap<Place, usize>> {
+pub(super) fn leaders_in_sync(stage: &impl Stage) -> io::Result<BTreeMap<PartitionId, usize>> {
     let mut leaders = BTreeMap::new();
     for (broker, address) in stage.addresses() {
         let response = Wire::connect(&address)?.call(12, &MetadataRequest::default().with_topics(None))?;
         for topic in &response.topics {
             for partition in &topic.partitions {
                 let place =
-                    Place::new(topic.name.as_ref().map_or("", |name| name), partition.partition_index);
+                    PartitionId::new(topic.name.as_ref().map_or("", |name| name), partition.partition_index);
                 let (leader, isr) = (partition.leader_id.0, &partition.isr_nodes);
                 if leader < 0 || isr.len() < partition.replica_nodes.len() {
                     let state =
@@ -75,7 +75,7 @@ pub(super) fn compare(stage: &impl Stage) -> io::Result<()> {
 }
 
 /// What a `read_committed` consumer gets from a replica.
-fn served(wire: &mut Wire, place: &Place, is_compacted: bool) -> io::Result<Content> {
+fn served(wire: &mut Wire, place: &PartitionId, is_compacted: bool) -> io::Result<Content> {
     let (mut content, mut position) = (Content::new(), 0);
     loop {
         let data = fetch_committed(wire, place, position)?;
@@ -103,7 +103,7 @@ fn served(wire: &mut Wire, place: &Place, is_compacted: bool) -> io::Result<Cont
 }
 
 /// The batches and the aborted transactions in the files of a replica.
-fn stored(data: &Path, place: &Place) -> io::Result<Content> {
+fn stored(data: &Path, place: &PartitionId) -> io::Result<Content> {
     let batches = chain(&log_bytes(data, &place.topic, place.partition));
     let mut content: Content =
         batches.iter().map(|batch| (format!("batch {}", batch.0), format!("{batch:?}"))).collect();

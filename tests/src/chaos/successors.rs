@@ -13,7 +13,7 @@ use super::directory::{Addresses, Directory};
 use super::observer::create;
 use crate::cluster::{metadata, text};
 use crate::random::Random;
-use crate::verify::history::{Event, History, Place, now};
+use crate::verify::history::{Event, History, PartitionId, now};
 use crate::wire::{Wire, name};
 
 /// Enough groups for every broker to be the coordinator of some.
@@ -65,7 +65,7 @@ pub fn commit_offsets(
     let (mut directory, mut offset) = (Directory::new(brokers, topic, random), 0);
     let mut read_and_commit = |number: i32| {
         // The history has one offset for each place, so the partition stands for the group.
-        let (group, place, began) = (format!("{topic}-{number}"), Place::new(topic, number), now());
+        let (group, place, began) = (format!("{topic}-{number}"), PartitionId::new(topic, number), now());
         let coordinator = directory.coordinator(&group)?;
         offset += 1;
         let event = directory.with(coordinator, |wire| visit(wire, topic, &group, offset, None)).ok()??;

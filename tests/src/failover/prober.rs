@@ -21,7 +21,7 @@ const PACE: Duration = Duration::from_millis(5);
 /// Pause before the next attempt.
 const RETRY: Duration = Duration::from_millis(2);
 /// How often the prober checks for a new leader while it waits for an answer.
-const LOOK: Duration = Duration::from_millis(10);
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// An acknowledged record.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +131,7 @@ fn write_one(
 ) -> io::Result<Option<ErrorCode>> {
     let id = wire.send(9, &produce_request(leaders.topic(), partition as i32, batch(&["probe"])))?;
     loop {
-        if wire.is_answered(LOOK)? {
+        if wire.is_answered(LEADER_CHECK_INTERVAL)? {
             return wire.produced(id).map(|(error, _)| Some(error));
         }
         let is_other = leaders.of(partition).is_some_and(|(id, ..)| id != leader);

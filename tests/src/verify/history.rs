@@ -50,21 +50,21 @@ pub fn now() -> Micros {
 
 /// A partition.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Place {
+pub struct PartitionId {
     /// The topic.
     pub topic: Arc<str>,
     /// The index of the partition.
     pub partition: i32,
 }
 
-impl Place {
+impl PartitionId {
     /// The partition `partition` of a topic.
-    pub fn new(topic: &str, partition: i32) -> Place {
-        Place { topic: topic.into(), partition }
+    pub fn new(topic: &str, partition: i32) -> PartitionId {
+        PartitionId { topic: topic.into(), partition }
     }
 }
 
-impl fmt::Debug for Place {
+impl fmt::Debug for PartitionId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.topic, self.partition)
     }
@@ -132,7 +132,7 @@ pub enum Event {
         /// The time.
         at: Micros,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The records, in order.
         values: Vec<Value>,
         /// Whether the client repeats the batch with the same sequence numbers until it knows the result.
@@ -160,7 +160,7 @@ pub enum Event {
         /// The broker that answered, if the consumer knows it.
         source: Option<usize>,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The requested offset, if the consumer knows it.
         position: Option<i64>,
         /// The high watermark in the answer; `None` if the consumer does not know it or the broker returned an error.
@@ -177,7 +177,7 @@ pub enum Event {
         /// The process number of these reads in [`Event::Polled`].
         process: u32,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The node of the replica.
         node: usize,
     },
@@ -190,7 +190,7 @@ pub enum Event {
         /// The process number of the client. Its leader epochs never go down.
         process: u32,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The leader epoch that the client asked for and the broker accepted.
         epoch: i32,
         /// The latest offset.
@@ -203,7 +203,7 @@ pub enum Event {
         /// The broker.
         observer: usize,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The leader epoch.
         epoch: i32,
         /// The leader of this epoch.
@@ -236,7 +236,7 @@ pub enum Event {
         /// When the answer arrived.
         at: Micros,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The offset.
         offset: i64,
         /// Whether the commit was acknowledged.
@@ -247,14 +247,14 @@ pub enum Event {
         /// When the request was sent.
         began: Micros,
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The offset; -1 if there is none.
         offset: i64,
     },
     /// The log of a replica on its disk, after all faults were repaired.
     Copied {
         /// The partition.
-        place: Place,
+        place: PartitionId,
         /// The node of the replica.
         node: usize,
         /// The content of the log.
@@ -334,7 +334,7 @@ pub enum Event {
         /// The time.
         at: Micros,
         /// The partition.
-        place: Place,
+        place: PartitionId,
     },
     /// A node ended, panicked or did not start, without a fault as the reason.
     Died {

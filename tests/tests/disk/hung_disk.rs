@@ -26,7 +26,7 @@ use protocol::{ErrorCode, StrBytes};
 use tempfile::TempDir;
 
 /// The longest pause for clients of the other disk.
-const PAUSE: Duration = Duration::from_millis(200);
+const MAX_CLIENT_PAUSE: Duration = Duration::from_millis(200);
 /// More clients than the node has threads.
 const CLIENTS: usize = 8;
 
@@ -201,7 +201,7 @@ fn a_disk_that_hangs_holds_up_only_its_own_clients() {
         for other in others {
             let (longest, calls) = other.join().expect("it was served");
             println!("the longest of {calls} calls took {longest:?}");
-            assert!(longest < PAUSE, "a client of the other disk waited for {longest:?}");
+            assert!(longest < MAX_CLIENT_PAUSE, "a client of the other disk waited for {longest:?}");
         }
         let writers = writers.into_iter().map(|writer| writer.join().expect("nothing was refused"));
         writers
@@ -331,7 +331,7 @@ fn a_consumer_hears_of_records_though_their_producer_hangs_elsewhere() {
     consumer.receive::<FetchRequest>(12, fetched).expect("an answer to Fetch");
     let waited = began.elapsed();
     it.disk.go_on();
-    assert!(waited < PAUSE, "the consumer waited for {waited:?}");
+    assert!(waited < MAX_CLIENT_PAUSE, "the consumer waited for {waited:?}");
 }
 
 #[test]

@@ -18,9 +18,9 @@ const CLUSTER: &str = "Z29sZGVuLW1pbmlrYWZrYQ";
 const OTHER_CLUSTER: &str = "AAAAAAAAAAAAAAAAAAAAAQ";
 
 /// A folder in which commands run. So directories have short relative names, like in the golden data.
-struct Place(tempfile::TempDir);
+struct WorkDir(tempfile::TempDir);
 
-impl Place {
+impl WorkDir {
     fn new() -> Self {
         Self(tempfile::tempdir().unwrap())
     }
@@ -112,13 +112,13 @@ fn temporary_dirs(parent: &Path) -> usize {
     entries.filter(|e| e.file_name().to_string_lossy().starts_with("minikafka-dev-")).count()
 }
 
-fn format(place: &Place, file: &str, cluster: &str, options: &str) -> (i32, String) {
+fn format(place: &WorkDir, file: &str, cluster: &str, options: &str) -> (i32, String) {
     place.run(&format!("storage format -t {cluster} -c {file} {options}"))
 }
 
 #[test]
 fn failed_starts_say_what_kafka_says() {
-    let place = Place::new();
+    let place = WorkDir::new();
     place.properties("good.properties", &[]);
     place.properties("other.properties", &[("log.dirs", "other")]);
     assert_eq!(format(&place, "good.properties", CLUSTER, "").0, 0);
@@ -149,7 +149,7 @@ fn failed_starts_say_what_kafka_says() {
 
 #[test]
 fn a_broker_without_its_zookeeper_gives_up() {
-    let place = Place::new();
+    let place = WorkDir::new();
     let keys =
         "broker.id=1\nzookeeper.connect=127.0.0.1:1\nzookeeper.connection.timeout.ms=300\nlog.dirs=z\n";
     fs::write(place.path("z.properties"), keys).unwrap();
@@ -160,7 +160,7 @@ fn a_broker_without_its_zookeeper_gives_up() {
 
 #[test]
 fn formatting_says_what_kafka_says() {
-    let place = Place::new();
+    let place = WorkDir::new();
     place.properties("s.properties", &[]);
     let already = "Log directory good is already formatted. Use --ignore-formatted to ignore this directory and \
                    format the others.\n";
@@ -185,7 +185,7 @@ fn formatting_says_what_kafka_says() {
 
 #[test]
 fn formatting_a_dynamic_quorum() {
-    let place = Place::new();
+    let place = WorkDir::new();
     let dynamic = [("controller.quorum.voters", ""), ("controller.quorum.bootstrap.servers", "127.0.0.1:9")];
     let file = |name: &str| {
         place.properties(name, &[dynamic[0], dynamic[1], ("log.dirs", name)]);
@@ -224,7 +224,7 @@ fn formatting_a_dynamic_quorum() {
 
 #[test]
 fn a_node_stops_in_order_and_nobody_else_gets_its_directory() {
-    let place = Place::new();
+    let place = WorkDir::new();
     place.properties("s.properties", &[("no.such.key", "1")]);
     assert_eq!(format(&place, "s.properties", CLUSTER, "").0, 0);
     let mut node = place.start("start s.properties");
@@ -248,7 +248,7 @@ fn a_node_stops_in_order_and_nobody_else_gets_its_directory() {
 
 #[test]
 fn a_signal_that_was_ignored_stays_ignored() {
-    let place = Place::new();
+    let place = WorkDir::new();
     let mut shell = Command::new("sh");
     shell
         .args(["-c", r#"trap '' HUP; exec "$0" dev --port 0"#])
@@ -262,7 +262,7 @@ fn a_signal_that_was_ignored_stays_ignored() {
 
 #[test]
 fn dev_removes_its_directory() {
-    let place = Place::new();
+    let place = WorkDir::new();
     let mut killed = place.start("dev --port 0");
     assert_eq!(temporary_dirs(place.0.path()), 1);
     killed.signal(Signal::KILL);
@@ -280,7 +280,7 @@ fn dev_removes_its_directory() {
 
 #[test]
 fn dev_runs_a_node_that_is_only_a_controller() {
-    let (place, port) = (Place::new(), minikafka_tests::node::ports::free_port());
+    let (place, port) = (WorkDir::new(), minikafka_tests::node::ports::free_port());
     let keys = format!(
         "process.roles=controller listeners=CONTROLLER://127.0.0.1:{port} controller.quorum.voters=1@127.0.0.1:{port} \
          advertised.listeners="
@@ -295,7 +295,7 @@ fn dev_runs_a_node_that_is_only_a_controller() {
 
 #[test]
 fn dev_keeps_given_data() {
-    let place = Place::new();
+    let place = WorkDir::new();
     for _ in 0..2 {
         let mut node = place.start("dev --port 0 --data data");
         assert_eq!(node.signal(Signal::TERM), Some(0));
@@ -311,7 +311,7 @@ fn dev_keeps_given_data() {
 
 #[test]
 fn dev_does_not_mix_modes() {
-    let place = Place::new();
+    let place = WorkDir::new();
     let refused = |version: i32, options: &str| {
         let text = format!("version={version}\ncluster.id={CLUSTER}\nnode.id=1\nbroker.id=1\n");
         fs::write(place.path("data/meta.properties"), text).unwrap();
@@ -331,7 +331,7 @@ fn dev_does_not_mix_modes() {
 /// `dev` can run a directory that `start` has made, but only with a single broker.
 #[test]
 fn dev_takes_the_directory_of_a_node() {
-    let place = Place::new();
+    let place = WorkDir::new();
     place.properties("s.properties", &[]);
     assert_eq!(format(&place, "s.properties", CLUSTER, "").0, 0);
     let mut node = place.start("dev --port 0 --data good");
@@ -343,7 +343,7 @@ fn dev_takes_the_directory_of_a_node() {
 
 #[test]
 fn dev_of_several_brokers_is_one_cluster() {
-    let place = Place::new();
+    let place = WorkDir::new();
     let mut ids = Vec::new();
     for _ in 0..2 {
         let mut cluster = place.start("dev --port 0 --brokers 3 --data data");

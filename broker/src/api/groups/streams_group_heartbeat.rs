@@ -11,7 +11,7 @@
 use std::future::Future;
 use std::time::Duration;
 
-use coordinator::group::{IfMissing, Refused, StreamsBeat, wire_text};
+use coordinator::group::{IfMissing, Refused, StreamsHeartbeat, wire_text};
 use metadata::authorizer::{Access, Resource};
 use metadata::config::{Value, group_key};
 use metadata::image::{ConfigResource, resource_type};
@@ -83,7 +83,7 @@ pub(crate) fn handle(
         Ok(beat)
     };
     async move {
-        answered.await.map_or_else(refusal, |StreamsBeat { mut response, member, .. }| {
+        answered.await.map_or_else(refusal, |StreamsHeartbeat { mut response, member, .. }| {
             let status = tags.zip(member).and_then(|(tags, member)| missing_tags(tags, &member.client_tags));
             response.status.get_or_insert_default().extend(status);
             response

@@ -18,7 +18,7 @@ use protocol::messages::{ShareAcknowledgeRequest, ShareAcknowledgeResponse};
 use super::share_group_heartbeat::is_on;
 use crate::context::Context;
 use crate::share::{
-    AcknowledgeError, Acknowledgement, ENDS, Member, Outcome, SharePartitions, TopicPartition,
+    AcknowledgeError, Acknowledgement, FINAL_EPOCH, Member, Outcome, SharePartitions, TopicPartition,
 };
 
 /// The length of a UUID in its longest form.
@@ -56,7 +56,7 @@ pub(crate) fn handle(
             Err(error) => return refusal(error),
         };
         let answers = answers.await;
-        if epoch == ENDS {
+        if epoch == FINAL_EPOCH {
             shares.end_session(&member, None);
         }
         let mut topics: Vec<ShareAcknowledgeTopicResponse> = Vec::new();

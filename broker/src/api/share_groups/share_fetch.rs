@@ -34,7 +34,8 @@ use crate::limits::client_quotas::Consumer;
 use crate::replica::partition::ReadBound;
 use crate::replica::waiters::{Wait, WaitsFor};
 use crate::share::{
-    ENDS, Member, OPENS, Portion, SessionRequest, SharePartition, TopicPartition, Wanted, log_start,
+    FINAL_EPOCH, INITIAL_EPOCH, Member, Portion, SessionRequest, SharePartition, TopicPartition, Wanted,
+    log_start,
 };
 use crate::wire::TopicKey;
 
@@ -107,7 +108,7 @@ pub(crate) fn answer(request: Request<'_>, out: &mut Outbox) -> RequestOutcome {
     };
     let fetch = ShareFetch::new(ctx, &request, member, partitions, most_bytes);
     let acknowledged = begin(&ctx.shares, &fetch.member, fetch.wanted.lock_ms, told);
-    let is_last = request.share_session_epoch == ENDS;
+    let is_last = request.share_session_epoch == FINAL_EPOCH;
     connection.kept.wait = Some(fetch.wait.clone());
     let listener = connection.listener.clone();
     RequestOutcome::Exclusive(Box::pin(async move {
@@ -227,7 +228,7 @@ impl ShareFetch {
             // With the version 0, only leaders answer.
             limits: Limits { max_bytes, bound, version: 0, follower: None, rack: None },
             min_bytes: bytes(request.min_bytes).min(max_bytes),
-            is_first: request.share_session_epoch == OPENS,
+            is_first: request.share_session_epoch == INITIAL_EPOCH,
             wanted: Wanted {
                 member: member.id.clone(),
                 portion: match request.share_acquire_mode {

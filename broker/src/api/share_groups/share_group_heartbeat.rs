@@ -8,7 +8,7 @@ use std::future::Future;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use coordinator::group::{Beat, GroupCoordinator, Partitions, Refused, wire_text};
+use coordinator::group::{GroupCoordinator, Heartbeat, Partitions, Refused, wire_text};
 use coordinator::share::{PartitionState, ShareKey, StateRequest};
 use net::LogPause;
 use protocol::ErrorCode;
@@ -59,7 +59,7 @@ pub(crate) fn handle(
         };
         match answered {
             Ok(beat) if beat.initialize.is_empty() => beat.response,
-            Ok(Beat { response, initialize, added, epoch }) => {
+            Ok(Heartbeat { response, initialize, added, epoch }) => {
                 let group: Arc<str> = request.group_id.as_str().into();
                 let begun =
                     tokio::spawn(begin_states(groups.clone(), shares, group, epoch, initialize, added));

@@ -10,7 +10,7 @@ use storage::{LogSlice, ReadError};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use crate::hooks::changes::News;
+use crate::hooks::changes::ChangeListener;
 use crate::replica::partition::{LockedLog, Partition, ReadBound, Role};
 use crate::server::BrokerService;
 
@@ -115,16 +115,16 @@ async fn led_log(partition: &Arc<Partition>, deadline: Instant) -> Option<LedLog
             end >= leadership.epoch_start_offset,
         ))
     };
-    let mut news: Option<News> = None;
+    let mut news: Option<ChangeListener> = None;
     loop {
-        let coming = news.as_ref().map(News::coming);
+        let coming = news.as_ref().map(ChangeListener::coming);
         let (log, is_settled) = look()?;
         if is_settled || Instant::now() >= deadline {
             return Some(log);
         }
         match coming {
             Some(coming) => drop(timeout_at(deadline, coming).await),
-            None => news = Some(News::subscribe()),
+            None => news = Some(ChangeListener::subscribe()),
         }
     }
 }

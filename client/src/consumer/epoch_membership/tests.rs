@@ -58,7 +58,7 @@ impl World {
             "answer" => {
                 let epoch = named("epoch").unwrap().parse().unwrap();
                 let target = named("target").map(partitions);
-                self.member.beaten(Beaten { epoch, interval: INTERVAL, target }, self.now);
+                self.member.beaten(HeartbeatResult { epoch, interval: INTERVAL, target }, self.now);
             }
             "refused" => {
                 let code = match words[0] {

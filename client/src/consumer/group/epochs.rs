@@ -18,7 +18,9 @@ use uuid::Uuid;
 use super::{Command, GroupEvent, Line, REBALANCE_MARGIN, outlast};
 use crate::client::{Answer, Client, timeout_ms};
 use crate::config::ConfigError;
-use crate::consumer::epoch_membership::{Beat, Beaten, EpochMembership, EpochStep, Partitions};
+use crate::consumer::epoch_membership::{
+    EpochMembership, EpochStep, HeartbeatFields, HeartbeatResult, Partitions,
+};
 use crate::consumer::subscription::Subscription;
 use crate::error::{Error, Result};
 use crate::node::Node;
@@ -95,7 +97,7 @@ impl Task {
     }
 
     /// Sends a heartbeat once. A second attempt may need other fields, and the membership knows which.
-    async fn heartbeat(&mut self, beat: Beat) -> Result<()> {
+    async fn heartbeat(&mut self, beat: HeartbeatFields) -> Result<()> {
         self.has_pattern |= matches!(beat.subscription, Some(Subscription::Pattern(_)));
         let target = Target::Group(&self.client.config().group_id);
         let attempt = async {
@@ -121,7 +123,11 @@ impl Task {
         Ok(())
     }
 
-    fn answered(&mut self, beat: &Beat, answer: Answer<ConsumerGroupHeartbeatResponse>) -> Result<()> {
+    fn answered(
+        &mut self,
+        beat: &HeartbeatFields,
+        answer: Answer<ConsumerGroupHeartbeatResponse>,
+    ) -> Result<()> {
         let Answer { node, version, body } = answer;
         let code = ErrorCode(body.error_code);
         if code == ErrorCode::NONE {
@@ -141,7 +147,7 @@ impl Task {
         self.membership.refused(code).map_err(|_| refused)
     }
 
-    fn request(&self, beat: &Beat, version: i16) -> ConsumerGroupHeartbeatRequest {
+    fn request(&self, beat: &HeartbeatFields, version: i16) -> ConsumerGroupHeartbeatRequest {
         let config = self.client.config();
         let given = |value: &str| Some(value).filter(|value| !value.is_empty()).map(text);
         let mut request = self.named(beat.epoch);
@@ -219,7 +225,7 @@ fn refused(node: &Arc<Node>, code: ErrorCode, message: Option<String>) -> Error 
     Error::Refused { api: "ConsumerGroupHeartbeat", node: node.clone(), code, message }
 }
 
-fn beaten(body: ConsumerGroupHeartbeatResponse) -> Beaten {
+fn beaten(body: ConsumerGroupHeartbeatResponse) -> HeartbeatResult {
     let target = body.assignment.map(|assignment| {
         let topics = assignment.topic_partitions.into_iter();
         topics
@@ -227,7 +233,7 @@ fn beaten(body: ConsumerGroupHeartbeatResponse) -> Beaten {
             .collect()
     });
     let interval = Duration::from_millis(u64::try_from(body.heartbeat_interval_ms).unwrap_or(0));
-    Beaten { epoch: body.member_epoch, interval, target }
+    HeartbeatResult { epoch: body.member_epoch, interval, target }
 }
 
 fn by_id(partitions: &Partitions) -> BTreeMap<Uuid, Vec<i32>> {

@@ -38,9 +38,9 @@ pub(crate) trait Peers {
     fn send(&mut self, id: u64, to: Peer, address: Address, request: raft::message::Request);
 }
 
-/// News for the controller's loop.
+/// QuorumEvent for the controller's loop.
 #[derive(Debug)]
-pub(crate) enum News {
+pub(crate) enum QuorumEvent {
     /// Committed records that this node did not write in its current epoch.
     Records {
         /// Whole batches from the requested offset on. The last ones may lie behind `end`.
@@ -67,12 +67,12 @@ pub(crate) enum News {
     Failed(String),
 }
 
-/// News that waits for the controller's loop. Committed records are read only when the loop asks for them.
+/// QuorumEvent that waits for the controller's loop. Committed records are read only when the loop asks for them.
 #[derive(Debug)]
 enum Waiting {
     /// The log is committed up to this offset.
     Grown(i64),
-    Other(News),
+    Other(QuorumEvent),
 }
 
 /// The arguments of [`Quorum::start`].
@@ -197,7 +197,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     pub(super) fn fail(&mut self, reason: String) {
         self.is_over = true;
         self.news.clear();
-        self.tell(News::Failed(reason));
+        self.tell(QuorumEvent::Failed(reason));
         self.reschedule();
     }
 
@@ -251,18 +251,20 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                     self.stop_leading();
                 }
             }
-            Effect::HighWatermark(offset) if self.leading.is_some() => self.tell(News::Committed(offset)),
+            Effect::HighWatermark(offset) if self.leading.is_some() => {
+                self.tell(QuorumEvent::Committed(offset))
+            }
             Effect::HighWatermark(offset) => self.grown(offset),
             Effect::Leading { epoch } => {
                 self.leading = Some(epoch);
                 self.queued_end = self.node.log().log_end_offset();
-                self.tell(News::Leading { epoch });
+                self.tell(QuorumEvent::Leading { epoch });
             }
             Effect::LoadSnapshot(id) => {
                 // All waiting news is about a log that no longer exists.
                 self.news.clear();
-                self.tell(News::Fenced);
-                self.tell(News::Snapshot(id));
+                self.tell(QuorumEvent::Fenced);
+                self.tell(QuorumEvent::Snapshot(id));
             }
             Effect::VoteWithheld { candidate_id } => tracing::warn!(
                 candidate_id,
@@ -301,8 +303,8 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     fn leave(&mut self) {
         self.is_over = true;
         let left = match self.node.log_mut().close() {
-            Ok(()) => News::Stopped,
-            Err(error) => News::Failed(error.to_string()),
+            Ok(()) => QuorumEvent::Stopped,
+            Err(error) => QuorumEvent::Failed(error.to_string()),
         };
         self.tell(left);
         self.reschedule();
@@ -311,11 +313,11 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     fn stop_leading(&mut self) {
         self.queued.clear();
         if self.leading.take().is_some() {
-            self.tell(News::Fenced);
+            self.tell(QuorumEvent::Fenced);
         }
     }
 
-    fn tell(&mut self, news: News) {
+    fn tell(&mut self, news: QuorumEvent) {
         self.news.push_back(Waiting::Other(news));
         self.news_wake.notify_one();
     }
@@ -330,7 +332,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
     }
 
     /// The next news. Committed records come from the offset `observed` on, at most `max_bytes` or one batch.
-    pub(super) fn next_news(&mut self, observed: i64, max_bytes: usize) -> Option<News> {
+    pub(super) fn next_news(&mut self, observed: i64, max_bytes: usize) -> Option<QuorumEvent> {
         loop {
             let news = match self.news.front()? {
                 Waiting::Grown(end) if observed < *end => self.read_committed(observed, *end, max_bytes),
@@ -339,7 +341,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                     continue;
                 }
                 // The controller acts on this news, so its records must be on the disk.
-                Waiting::Other(News::Committed(_)) => self.sync().map(|()| None),
+                Waiting::Other(QuorumEvent::Committed(_)) => self.sync().map(|()| None),
                 Waiting::Other(_) => Ok(None),
             };
             match news {
@@ -353,13 +355,18 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         }
     }
 
-    fn read_committed(&mut self, from: i64, end: i64, max_bytes: usize) -> Result<Option<News>, String> {
+    fn read_committed(
+        &mut self,
+        from: i64,
+        end: i64,
+        max_bytes: usize,
+    ) -> Result<Option<QuorumEvent>, String> {
         let bytes = self.node.log().read(from, max_bytes).map_err(|error| error.to_string())?;
         let has_records = raft::batch::batches(&bytes).flatten().any(|batch| !batch.is_control());
         if has_records {
             self.sync()?;
         }
-        Ok(Some(News::Records { bytes, end }))
+        Ok(Some(QuorumEvent::Records { bytes, end }))
     }
 
     /// Passes a request to the Raft node.
@@ -371,7 +378,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
                 let is_fetch = matches!(request, raft::message::Request::Fetch(_));
                 self.step(Input::Request { id: self.last_id, listener, request });
                 if is_fetch && std::mem::take(&mut self.is_hearing) {
-                    self.tell(News::Heard);
+                    self.tell(QuorumEvent::Heard);
                 }
             }
             RaftCommand::Describe(reply) => {
@@ -434,12 +441,13 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
 
     /// Whether another snapshot is waiting for the loop.
     pub(super) fn has_other_snapshot(&self, id: OffsetAndEpoch) -> bool {
-        let is_other = |news: &Waiting| matches!(news, Waiting::Other(News::Snapshot(other)) if *other != id);
+        let is_other =
+            |news: &Waiting| matches!(news, Waiting::Other(QuorumEvent::Snapshot(other)) if *other != id);
         self.news.iter().any(is_other)
     }
 
     /// Whether `node_id` has told that it knows everything below `offset` to be committed. If not, the next Fetch of
-    /// any node gives [`News::Heard`].
+    /// any node gives [`QuorumEvent::Heard`].
     pub(super) fn is_known_to(&mut self, node_id: i32, offset: i64) -> bool {
         let is_known = self.node.high_watermark_known_to(node_id).is_some_and(|known| known >= offset);
         self.is_hearing |= !is_known;
@@ -462,7 +470,7 @@ impl<L: MetadataLog, P: Peers> Quorum<L, P> {
         self.upgraded.take().unwrap_or(Err(UpgradeError::Fenced))
     }
 
-    /// Starts an orderly stop, which ends with [`News::Stopped`].
+    /// Starts an orderly stop, which ends with [`QuorumEvent::Stopped`].
     pub(super) fn shutdown(&mut self) {
         self.leave_by = Some(self.clock.now_ms() + RESIGN_TIMEOUT_MS);
         self.step(Input::Shutdown);

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::runtime::Reply;
 
 use super::super::shard::SHARE;
-use super::super::share::{Beat, Change, ShareGroup, View};
+use super::super::share::{Change, Heartbeat, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
 use super::GroupCoordinator;
 use crate::group::modern::Refused;
@@ -21,7 +21,7 @@ impl GroupCoordinator {
         &self,
         client: ClientContext<'_>,
         request: &ShareGroupHeartbeatRequest,
-    ) -> Reply<Result<Beat, Refused>> {
+    ) -> Reply<Result<Heartbeat, Refused>> {
         self.member_heartbeat(&request.group_id, request.member_epoch, |shard, token, cx| {
             shard.share_heartbeat(request, client, token, cx)
         })

@@ -9,7 +9,7 @@ use protocol::messages::share_group_describe_response::DescribedGroup;
 use crate::runtime::{Now, Token};
 
 use super::super::cluster_view::EventContext;
-use super::super::share::{Beat, Change, Settings, ShareGroup, View};
+use super::super::share::{Change, Heartbeat, Settings, ShareGroup, View};
 use super::super::{ClientContext, Partitions};
 use super::memory::RecordSizes;
 use super::modern::SHARE;
@@ -24,7 +24,7 @@ impl Shard {
         client: ClientContext<'_>,
         token: Token,
         cx: &mut Cx<'_>,
-    ) -> Result<(Beat, Wait), Refused> {
+    ) -> Result<(Heartbeat, Wait), Refused> {
         let context = self.share_context(&request.group_id, cx.now);
         let (id, change) = match self.shares.get_key_value(request.group_id.as_str()) {
             Some((id, served)) => (id.clone(), served.group.heartbeat(request, client, &context.view())?),

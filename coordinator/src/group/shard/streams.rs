@@ -13,7 +13,7 @@ use crate::runtime::Token;
 use super::super::ClientContext;
 use super::super::classic::State;
 use super::super::cluster_view::EventContext;
-use super::super::streams::{Beat, IfMissing, StreamsGroup};
+use super::super::streams::{Heartbeat, IfMissing, StreamsGroup};
 use super::memory::RecordSizes;
 use super::modern::STREAMS;
 use super::{Cx, Shard, Wait};
@@ -27,7 +27,7 @@ impl Shard {
         if_missing: IfMissing,
         token: Token,
         cx: &mut Cx<'_>,
-    ) -> Result<(Beat, Wait), Refused> {
+    ) -> Result<(Heartbeat, Wait), Refused> {
         let seen = self.streams.look(&request.group_id, &self.cluster);
         let settings = seen.streams_settings(&request.group_id, self.config.streams);
         let context = EventContext { seen, settings, now: cx.now };

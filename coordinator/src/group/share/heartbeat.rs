@@ -22,7 +22,7 @@ const INITIALIZE_RETRY_MS: i64 = 10_000;
 
 /// The response to a heartbeat, and what the share coordinator must do because of it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Beat {
+pub struct Heartbeat {
     /// The response.
     pub response: ShareGroupHeartbeatResponse,
     /// The partitions for which the share coordinator must begin to keep a state.
@@ -51,14 +51,14 @@ impl ShareGroup {
         request: &ShareGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<Beat>, Refused> {
+    ) -> Result<Change<Heartbeat>, Refused> {
         let id: &str = &request.member_id;
         let response = ShareGroupHeartbeatResponse::default().with_member_id(Some(request.member_id.clone()));
         if request.member_epoch == LEAVE_EPOCH {
             let member = self.known(id)?;
             let response = response.with_member_epoch(LEAVE_EPOCH);
             let (initialize, added) = Default::default();
-            let beat = Beat { response, initialize, added, epoch: self.epoch };
+            let beat = Heartbeat { response, initialize, added, epoch: self.epoch };
             return Ok(self.without((id, member), view, beat));
         }
         self.check_capacity(id, view)?;
@@ -102,7 +102,12 @@ impl ShareGroup {
         let added = self.states.added(&missing);
         let when = When::In(view.settings.session_timeout_ms);
         let alarms = vec![Alarm { member: id.into(), timer: MemberTimer::Session, when }];
-        Ok(Change { records, alarms, soft, answer: Beat { response, initialize: missing, added, epoch } })
+        Ok(Change {
+            records,
+            alarms,
+            soft,
+            answer: Heartbeat { response, initialize: missing, added, epoch },
+        })
     }
 
     /// Looks at the topics, if there may be news. The epoch rises when members subscribe to other topics, when the

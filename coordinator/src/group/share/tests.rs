@@ -67,7 +67,7 @@ impl World {
         Ok((answer, kinds))
     }
 
-    fn beat(&mut self, member: &str, epoch: i32) -> Result<(Beat, Vec<i16>), Refused> {
+    fn beat(&mut self, member: &str, epoch: i32) -> Result<(Heartbeat, Vec<i16>), Refused> {
         self.beat_with(member, epoch, epoch == 0)
     }
 
@@ -76,7 +76,7 @@ impl World {
         member: &str,
         epoch: i32,
         is_full_request: bool,
-    ) -> Result<(Beat, Vec<i16>), Refused> {
+    ) -> Result<(Heartbeat, Vec<i16>), Refused> {
         let topics = is_full_request.then(|| vec![TopicName("t".into())]);
         let request = ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId("g".into()))
@@ -91,7 +91,7 @@ impl World {
     }
 }
 
-fn partitions(beat: &Beat) -> Option<Vec<i32>> {
+fn partitions(beat: &Heartbeat) -> Option<Vec<i32>> {
     let assignment = beat.response.assignment.as_ref()?;
     Some(assignment.topic_partitions.iter().flat_map(|topic| topic.partitions.clone()).collect())
 }

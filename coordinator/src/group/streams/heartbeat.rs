@@ -29,7 +29,7 @@ const ASSIGNMENT_DELAYED: i8 = 5;
 
 /// The response to a heartbeat, and the topics that the application needs.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Beat {
+pub struct Heartbeat {
     /// The response.
     pub response: StreamsGroupHeartbeatResponse,
     /// The internal topics that must be created.
@@ -53,7 +53,7 @@ impl StreamsGroup {
         request: &StreamsGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<Beat>, Refused> {
+    ) -> Result<Change<Heartbeat>, Refused> {
         if request.member_epoch < 0 {
             return self.leave(request);
         }
@@ -76,7 +76,7 @@ impl StreamsGroup {
         request: &StreamsGroupHeartbeatRequest,
         client: ClientContext<'_>,
         view: &View<'_>,
-    ) -> Result<Change<Beat>, Refused> {
+    ) -> Result<Change<Heartbeat>, Refused> {
         let id = request.member_id.as_str();
         let (new, owned) = (Member::default(), Tasks::owned(request));
         let member = self.sender(request, view)?.unwrap_or(&new);
@@ -138,7 +138,7 @@ impl StreamsGroup {
         if soft.endpoint_epoch != request.endpoint_information_epoch {
             response.partitions_by_user_endpoint = Some(self.endpoints((id, &now), &topology, view));
         }
-        let answer = Beat { response, missing: configured.missing.clone(), member: Some(now.metadata) };
+        let answer = Heartbeat { response, missing: configured.missing.clone(), member: Some(now.metadata) };
         Ok(Change { records, alarms, soft, answer })
     }
 

@@ -8,12 +8,12 @@ use protocol::ErrorCode;
 use protocol::internal_topics::offsets::OffsetsRecord;
 use protocol::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
 
-use super::heartbeat::{Beat, alarm};
+use super::heartbeat::{Heartbeat, alarm};
 use super::{Change, Current, Member, StreamsGroup, Tasks};
 use crate::group::modern::{MemberTimer, Refused, STATIC_LEAVE_EPOCH, When};
 
 impl StreamsGroup {
-    pub(super) fn leave(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Change<Beat>, Refused> {
+    pub(super) fn leave(&self, request: &StreamsGroupHeartbeatRequest) -> Result<Change<Heartbeat>, Refused> {
         let id = request.member_id.as_str();
         let member = self.known(id, request.instance_id.as_deref())?;
         let response = StreamsGroupHeartbeatResponse {
@@ -21,7 +21,7 @@ impl StreamsGroup {
             member_epoch: request.member_epoch,
             ..StreamsGroupHeartbeatResponse::default()
         };
-        let answer = Beat { response, missing: Vec::new(), member: None };
+        let answer = Heartbeat { response, missing: Vec::new(), member: None };
         let mut change = match request.member_epoch {
             STATIC_LEAVE_EPOCH => {
                 let since = member.current.since.keys().map(|task| (task.clone(), 0)).collect();

@@ -67,12 +67,16 @@ impl World {
         self.image.provenance.last_offset += 1;
     }
 
-    fn beat(&mut self, member: &'static str, epoch: i32) -> Result<Beat, Refused> {
+    fn beat(&mut self, member: &'static str, epoch: i32) -> Result<Heartbeat, Refused> {
         self.send(member, StreamsGroupHeartbeatRequest { member_epoch: epoch, ..Default::default() })
     }
 
     /// Sends a heartbeat with what every member tells. Writes and applies what follows.
-    fn send(&mut self, member: &'static str, request: StreamsGroupHeartbeatRequest) -> Result<Beat, Refused> {
+    fn send(
+        &mut self,
+        member: &'static str,
+        request: StreamsGroupHeartbeatRequest,
+    ) -> Result<Heartbeat, Refused> {
         let joins = request.member_epoch == 0;
         let owned =
             if joins { Default::default() } else { self.owned.get(member).cloned().unwrap_or_default() };
@@ -161,7 +165,7 @@ fn topology() -> Topology {
     Topology { epoch: 0, subtopologies: vec![count, read] }
 }
 
-fn statuses(beat: &Beat) -> Vec<i8> {
+fn statuses(beat: &Heartbeat) -> Vec<i8> {
     beat.response.status.iter().flatten().map(|status| status.status_code).collect()
 }
 
@@ -409,7 +413,7 @@ fn a_new_coordinator_has_the_same_group() {
 fn a_new_group_waits_for_more_members() {
     let mut world = World::ready(4);
     world.settings.initial_delay_ms = 3_000;
-    let codes = |beat: &Beat| -> Vec<i8> {
+    let codes = |beat: &Heartbeat| -> Vec<i8> {
         beat.response.status.iter().flatten().map(|status| status.status_code).collect()
     };
     let tasks =

@@ -18,97 +18,117 @@ use crate::setup;
 const APPLIED: Duration = Duration::from_millis(300);
 
 /// The tools: name in the script, name of the command, class of Apache Kafka, and position of `--bootstrap-server`.
-const TOOLS: &[(&str, &str, &str, Place)] = &[
-    ("acls", "kafka-acls", "org.apache.kafka.tools.AclCommand", Place::First),
-    ("all-groups", "kafka-groups", "org.apache.kafka.tools.GroupsCommand", Place::First),
-    ("client-metrics", "kafka-client-metrics", "org.apache.kafka.tools.ClientMetricsCommand", Place::First),
-    ("cluster", "kafka-cluster", "org.apache.kafka.tools.ClusterTool", Place::Last),
-    ("configs", "kafka-configs", "kafka.admin.ConfigCommand", Place::First),
-    ("consumer", "kafka-console-consumer", "org.apache.kafka.tools.consumer.ConsoleConsumer", Place::First),
-    ("consumer-perf", "kafka-consumer-perf-test", "org.apache.kafka.tools.ConsumerPerformance", Place::First),
-    ("delete-records", "kafka-delete-records", "org.apache.kafka.tools.DeleteRecordsCommand", Place::First),
-    ("dump-log", "kafka-dump-log", "kafka.tools.DumpLogSegments", Place::Nowhere),
-    ("end-to-end", "kafka-e2e-latency", "org.apache.kafka.tools.EndToEndLatency", Place::Nowhere),
-    ("features", "kafka-features", "org.apache.kafka.tools.FeatureCommand", Place::First),
+const TOOLS: &[(&str, &str, &str, Location)] = &[
+    ("acls", "kafka-acls", "org.apache.kafka.tools.AclCommand", Location::First),
+    ("all-groups", "kafka-groups", "org.apache.kafka.tools.GroupsCommand", Location::First),
+    (
+        "client-metrics",
+        "kafka-client-metrics",
+        "org.apache.kafka.tools.ClientMetricsCommand",
+        Location::First,
+    ),
+    ("cluster", "kafka-cluster", "org.apache.kafka.tools.ClusterTool", Location::Last),
+    ("configs", "kafka-configs", "kafka.admin.ConfigCommand", Location::First),
+    (
+        "consumer",
+        "kafka-console-consumer",
+        "org.apache.kafka.tools.consumer.ConsoleConsumer",
+        Location::First,
+    ),
+    (
+        "consumer-perf",
+        "kafka-consumer-perf-test",
+        "org.apache.kafka.tools.ConsumerPerformance",
+        Location::First,
+    ),
+    (
+        "delete-records",
+        "kafka-delete-records",
+        "org.apache.kafka.tools.DeleteRecordsCommand",
+        Location::First,
+    ),
+    ("dump-log", "kafka-dump-log", "kafka.tools.DumpLogSegments", Location::Nowhere),
+    ("end-to-end", "kafka-e2e-latency", "org.apache.kafka.tools.EndToEndLatency", Location::Nowhere),
+    ("features", "kafka-features", "org.apache.kafka.tools.FeatureCommand", Location::First),
     (
         "groups",
         "kafka-consumer-groups",
         "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-        Place::First,
+        Location::First,
     ),
     (
         "leader-election",
         "kafka-leader-election",
         "org.apache.kafka.tools.LeaderElectionCommand",
-        Place::First,
+        Location::First,
     ),
-    ("log-dirs", "kafka-log-dirs", "org.apache.kafka.tools.LogDirsCommand", Place::First),
-    ("offsets", "kafka-get-offsets", "org.apache.kafka.tools.GetOffsetShell", Place::First),
-    ("producer", "kafka-console-producer", "org.apache.kafka.tools.ConsoleProducer", Place::First),
-    ("metadata-shell", "kafka-metadata-shell", "org.apache.kafka.shell.MetadataShell", Place::Nowhere),
+    ("log-dirs", "kafka-log-dirs", "org.apache.kafka.tools.LogDirsCommand", Location::First),
+    ("offsets", "kafka-get-offsets", "org.apache.kafka.tools.GetOffsetShell", Location::First),
+    ("producer", "kafka-console-producer", "org.apache.kafka.tools.ConsoleProducer", Location::First),
+    ("metadata-shell", "kafka-metadata-shell", "org.apache.kafka.shell.MetadataShell", Location::Nowhere),
     (
         "producer-perf",
         "kafka-producer-perf-test",
         "org.apache.kafka.tools.ProducerPerformance",
-        Place::Nowhere,
+        Location::Nowhere,
     ),
-    ("quorum", "kafka-metadata-quorum", "org.apache.kafka.tools.MetadataQuorumCommand", Place::First),
+    ("quorum", "kafka-metadata-quorum", "org.apache.kafka.tools.MetadataQuorumCommand", Location::First),
     (
         "reassign",
         "kafka-reassign-partitions",
         "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-        Place::First,
+        Location::First,
     ),
     (
         "replica-verification",
         "kafka-replica-verification",
         "org.apache.kafka.tools.ReplicaVerificationTool",
-        Place::Nowhere,
+        Location::Nowhere,
     ),
     (
         "share-groups",
         "kafka-share-groups",
         "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
-        Place::First,
+        Location::First,
     ),
     (
         "share-consumer",
         "kafka-console-share-consumer",
         "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
-        Place::First,
+        Location::First,
     ),
     (
         "streams-groups",
         "kafka-streams-groups",
         "org.apache.kafka.tools.streams.StreamsGroupCommand",
-        Place::First,
+        Location::First,
     ),
     (
         "streams-reset",
         "kafka-streams-application-reset",
         "org.apache.kafka.tools.StreamsResetter",
-        Place::First,
+        Location::First,
     ),
-    ("tokens", "kafka-delegation-tokens", "org.apache.kafka.tools.DelegationTokenCommand", Place::First),
-    ("topics", "kafka-topics", "org.apache.kafka.tools.TopicCommand", Place::First),
-    ("transactions", "kafka-transactions", "org.apache.kafka.tools.TransactionsCommand", Place::First),
+    ("tokens", "kafka-delegation-tokens", "org.apache.kafka.tools.DelegationTokenCommand", Location::First),
+    ("topics", "kafka-topics", "org.apache.kafka.tools.TopicCommand", Location::First),
+    ("transactions", "kafka-transactions", "org.apache.kafka.tools.TransactionsCommand", Location::First),
     (
         "verifiable-consumer",
         "kafka-verifiable-consumer",
         "org.apache.kafka.tools.VerifiableConsumer",
-        Place::First,
+        Location::First,
     ),
     (
         "verifiable-producer",
         "kafka-verifiable-producer",
         "org.apache.kafka.tools.VerifiableProducer",
-        Place::First,
+        Location::First,
     ),
     (
         "versions",
         "kafka-broker-api-versions",
         "org.apache.kafka.tools.BrokerApiVersionsCommand",
-        Place::First,
+        Location::First,
     ),
 ];
 
@@ -119,7 +139,7 @@ pub fn classes() -> impl Iterator<Item = (&'static str, &'static str)> {
 
 /// The position of `--bootstrap-server` in the arguments.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Location {
     First,
     Last,
     Nowhere,
@@ -201,8 +221,8 @@ impl Bench<'_> {
         let mut all: Vec<String> = all.collect();
         let server = ["--bootstrap-server".to_owned(), self.node.bootstrap()];
         match place {
-            Place::First if !marks.contains('!') => drop(all.splice(0..0, server)),
-            Place::Last if !marks.contains('!') => all.extend(server),
+            Location::First if !marks.contains('!') => drop(all.splice(0..0, server)),
+            Location::Last if !marks.contains('!') => all.extend(server),
             _ => {}
         }
         let start = Instant::now();

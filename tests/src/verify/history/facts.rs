@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::{BatchOutcome, Event, Limits, Micros, Place, Value};
+use super::{BatchOutcome, Event, Limits, Micros, PartitionId, Value};
 
 /// One value, from the view of its sender.
 #[derive(Clone, Debug)]
 pub struct Send {
     /// The partition.
-    pub place: Place,
+    pub place: PartitionId,
     /// When the value was sent first.
     pub sent: Micros,
     /// When the result was known.
@@ -45,7 +45,7 @@ pub struct Poll<'a> {
     /// The broker that answered, if it is known.
     pub source: Option<usize>,
     /// The partition.
-    pub place: &'a Place,
+    pub place: &'a PartitionId,
     /// The requested offset.
     pub position: Option<i64>,
     /// The high watermark in the answer.
@@ -62,7 +62,7 @@ pub struct Whole<'a> {
     /// When the first request was sent.
     pub began: Micros,
     /// The partition.
-    pub place: &'a Place,
+    pub place: &'a PartitionId,
     /// The node of the replica.
     pub node: usize,
     /// Its records.
@@ -102,7 +102,7 @@ impl<'a> Facts<'a> {
     }
 
     /// Every partition that a client wrote to.
-    pub fn places(&self) -> BTreeSet<&Place> {
+    pub fn places(&self) -> BTreeSet<&PartitionId> {
         self.sends.values().map(|send| &send.place).collect()
     }
 

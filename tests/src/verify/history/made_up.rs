@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use super::facts::Facts;
-use super::{BatchOutcome, Event, Limits, Micros, Place, Rule, Value};
+use super::{BatchOutcome, Event, Limits, Micros, PartitionId, Rule, Value};
 
 pub(crate) const LIMITS: Limits =
     Limits { visible: Duration::from_micros(100), recovered: Duration::from_micros(1000) };
 
-pub(crate) fn place() -> Place {
-    Place::new("t", 0)
+pub(crate) fn place() -> PartitionId {
+    PartitionId::new("t", 0)
 }
 
 pub(crate) fn value(process: u32, number: u32) -> Value {

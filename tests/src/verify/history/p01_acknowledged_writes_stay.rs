@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::Facts;
-use super::{BatchOutcome, Event, Micros, Place, Rule, Value};
+use super::{BatchOutcome, Event, Micros, PartitionId, Rule, Value};
 
 /// P1.
 pub const RULE: Rule = Rule {
@@ -19,8 +19,8 @@ const REPLICAS: usize = 3;
 const MIN_IN_SYNC: usize = 2;
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut highest: BTreeMap<&Place, i64> = BTreeMap::new();
-    let mut read: BTreeSet<(&Place, Value)> = BTreeSet::new();
+    let mut highest: BTreeMap<&PartitionId, i64> = BTreeMap::new();
+    let mut read: BTreeSet<(&PartitionId, Value)> = BTreeSet::new();
     for poll in &facts.polls {
         for (offset, value) in poll.records {
             let highest = highest.entry(poll.place).or_insert(*offset);

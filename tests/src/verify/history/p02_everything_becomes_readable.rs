@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::facts::{Facts, Whole};
-use super::{Place, Rule, Value};
+use super::{PartitionId, Rule, Value};
 
 /// P2.
 pub const RULE: Rule = Rule {
@@ -15,7 +15,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut seen: BTreeMap<&Place, BTreeSet<(i64, Value)>> = BTreeMap::new();
+    let mut seen: BTreeMap<&PartitionId, BTreeSet<(i64, Value)>> = BTreeMap::new();
     for poll in &facts.polls {
         let records = poll.records.iter().filter_map(|(offset, value)| Some((*offset, (*value)?)));
         seen.entry(poll.place).or_default().extend(records);
@@ -23,7 +23,11 @@ fn check(facts: &Facts) -> Vec<String> {
     facts.wholes.iter().flat_map(|whole| missing(facts, whole, &seen)).collect()
 }
 
-fn missing(facts: &Facts, whole: &Whole, seen: &BTreeMap<&Place, BTreeSet<(i64, Value)>>) -> Vec<String> {
+fn missing(
+    facts: &Facts,
+    whole: &Whole,
+    seen: &BTreeMap<&PartitionId, BTreeSet<(i64, Value)>>,
+) -> Vec<String> {
     let there: BTreeSet<Value> = whole.records.values().flatten().copied().collect();
     let on = format!("on node {} of {:?}", whole.node, whole.place);
     let mut broken = Vec::new();

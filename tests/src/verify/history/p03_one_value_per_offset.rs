@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
-use super::{Place, Rule, Value};
+use super::{PartitionId, Rule, Value};
 
 /// P3.
 pub const RULE: Rule = Rule {
@@ -14,7 +14,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut values: BTreeMap<(&Place, i64), (Value, String)> = BTreeMap::new();
+    let mut values: BTreeMap<(&PartitionId, i64), (Value, String)> = BTreeMap::new();
     let mut broken = Vec::new();
     let mut note = |place, offset, value: Value, who: String| match values.get(&(place, offset)) {
         Some((other, by)) if *other != value => {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::facts::Facts;
-use super::{Place, Rule, Value};
+use super::{PartitionId, Rule, Value};
 
 /// P4.
 pub const RULE: Rule = Rule {
@@ -14,7 +14,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut offsets: HashMap<(&Place, Value), i64> = HashMap::new();
+    let mut offsets: HashMap<(&PartitionId, Value), i64> = HashMap::new();
     let mut broken = Vec::new();
     for poll in &facts.polls {
         for (offset, value) in poll.records.iter().filter_map(|(offset, value)| Some((*offset, (*value)?))) {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::facts::{Facts, Send, Whole};
-use super::{Micros, Place, Rule, Value};
+use super::{Micros, PartitionId, Rule, Value};
 
 /// P10.
 pub const RULE: Rule = Rule {
@@ -37,7 +37,7 @@ fn own_order(facts: &Facts, whole: &Whole) -> Vec<String> {
 
 /// Goes from the highest offset down. A value with a higher offset must not have been acknowledged
 /// before this one was sent.
-fn real_time(facts: &Facts, place: &Place) -> Vec<String> {
+fn real_time(facts: &Facts, place: &PartitionId) -> Vec<String> {
     let own = facts.sends.iter().filter(|(_, send)| send.place == *place && send.is_acknowledged());
     let mut placed: Vec<(i64, &Value, &Send)> =
         own.filter_map(|(value, send)| Some((send.offset?, value, send))).collect();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
-use super::{Micros, Place, Rule};
+use super::{Micros, PartitionId, Rule};
 
 /// P11.
 pub const RULE: Rule = Rule {
@@ -15,7 +15,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut acknowledged: BTreeMap<&Place, Vec<(i64, Micros)>> = BTreeMap::new();
+    let mut acknowledged: BTreeMap<&PartitionId, Vec<(i64, Micros)>> = BTreeMap::new();
     for send in facts.sends.values().filter(|send| send.is_acknowledged()) {
         if let (Some(offset), Some(at)) = (send.offset, send.answered) {
             acknowledged.entry(&send.place).or_default().push((offset, at));

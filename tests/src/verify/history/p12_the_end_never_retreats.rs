@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use super::facts::Facts;
-use super::{Event, Micros, Place, Rule};
+use super::{Event, Micros, PartitionId, Rule};
 
 /// P12.
 pub const RULE: Rule = Rule {
@@ -17,7 +17,7 @@ pub const RULE: Rule = Rule {
 fn check(facts: &Facts) -> Vec<String> {
     let mut ends: Vec<_> = facts.events.iter().filter_map(ended).collect();
     ends.sort_by_key(|end| end.at);
-    let mut latest: HashMap<(u32, &Place), &End> = HashMap::new();
+    let mut latest: HashMap<(u32, &PartitionId), &End> = HashMap::new();
     let mut broken = Vec::new();
     for end in &ends {
         if let Some(before) = latest.insert((end.process, end.place), end)
@@ -42,7 +42,7 @@ struct End<'a> {
     began: Micros,
     at: Micros,
     process: u32,
-    place: &'a Place,
+    place: &'a PartitionId,
     epoch: i32,
     latest: i64,
 }

@@ -1,7 +1,7 @@
 //! P16: the committed offset of a group is never lost.
 
 use super::facts::Facts;
-use super::{Event, Micros, Place, Rule};
+use super::{Event, Micros, PartitionId, Rule};
 
 /// P16.
 pub const RULE: Rule = Rule {
@@ -13,7 +13,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut acknowledged: Vec<(Micros, &Place, i64)> = Vec::new();
+    let mut acknowledged: Vec<(Micros, &PartitionId, i64)> = Vec::new();
     let mut reads = Vec::new();
     for event in facts.events {
         match event {
@@ -24,7 +24,7 @@ fn check(facts: &Facts) -> Vec<String> {
             _ => {}
         }
     }
-    let lost = |(began, place, read): &(Micros, &Place, i64)| {
+    let lost = |(began, place, read): &(Micros, &PartitionId, i64)| {
         let found = acknowledged
             .iter()
             .find(|(at, where_, offset)| at < began && where_ == place && offset > read)?;

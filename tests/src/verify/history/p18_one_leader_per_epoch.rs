@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::facts::{Facts, Whole};
-use super::{BatchOutcome, Event, Place, Rule};
+use super::{BatchOutcome, Event, PartitionId, Rule};
 
 /// P18.
 pub const RULE: Rule = Rule {
@@ -15,7 +15,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut leaders: BTreeMap<(&Place, i32), usize> = BTreeMap::new();
+    let mut leaders: BTreeMap<(&PartitionId, i32), usize> = BTreeMap::new();
     let mut controllers: BTreeMap<i32, usize> = BTreeMap::new();
     let mut broken = Vec::new();
     for event in facts.events {
@@ -45,7 +45,7 @@ fn check(facts: &Facts) -> Vec<String> {
 fn writers<'a>(
     facts: &Facts<'a>,
     whole: &Whole<'a>,
-    leaders: &mut BTreeMap<(&'a Place, i32), usize>,
+    leaders: &mut BTreeMap<(&'a PartitionId, i32), usize>,
 ) -> Vec<String> {
     let acknowledged: HashMap<i64, usize> = facts
         .sends

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::facts::Facts;
-use super::{Chain, Event, Place, Rule};
+use super::{Chain, Event, PartitionId, Rule};
 
 /// P20.
 pub const RULE: Rule = Rule {
@@ -14,7 +14,7 @@ pub const RULE: Rule = Rule {
 };
 
 fn check(facts: &Facts) -> Vec<String> {
-    let mut first: BTreeMap<&Place, (usize, &Chain)> = BTreeMap::new();
+    let mut first: BTreeMap<&PartitionId, (usize, &Chain)> = BTreeMap::new();
     let mut broken = Vec::new();
     for event in facts.events {
         let Event::Copied { place, node, chain } = event else { continue };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::facts::Facts;
-use super::{Event, Micros, Place, Rule};
+use super::{Event, Micros, PartitionId, Rule};
 
 /// P22.
 pub const RULE: Rule = Rule {
@@ -28,16 +28,16 @@ fn check(facts: &Facts) -> Vec<String> {
 }
 
 /// The partitions that do not recover between this repair and the next fault.
-fn late(facts: &Facts, after: &[Event], healed: Micros, places: &BTreeSet<&Place>) -> Vec<String> {
+fn late(facts: &Facts, after: &[Event], healed: Micros, places: &BTreeSet<&PartitionId>) -> Vec<String> {
     let limit = facts.limits.recovered.as_micros() as Micros;
     let until = after.iter().take_while(|event| !matches!(event, Event::Faulted { .. }));
-    let in_time: BTreeSet<&Place> = until
+    let in_time: BTreeSet<&PartitionId> = until
         .filter_map(|event| match event {
             Event::Writable { at, place } if *at <= healed.saturating_add(limit) => Some(place),
             _ => None,
         })
         .collect();
-    let is_late = |place: &&&Place| !in_time.contains(*place);
+    let is_late = |place: &&&PartitionId| !in_time.contains(*place);
     places.iter().filter(is_late).map(|place| format!("{place:?} is not writable after {healed}")).collect()
 }
 

@@ -15,7 +15,7 @@ const MEMBERS: [&str; 3] = ["a", "b", "c"];
 #[derive(Clone, Copy, Debug)]
 enum Step {
     /// The member sends a heartbeat, or joins.
-    Beat(&'static str),
+    Heartbeat(&'static str),
     /// The same, but the response does not arrive, and the share coordinator fails.
     LostBeat(&'static str),
     Leave(&'static str),
@@ -27,7 +27,7 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     let member = || prop::sample::select(&MEMBERS[..]);
     prop_oneof![
-        8 => member().prop_map(Step::Beat),
+        8 => member().prop_map(Step::Heartbeat),
         2 => member().prop_map(Step::LostBeat),
         1 => member().prop_map(Step::Leave),
         1 => member().prop_map(Step::Expire),
@@ -46,7 +46,7 @@ struct History {
 impl History {
     fn take(&mut self, step: Step) {
         match step {
-            Step::Beat(member) => match self.beat(member) {
+            Step::Heartbeat(member) => match self.beat(member) {
                 Ok((beat, _)) => {
                     let (epoch, owned) = self.heard.entry(member).or_default();
                     *epoch = beat.response.member_epoch;
@@ -80,7 +80,7 @@ impl History {
         }
     }
 
-    fn beat(&mut self, member: &str) -> Result<(Beat, Vec<i16>), Refused> {
+    fn beat(&mut self, member: &str) -> Result<(Heartbeat, Vec<i16>), Refused> {
         let epoch = self.epoch(member);
         self.world.beat_with(member, epoch, self.unanswered.remove(member) || epoch == 0)
     }
@@ -94,7 +94,7 @@ impl History {
 fn live_through(partitions: i32, steps: &[Step]) -> i32 {
     let mut history =
         History { world: World::new(partitions), heard: BTreeMap::new(), unanswered: BTreeSet::new() };
-    let rest = MEMBERS.map(Step::Beat).repeat(4);
+    let rest = MEMBERS.map(Step::Heartbeat).repeat(4);
     steps.iter().chain(&rest).for_each(|step| history.take(*step));
     let read: BTreeSet<i32> = history.heard.values().flat_map(|(_, owned)| owned.clone()).collect();
     assert_eq!(read, (0..partitions).collect(), "{steps:?}");

@@ -13,7 +13,7 @@ const PARTITIONS: i32 = 4;
 #[derive(Clone, Copy, Debug)]
 enum Step {
     /// The member sends a heartbeat, or joins.
-    Beat(&'static str),
+    Heartbeat(&'static str),
     /// The same, but the response does not arrive.
     LostBeat(&'static str),
     Leave(&'static str),
@@ -26,7 +26,7 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     let member = || prop::sample::select(&MEMBERS[..]);
     prop_oneof![
-        12 => member().prop_map(Step::Beat),
+        12 => member().prop_map(Step::Heartbeat),
         3 => member().prop_map(Step::LostBeat),
         1 => member().prop_map(Step::Leave),
         1 => member().prop_map(Step::Expire),
@@ -44,7 +44,7 @@ struct History {
 impl History {
     fn take(&mut self, step: Step) {
         match step {
-            Step::Beat(member) => match self.world.beat(member, self.epoch(member)) {
+            Step::Heartbeat(member) => match self.world.beat(member, self.epoch(member)) {
                 Ok(beat) => drop(self.epochs.insert(member, beat.response.member_epoch)),
                 Err(_) => self.forget(member),
             },
@@ -87,7 +87,7 @@ impl History {
 /// Returns the number of rebalances.
 fn live_through(steps: &[Step]) -> i32 {
     let mut history = History { world: World::ready(PARTITIONS), epochs: HashMap::new() };
-    let rest = MEMBERS.map(Step::Beat).repeat(6);
+    let rest = MEMBERS.map(Step::Heartbeat).repeat(6);
     steps.iter().chain(&rest).for_each(|step| history.take(*step));
     let active = history.world.owned.values().flat_map(|tasks| &tasks[0]);
     assert_eq!(active.map(|ids| ids.partitions.len()).sum::<usize>(), 2 * PARTITIONS as usize, "{steps:?}");
