@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use protocol::StrBytes;
-use protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, DescribeClusterRequest};
+use protocol::messages::DescribeClusterRequest;
+use protocol::upstream::{ApiVersionsRequest, ApiVersionsResponse};
 
 use super::Admin;
 use crate::client::accepted;

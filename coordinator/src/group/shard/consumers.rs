@@ -23,7 +23,7 @@ use super::{Cx, Deferred, Shard, ShardResponse, ShardTimer, Wait};
 use crate::group::modern::Refused;
 
 /// The response to a heartbeat, and the patterns whose topics must be looked up.
-pub(in crate::group) struct Heartbeat {
+pub(in crate::group) struct HeartbeatResult {
     pub(in crate::group) response: ConsumerGroupHeartbeatResponse,
     pub(in crate::group) look_up: BTreeSet<Arc<str>>,
 }
@@ -36,7 +36,7 @@ impl Shard {
         client: ClientContext<'_>,
         token: Token,
         cx: &mut Cx<'_>,
-    ) -> Result<(Heartbeat, Wait), Refused> {
+    ) -> Result<(HeartbeatResult, Wait), Refused> {
         let context = self.consumer_context(&request.group_id, cx.now);
         let view = context.view();
         let (id, first, mut change) = match self.consumers.get_key_value(request.group_id.as_str()) {
@@ -55,7 +55,7 @@ impl Shard {
         let response =
             self.charged(sender, sizes, cx.now, |shard| shard.write_consumer_change(&id, change, cx))?;
         let wait = self.wait_for_write(self.consumers.end_offset(&id), token, cx.now);
-        Ok((Heartbeat { response, look_up }, wait))
+        Ok((HeartbeatResult { response, look_up }, wait))
     }
 
     /// The group for a member that joins: a new one, or one that was a classic group before.
