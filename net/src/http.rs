@@ -6,6 +6,7 @@
 
 mod location;
 pub(crate) mod site;
+mod write_first;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +21,15 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use self::location::Location;
+use self::write_first::WriteFirst;
 use crate::dns::connect;
 use crate::tls::{TlsClient, TlsSettings};
 use crate::transport::Transport;
 
 /// The largest response that is read.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
+/// The most headers of a response.
+const MAX_RESPONSE_HEADERS: usize = 1000;
 /// How much of a response with an error the log shows.
 const MAX_LOGGED_CHARACTERS: usize = 300;
 /// The most redirects of one request.
@@ -198,7 +202,16 @@ pub async fn send(
     request: Request<Bytes>,
     max_body_bytes: usize,
 ) -> io::Result<Response<Bytes>> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
+    // Like curl, this also works with simple servers that do not follow the standard exactly.
+    let (mut sender, connection) = http1::Builder::new()
+        .title_case_headers(true)
+        .allow_spaces_after_header_name_in_responses(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .max_headers(MAX_RESPONSE_HEADERS)
+        .handshake(TokioIo::new(WriteFirst::new(stream)))
+        .await
+        .map_err(io::Error::other)?;
     let response = async {
         let (head, body) =
             sender.send_request(request.map(Full::new)).await.map_err(io::Error::other)?.into_parts();
@@ -322,6 +335,22 @@ mod tests {
         let new = |url| Endpoint::new(url, &TlsSettings::default(), Duration::ZERO);
         assert_eq!(format!("{:?}", new("http://[::1]/x").unwrap()), "::1:80");
         assert!(new("ftp://a/x").is_err() && new("a").is_err() && new("").is_err());
+    }
+
+    #[tokio::test]
+    async fn a_response_may_precede_the_request_and_have_irregular_headers() {
+        let many = "A: b\r\n".repeat(120);
+        for headers in ["", "A : b\r\n", "A: b\r\n c\r\n", "no colon\r\n", many.as_str()] {
+            let (mut client, mut server) = tokio::io::duplex(4096);
+            server.write_all(format!("HTTP/1.1 200 OK\r\n{headers}\r\nok").as_bytes()).await.unwrap();
+            server.shutdown().await.unwrap();
+            let request = Request::get("/").header("X-Api-Key", "a").body(Bytes::new()).unwrap();
+            assert_eq!(Box::pin(send(&mut client, request, 2)).await.unwrap().into_body(), "ok");
+            drop(client);
+            let mut received = String::new();
+            server.read_to_string(&mut received).await.unwrap();
+            assert!(received.contains("\r\nX-Api-Key: a\r\n"), "{received}");
+        }
     }
 
     #[tokio::test]

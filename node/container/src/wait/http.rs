@@ -9,6 +9,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::body::Bytes;
+use hyper::header::HeaderName;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::tcp::ReadHalf;
 
@@ -72,7 +73,8 @@ impl Request<'_> {
             let mut stream = tokio::net::TcpStream::from_std(stream)?;
             let (socket, writer) = stream.split();
             let mut head = Vec::new();
-            let mut stream = tokio::io::join(HeadRecorder { socket, head: &mut head }, writer);
+            let mut stream =
+                tokio::io::join(HeadRecorder { socket, head: &mut head, status_line_start: 0 }, writer);
             let response = net::http::send(&mut stream, request, MAX_RESPONSE_BYTES);
             let response = tokio::time::timeout(timeout.unwrap_or(Duration::MAX), response).await??;
             let head = String::from_utf8_lossy(&head).into_owned();
@@ -83,7 +85,7 @@ impl Request<'_> {
     fn build(&self) -> hyper::http::Result<hyper::Request<Bytes>> {
         let Url { host, port, path } = self.url;
         // curl accepts these characters in a URL, and hyper does not.
-        let path = path.replace('"', "%22").replace('<', "%3C").replace('>', "%3E");
+        let path = path.replace('"', "%22").replace('<', "%3C").replace('>', "%3E").replace('`', "%60");
         let mut request =
             hyper::Request::builder().method(self.method).uri(path).header("Connection", "close");
         let mut defaults = vec![("Host", format!("{host}:{port}")), ("Accept", "*/*".to_owned())];
@@ -91,7 +93,13 @@ impl Request<'_> {
             defaults.push(("Content-Type", "application/x-www-form-urlencoded".to_owned()));
             defaults.push(("Content-Length", body.len().to_string()));
         }
-        for (name, value) in self.headers.iter().filter_map(|line| line.split_once(':')) {
+        let lines = self.headers.iter().flat_map(|header| header.lines());
+        for (name, value) in lines.filter_map(|line| line.split_once(':')) {
+            // For example, quotes that no shell has removed. curl sends such a header, but hyper cannot.
+            if HeaderName::from_bytes(name.trim().as_bytes()).is_err() {
+                eprintln!("Warning: ignoring the header {name:?}, because its name is invalid");
+                continue;
+            }
             defaults.retain(|(default, _)| !default.eq_ignore_ascii_case(name.trim()));
             request = request.header(name.trim(), value.trim());
         }
@@ -112,6 +120,8 @@ pub(super) fn header<'a>(lines: &'a str, name: &str) -> Option<&'a str> {
 struct HeadRecorder<'a> {
     socket: ReadHalf<'a>,
     head: &'a mut Vec<u8>,
+    /// Where the latest response starts in `head`. Interim responses, such as `100 Continue`, precede the final one.
+    status_line_start: usize,
 }
 
 impl AsyncRead for HeadRecorder<'_> {
@@ -124,7 +134,10 @@ impl AsyncRead for HeadRecorder<'_> {
         let result = Pin::new(&mut self.socket).poll_read(cx, buf);
         for byte in &buf.filled()[start..] {
             if self.head.ends_with(b"\n\r\n") || self.head.ends_with(b"\n\n") {
-                break;
+                if !self.head[self.status_line_start..].starts_with(b"HTTP/1.1 1") {
+                    break;
+                }
+                self.status_line_start = self.head.len();
             }
             self.head.push(*byte);
         }
@@ -134,7 +147,35 @@ impl AsyncRead for HeadRecorder<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+    use std::net::TcpListener;
+
     use super::*;
+
+    #[test]
+    fn requests_that_curl_accepts_are_built() {
+        let url = Url::parse("host/`a`").unwrap();
+        let headers = vec!["\"Accept: a/b\"".to_owned(), "A: b\r\nC: d".to_owned()];
+        let request = Request { method: "GET", url: &url, headers, body: None }.build().unwrap();
+        assert_eq!(request.uri().path(), "/%60a%60");
+        for (name, value) in [("accept", "*/*"), ("a", "b"), ("c", "d")] {
+            assert_eq!(request.headers()[name], value);
+        }
+    }
+
+    #[test]
+    fn the_head_includes_the_final_response_after_an_interim_one() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (mut server, _) = listener.accept().unwrap();
+        let head = "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n";
+        server.write_all(format!("{head}ok").as_bytes()).unwrap();
+        let url = Url::parse("host").unwrap();
+        let request = Request { method: "GET", url: &url, headers: Vec::new(), body: None };
+        let response = request.send(stream, Some(Duration::from_secs(30))).unwrap();
+        assert_eq!((response.status, response.head.as_str()), (200, head));
+        assert_eq!(response.body, "ok");
+    }
 
     #[test]
     fn a_url_has_defaults() {
