@@ -30,6 +30,7 @@ pub use self::error::{Error, MultiError};
 pub use self::servers::{Servers, Session};
 pub use self::session::State;
 pub use self::watches::{AddWatchMode, WatchedEvent, Watcher};
+pub use crate::path::is_valid as is_valid_path;
 pub use crate::tree::{EventKind, Stat};
 
 const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(6);

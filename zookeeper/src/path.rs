@@ -24,7 +24,7 @@ pub(crate) fn without_chroot<'a>(path: &'a str, chroot: &str) -> &'a str {
 }
 
 /// Whether a node may have this path. Requests that only read do not check this. They find no such node.
-pub(crate) fn is_valid(path: &str) -> bool {
+pub fn is_valid(path: &str) -> bool {
     let is_valid_name = |name: &str| !matches!(name, "" | "." | "..") && !name.chars().any(is_forbidden);
     path == ROOT || path.strip_prefix('/').is_some_and(|names| names.split('/').all(is_valid_name))
 }

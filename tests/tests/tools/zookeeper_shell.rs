@@ -14,6 +14,10 @@ fn ephemeral_znodes_last_until_the_shell_exits() {
     let text = shell("stat /a");
     assert!(text.ends_with("ephemeralOwner = 0x0\ndataLength = 0\nnumChildren = 1\n"), "{text}");
     assert!(shell("create -t 5 /b").contains("does not support"));
+    for line in ["ls //a", "create /a//b", "delete /a/../a"] {
+        assert!(shell(line).contains("bad arguments: path has an empty or relative name"), "{line}");
+    }
+    assert!(shell("create -s /a/").contains("Created /a/0"));
 }
 
 #[test]

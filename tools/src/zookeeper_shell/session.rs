@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use tokio::task::yield_now;
 use tokio_util::task::AbortOnDropHandle;
-use zookeeper::client::{AddWatchMode, Client, CreateMode, Error, Stat, WatchedEvent, Watcher};
+use zookeeper::client::{
+    AddWatchMode, Client, CreateMode, Error, Stat, WatchedEvent, Watcher, is_valid_path,
+};
 
 use super::command::{Action, Command};
 use crate::java::time;
@@ -72,6 +74,13 @@ impl Session {
         let is_prefix = matches!(command.action, Action::Create) && command.has('s');
         if path != "/" && path.ends_with('/') && !is_prefix {
             return Err(Error::BadArguments("path must not end with '/'"));
+        }
+        // The server would only report that the znode does not exist.
+        let sequence = if is_prefix { "0" } else { "" };
+        if path.starts_with('/') && !is_valid_path(&format!("{path}{sequence}")) {
+            return Err(Error::BadArguments(
+                "path has an empty or relative name, or an unsupported character",
+            ));
         }
         let details = |stat: Stat| {
             if command.has('s') {
