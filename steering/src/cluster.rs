@@ -127,9 +127,7 @@ pub struct Cluster {
     links: links::Links,
     first_coordinators: first_coordinators::FirstCoordinators,
     partition_turns: leaders::Turns,
-    /// Write-locked while a rule moves a leader, and read-locked while the control API uses leaders. A test cannot know when its
-    /// rule fires, so the move must not fail the test's own reads and writes.
-    leader_moves: tokio::sync::RwLock<()>,
+    leader_moves: leaders::MoveLocks,
     zookeeper: zookeeper_server::BuiltInServer,
     clock: clock::Clock,
     snapshots: snapshots::Snapshots,
@@ -156,7 +154,7 @@ impl Cluster {
             links: links::Links::default(),
             first_coordinators: first_coordinators::FirstCoordinators::default(),
             partition_turns: leaders::Turns::default(),
-            leader_moves: tokio::sync::RwLock::default(),
+            leader_moves: leaders::MoveLocks::default(),
             zookeeper: zookeeper_server::BuiltInServer::default(),
             clock: clock::Clock::default(),
             snapshots: snapshots::Snapshots::default(),

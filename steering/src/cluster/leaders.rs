@@ -4,7 +4,7 @@
 //!
 //! Invariant: a replica is marked as kept out before it leaves the ISR. So its leader never takes it back in between.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use metadata::partition::PartitionRegistration;
 use parking_lot::Mutex;
 use protocol::ErrorCode;
 use serde::{Deserialize, Deserializer, Serialize};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{OwnedMutexGuard, OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 use utoipa::{IntoParams, ToSchema};
 use uuid::Uuid;
 
@@ -44,6 +44,39 @@ impl Turns {
         let turn = turns.get(&key).and_then(Weak::upgrade).unwrap_or_default();
         turns.insert(key, Arc::downgrade(&turn));
         turn.lock_owned()
+    }
+}
+
+/// A lock for each topic, which keeps a rule's leader move apart from the control API's reads and writes. A test cannot know
+/// when its rule fires, so the move must not fail them.
+#[derive(Default)]
+pub(super) struct MoveLocks(Mutex<HashMap<Uuid, Weak<RwLock<()>>>>);
+
+impl MoveLocks {
+    /// Rules move no leader of these topics until the guards are dropped. Locking in sorted order prevents deadlocks.
+    pub(super) async fn prevent(&self, topics: BTreeSet<Uuid>) -> Vec<OwnedRwLockReadGuard<()>> {
+        self.remove_unused();
+        let mut guards = Vec::new();
+        for topic in topics {
+            guards.push(self.of(topic).read_owned().await);
+        }
+        guards
+    }
+
+    async fn begin(&self, topic: Uuid) -> OwnedRwLockWriteGuard<()> {
+        self.remove_unused();
+        self.of(topic).write_owned().await
+    }
+
+    fn of(&self, topic: Uuid) -> Arc<RwLock<()>> {
+        let mut locks = self.0.lock();
+        let lock = locks.get(&topic).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(topic, Arc::downgrade(&lock));
+        lock
+    }
+
+    fn remove_unused(&self) {
+        self.0.lock().retain(|_, lock| lock.strong_count() > 0);
     }
 }
 
@@ -156,7 +189,8 @@ impl Cluster {
 
     /// Moves the leader to any other in-sync replica. `None` if that is impossible.
     pub(super) async fn move_leader_on(&self, topic: &str, index: i32) -> Option<()> {
-        let _moving = self.leader_moves.write().await;
+        let topic_id = self.image_now()?.topics.by_name(topic)?.id;
+        let _moving = self.leader_moves.begin(topic_id).await;
         let image = self.image_now()?;
         let state = image.topics.by_name(topic)?.partition(index)?;
         let leader = Some(*state.isr.iter().find(|id| **id != state.leader)?);
@@ -509,4 +543,26 @@ fn late(what: &str, remedy: &str) -> Problem {
 
 fn no_controller() -> Problem {
     late("no controller has responded", "A majority of the controllers, or ZooKeeper, must be available")
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_move_excludes_only_the_calls_for_its_own_topic() {
+        let locks = MoveLocks::default();
+        let (written, moved) = (Uuid::from_u128(1), Uuid::from_u128(2));
+        let prevent = |topic: Uuid| locks.prevent(BTreeSet::from([topic])).now_or_never();
+        let _writing = prevent(written).unwrap();
+        assert!(locks.begin(written).now_or_never().is_none());
+
+        let moving = locks.begin(moved).now_or_never().unwrap();
+        assert!(prevent(written).is_some());
+        assert!(prevent(moved).is_none());
+        drop(moving);
+        assert!(prevent(moved).is_some());
+    }
 }

@@ -194,7 +194,8 @@ impl Cluster {
     /// Writes records, and waits until all in-sync replicas have them. If some cannot be written, the `context` of the problem
     /// has the outcome of each. A problem without a `context` means that nothing was written.
     pub async fn produce(&self, topic: &str, records: &[NewRecord]) -> Result<Produced, Problem> {
-        let _no_moves = self.leader_moves.read().await;
+        let topic_id = topic_in(&*self.newest_metadata()?, topic)?.id;
+        let _no_moves = self.leader_moves.prevent([topic_id].into()).await;
         let configs = self.newest_broker()?.topic_configs(topic);
         let topic = topic_in(&*self.newest_metadata()?, topic)?;
         if broker::reads::is_internal(&topic.name) {

@@ -113,7 +113,8 @@ impl Cluster {
 
     /// The logs of these partitions, from their current leaders.
     pub(in crate::cluster) async fn partition_logs(&self, partitions: &[(Uuid, i32)]) -> Logs {
-        let _no_moves = self.leader_moves.read().await;
+        let topics = partitions.iter().map(|(topic, _)| *topic).collect();
+        let _no_moves = self.leader_moves.prevent(topics).await;
         let Ok(image) = self.newest_metadata() else { return Logs::new() };
         let mut by_leader: BTreeMap<i32, Vec<(Uuid, i32)>> = BTreeMap::new();
         for &(topic, index) in partitions {
