@@ -1,6 +1,6 @@
 //! Code shared by the tools for consumer, share and streams groups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::{Admin, ErrorCode, GroupListing, TopicPartition};
 
@@ -182,7 +182,7 @@ pub(super) fn quoted<'a>(groups: impl IntoIterator<Item = &'a String>) -> String
 /// Partitions in short, such as `orders:0,1;payments:2`.
 pub(super) fn assignment(partitions: &[TopicPartition]) -> String {
     let mut topics: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for partition in partitions {
+    for partition in BTreeSet::from_iter(partitions) {
         topics.entry(&partition.topic).or_default().push(partition.partition.to_string());
     }
     let topics = topics.into_iter().map(|(topic, partitions)| format!("{topic}:{}", partitions.join(",")));

@@ -181,6 +181,6 @@ mod tests {
     fn an_assignment_is_short() {
         let partitions = [("b", 2).into(), ("a", 10).into(), ("a", 9).into()];
         assert_eq!(assignment(&partitions), "a:9,10;b:2");
-        assert_eq!(assignment(&[]), "-");
+        assert_eq!(assigned(&[]).0, "-");
     }
 }
