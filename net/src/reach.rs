@@ -20,8 +20,9 @@ use tokio::net::TcpStream;
 use crate::dns;
 use crate::links::{self, Link};
 
-/// Number of attempts if a connection is accepted but closed without a response. The listener may just be closing.
-const MAX_ATTEMPTS: usize = 3;
+/// The pauses before retries, if a connection is accepted but closed without a response. A dying node may close its listener a
+/// little later than its connections.
+const RETRY_BACKOFFS_MS: [u64; 3] = [1, 10, 50];
 
 /// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +71,8 @@ async fn ask(host: &str, port: u16, question: &[u8], patience: Duration) -> Reac
         let Ok(Ok(addresses)) = tokio::time::timeout(patience / 2, dns::resolve(host, port)).await else {
             return Reach::Unknown;
         };
-        for _ in 0..MAX_ATTEMPTS {
+        let mut backoffs = RETRY_BACKOFFS_MS.into_iter();
+        loop {
             if links::may_connect(port).await.is_err() {
                 return Reach::Refused;
             }
@@ -80,12 +82,12 @@ async fn ask(host: &str, port: u16, question: &[u8], patience: Duration) -> Reac
                     if is_answered(&mut stream, question).await {
                         return Reach::Answering;
                     }
-                    // The connection was closed without a response. Try again, since the listener may just be closing.
                 }
                 Err(reach) => return reach,
             }
+            let Some(backoff_ms) = backoffs.next() else { return Reach::Unknown };
+            tokio::time::sleep(Duration::from_millis(backoff_ms)).await;
         }
-        Reach::Unknown
     };
     tokio::time::timeout(patience, looked).await.unwrap_or(Reach::Silent)
 }
@@ -118,6 +120,7 @@ mod tests {
     use super::*;
 
     const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
+    const MAX_ATTEMPTS: usize = RETRY_BACKOFFS_MS.len() + 1;
 
     #[tokio::test]
     async fn who_answers_is_told_from_who_hangs_and_who_is_gone() {
@@ -152,7 +155,9 @@ mod tests {
             }
             (accepted, listener)
         });
+        let began = tokio::time::Instant::now();
         assert_eq!(look_at("127.0.0.1", port, PROBE_TIMEOUT).await, Reach::Unknown);
+        assert!(began.elapsed() >= Duration::from_millis(50), "the listener must get time to close");
         assert_eq!(closing.await.unwrap().0, MAX_ATTEMPTS);
     }
 
