@@ -414,9 +414,7 @@ impl Connection {
             let request = ApiVersionsRequest::default()
                 .with_client_software_name(StrBytes::from_static_str("minikafka"))
                 .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
-            let put = |out: &mut BytesMut| {
-                request.encode(out, version).map_err(|error| error.to_string()).map_err(|e| e.to_string())
-            };
+            let put = |out: &mut BytesMut| request.encode(out, version).map_err(|error| error.to_string());
             let answer = self.send(key, version, put).await?;
             // A peer that does not know the requested version answers in version 0.
             let error = answer.first_chunk::<2>().map_or(0, |code| i16::from_be_bytes(*code));
