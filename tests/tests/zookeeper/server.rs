@@ -5,6 +5,7 @@ use std::process::Command;
 
 use minikafka_tests::clients::behaviour::{ClientTest, Traits};
 use minikafka_tests::clients::program::Program;
+use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::node::java;
 use minikafka_tests::node::ports::free_port;
 use minikafka_tests::setup;
@@ -52,4 +53,12 @@ fn apache_kafka_with_its_records_across_restarts() {
     let broker = ZooKeeperBroker::start(&config);
     test.after_restart().unwrap();
     broker.stop();
+}
+
+#[test]
+fn tools_ignore_spaces_in_the_list_of_servers() {
+    let server = ZooKeeper::start();
+    let list = format!("127.0.0.1:{}, {} ", free_port(), server.address());
+    let text = run_ours("zookeeper-shell", &[&list, "ls", "/"], "").text;
+    assert!(text.contains("[zookeeper]"), "{text}");
 }

@@ -73,7 +73,7 @@ struct Server {
 impl Servers {
     /// `connect` is `HOST[:PORT],…[/CHROOT]`.
     pub fn new(connect: &str, session_timeout: Duration) -> Arc<Self> {
-        let connect = connect.replace("tcp://", "");
+        let connect = connect.trim().replace("tcp://", "");
         let (list, chroot) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
         let server = |name: &str| {
             let has_port = name.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
@@ -83,7 +83,7 @@ impl Servers {
         // The brokers of a cluster begin with different servers.
         let turn = AtomicUsize::new(steady_ms().rem_euclid(1 << 16) as usize);
         Arc::new(Self {
-            all: list.split(',').map(server).collect(),
+            all: list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(server).collect(),
             chroot: chroot.trim_end_matches('/').to_owned(),
             turn,
             session_timeout,
@@ -251,7 +251,7 @@ mod tests {
 
     #[test]
     fn a_name_without_a_port_gets_that_of_zookeeper() {
-        let servers = Servers::new("a,b:1,[::1],[::1]:2", Duration::from_secs(18));
+        let servers = Servers::new("a , b:1,,[::1],[::1]:2", Duration::from_secs(18));
         let names: Vec<&str> = servers.all.iter().map(|server| server.name.as_str()).collect();
         assert_eq!(names, ["a:2181", "b:1", "[::1]:2181", "[::1]:2"]);
     }
