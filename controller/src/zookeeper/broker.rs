@@ -20,8 +20,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use metadata::MetadataImage;
-use metadata::zookeeper::Znode;
 use metadata::zookeeper::znode::{BrokerZnode, ClusterIdZnode, LogDirEventZnode};
+use metadata::zookeeper::{OpError, Znode};
 use net::LogPause;
 use parking_lot::Mutex;
 use protocol::records::Record;
@@ -218,17 +218,19 @@ impl ZkBroker {
     }
 
     /// Decides on a change that a broker may make itself, writes and observes it. Returns the response, and the offset of
-    /// the change in the broker's metadata. Retries until ZooKeeper has accepted the change.
+    /// the change in the broker's metadata. Retries until ZooKeeper has accepted the change, or rejected it permanently.
     pub(crate) async fn change<T>(
         &self,
         known: &Known,
         paths: &[String],
         decide: impl Fn(&MetadataImage) -> (Vec<Record>, T),
-    ) -> (T, i64) {
+    ) -> Result<(T, i64), Error> {
         loop {
             let changed = writer::change(&self.client().await, known(), paths, &decide).await;
             match changed {
-                Ok((answer, paths)) => return (answer, self.refresh(&paths).await),
+                Ok((answer, paths)) => return Ok((answer, self.refresh(&paths).await)),
+                Err(WriteError::Client(error)) if error.is_permanent() => return Err(error),
+                Err(WriteError::Refused { error: OpError::NotEmpty, .. }) => return Err(Error::NotEmpty),
                 // Somebody else was faster.
                 Err(WriteError::Refused { .. }) => continue,
                 Err(error) => tracing::debug!(%error, "Retrying a ZooKeeper request"),

@@ -43,6 +43,7 @@ use protocol::{Decodable, Encodable, ErrorCode, Request};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
+use zookeeper::client::Error;
 
 use crate::api::{self, Check, Guarded, TokenChange};
 use crate::channel::{ActiveController, Unavailable};
@@ -75,6 +76,16 @@ struct Write<'a> {
     header: &'a RequestHeader,
     body: Bytes,
     timeout: Duration,
+}
+
+/// The response to a request whose change ZooKeeper has rejected, for example because `..` is not a valid znode name.
+fn rejected(header: &RequestHeader, body: Bytes, error: Error) -> Result<EncodedResponse, Unavailable> {
+    tracing::warn!(%error, api_key = header.api_key, "A change cannot be stored in ZooKeeper");
+    let code = match error {
+        Error::BadArguments(_) => ErrorCode::INVALID_REQUEST,
+        _ => ErrorCode::UNKNOWN_SERVER_ERROR,
+    };
+    api::failed(header, body, code).map_err(|_| Unavailable::Refused)
 }
 
 /// A broker's channel to the controller. Clones share its connections.
@@ -246,7 +257,7 @@ impl ZkChannel {
         Q::Response: TryFrom<Response> + Encodable,
     {
         let Write { access, header, body, timeout } = write;
-        let mut request: Q = decode(header, body)?;
+        let mut request: Q = decode(header, body.clone())?;
         let check = Check {
             access: &access,
             image: &(self.known)(),
@@ -259,7 +270,10 @@ impl ZkChannel {
             Checked::Refused(response) => return encode(header, &response),
         };
         let (response, committed_offset) =
-            self.decide_and_write(header.api_version, request.into(), timeout).await?;
+            match self.decide_and_write(header.api_version, request.into(), timeout).await? {
+                Ok(written) => written,
+                Err(error) => return rejected(header, body, error),
+            };
         let mut response = Q::Response::try_from(response).map_err(|_| Unavailable::Refused)?;
         if let Some(complete) = complete {
             complete(&mut response);
@@ -276,22 +290,27 @@ impl ZkChannel {
     {
         let Write { access, header, body, timeout } = write;
         let version = header.api_version;
-        let asked = match api::asked::<Q>(&access, version, decode(header, body)?) {
+        let asked = match api::asked::<Q>(&access, version, decode(header, body.clone())?) {
             Ok(asked) => asked,
             Err(response) => return encode(header, &response),
         };
-        let (response, committed_offset) = self.decide_and_write(version, asked.into(), timeout).await?;
+        let (response, committed_offset) = match self.decide_and_write(version, asked.into(), timeout).await?
+        {
+            Ok(written) => written,
+            Err(error) => return rejected(header, body, error),
+        };
         let response = Q::Response::try_from(response).map_err(|_| Unavailable::Refused)?;
         Ok(EncodedResponse { committed_offset, ..encode(header, &response)? })
     }
 
-    /// Decides on a request and writes it to ZooKeeper. Returns the response and its offset in the broker's metadata.
+    /// Decides on a request and writes it to ZooKeeper. Returns the response and its offset in the broker's metadata, or
+    /// the reason why ZooKeeper has rejected the change.
     async fn decide_and_write(
         &self,
         version: i16,
         request: event::Request,
         timeout: Duration,
-    ) -> Result<(Response, i64), Unavailable> {
+    ) -> Result<Result<(Response, i64), Error>, Unavailable> {
         let shared = self.handle.shared();
         let rules = Rules {
             node_id: shared.node_id,
@@ -313,8 +332,10 @@ impl ZkChannel {
             };
             tokio::time::timeout(timeout, this.member.change(&this.known, &paths, decide)).await
         });
-        let (reply, committed_offset) = changed.await?.map_err(|_| Unavailable::TimedOut)?;
-        Ok((reply.ok_or(Unavailable::Refused)?, committed_offset))
+        Ok(match changed.await?.map_err(|_| Unavailable::TimedOut)? {
+            Ok((reply, committed_offset)) => Ok((reply.ok_or(Unavailable::Refused)?, committed_offset)),
+            Err(error) => Err(error),
+        })
     }
 
     /// Sends a request to the controller on behalf of a client that did not ask for it itself.

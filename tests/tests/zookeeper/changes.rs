@@ -159,6 +159,24 @@ fn every_request_is_answered_while_zookeeper_is_away() {
     });
 }
 
+#[test]
+fn a_change_that_zookeeper_rejects_is_not_retried() {
+    let mut cluster = prepared(1, &[]);
+    cluster.start_all();
+    let set_quota = |kind: &str, name: &str| {
+        let entity = EntityData::default().with_entity_type(text(kind)).with_entity_name(Some(text(name)));
+        let rate = OpData::default().with_key(text("producer_byte_rate")).with_value(1e6);
+        let quota = EntryData::default().with_entity(vec![entity]).with_ops(vec![rate]);
+        let request = AlterClientQuotasRequest::default().with_entries(vec![quota]);
+        ErrorCode(cluster.wire(1).call(1, &request).expect("an answer").entries[0].error_code)
+    };
+    assert_eq!(set_quota("client-id", ".."), ErrorCode::INVALID_REQUEST);
+    assert_eq!(set_quota("user", "."), ErrorCode::INVALID_REQUEST);
+    assert_eq!(set_quota("client-id", "a"), ErrorCode::NONE);
+    cluster.znodes().make_read_only("/config/clients");
+    assert_eq!(set_quota("client-id", "b"), ErrorCode::UNKNOWN_SERVER_ERROR);
+}
+
 /// Sends CreateTopics to broker 1, which must not answer within `silence`. Then `mend` lets the creation go on.
 fn create_slowly(cluster: &Cluster, topic: &str, silence: Duration, mend: impl FnOnce()) {
     let topic =

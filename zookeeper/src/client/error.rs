@@ -37,13 +37,27 @@ pub enum Error {
     Other(i32, &'static str),
 }
 
+const UNIMPLEMENTED: i32 = -6;
+const QUOTA_EXCEEDED: i32 = -125;
+
 impl Error {
+    /// Whether the request itself is rejected, so that neither a retry nor a new session helps.
+    pub fn is_permanent(self) -> bool {
+        matches!(
+            self,
+            Self::BadArguments(_)
+                | Self::NoAuth
+                | Self::NoChildrenForEphemerals
+                | Self::Other(UNIMPLEMENTED | QUOTA_EXCEEDED, _)
+        )
+    }
+
     /// Converts the error code of a response.
     pub(super) fn check(code: i32) -> Result<(), Self> {
         Err(match code {
             0 => return Ok(()),
             -4 => Self::ConnectionLoss,
-            -6 => Self::Other(code, "unimplemented operation"),
+            UNIMPLEMENTED => Self::Other(code, "unimplemented operation"),
             -8 => Self::BadArguments("the server rejected the path"),
             -101 => Self::NoNode,
             -102 => Self::NoAuth,
@@ -54,7 +68,7 @@ impl Error {
             -112 => Self::SessionExpired,
             -115 | -124 => Self::AuthFailed,
             -118 => Self::Other(code, "session moved"),
-            -125 => Self::Other(code, "quota exceeded"),
+            QUOTA_EXCEEDED => Self::Other(code, "quota exceeded"),
             -127 => Self::Other(code, "request throttled"),
             _ => Self::Other(code, "request failed"),
         })

@@ -173,7 +173,7 @@ mod tests {
         let paths = ["/config/brokers/1".to_owned()];
         let write = async |member: &ZkBroker, key: &str| {
             for value in 0..20 {
-                member.change(&known, &paths, |_| (set(key, value), ())).await;
+                member.change(&known, &paths, |_| (set(key, value), ())).await.unwrap();
             }
         };
         let (first, second) = (member().await, member().await);
