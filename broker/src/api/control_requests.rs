@@ -71,6 +71,13 @@ pub(crate) async fn leader_and_isr(
     };
     metadata.has_applied(offset).await;
     for (topic, results) in request.topic_states.iter().zip(&mut response.topics) {
+        if logs(topic.topic_id, &TopicPartition::new(&topic.topic_name, 0)) == LogState::OpenWithLostId {
+            tracing::error!(
+                "Topic {} has a new id, because its znode was rewritten without topic_id. Its records are kept. \
+                 Restart this broker to serve them again",
+                topic.topic_name
+            );
+        }
         for result in results.partition_errors.iter_mut().filter(|result| result.error_code == 0) {
             let replica = TopicPartition::new(&topic.topic_name, result.partition_index);
             if logs(topic.topic_id, &replica) != LogState::Usable {

@@ -36,8 +36,9 @@ use std::sync::Arc;
 use metadata::MetadataImage;
 use metadata::image::Provenance;
 use metadata::loader::Loader;
+use metadata::zookeeper::migration::derived_topic_id;
 use metadata::zookeeper::znode::{TopicZnode, ZnodeKind};
-use metadata::zookeeper::{Op, Znode, diff, load, op};
+use metadata::zookeeper::{Op, Tree, Znode, diff, load, op};
 use net::client::ClientLimits;
 use net::steady_ms;
 use protocol::features::MetadataVersion;
@@ -156,7 +157,7 @@ pub struct ZooKeeperStore {
 #[derive(Default)]
 struct ReadEffects {
     observed: Vec<CommittedBatch>,
-    /// These write the ids that old topics have got.
+    /// These write the ids that topic znodes lack.
     ids: Vec<Op>,
     /// What to read next.
     read: Vec<Target>,
@@ -277,8 +278,11 @@ impl ZooKeeperStore {
     /// This node is the controller: the znodes that it has read are the metadata.
     fn begin(&mut self, elected: Elected) {
         let Elected { multi_builder, tree, notifications } = elected;
-        let mut new_ids = Vec::new();
-        let loaded = load::load(&tree, &mut |name| new_id(&mut self.entropy, &mut new_ids, name));
+        let mut without_id = Vec::new();
+        let loaded = load::load(&tree, &mut |name| {
+            without_id.push(TopicZnode::path(name));
+            self.missing_id(&tree, name, multi_builder.epoch)
+        });
         for (path, error) in &loaded.unreadable {
             tracing::error!(%error, path, "Ignoring an invalid znode");
         }
@@ -297,12 +301,28 @@ impl ZooKeeperStore {
         self.notifications = notifications;
         self.multi_builder = Some(multi_builder);
         self.begins = Some(epoch);
-        let ids = new_ids.iter().filter_map(|(name, id)| id_op(name, tree.get(&TopicZnode::path(name)), *id));
-        self.write_ids(self.tip.image().next_offset(), ids.collect());
+        let ids =
+            without_id.iter().filter_map(|path| id_op(self.tip.image(), path, tree.get(path)?)).collect();
+        self.write_ids(self.tip.image().next_offset(), ids);
         self.events.push_back(loaded);
         self.events.push_back(StoreEvent::Leading { epoch });
         self.events.extend(restarted.into_iter().map(StoreEvent::Asked));
         admin_znodes::places().into_iter().for_each(|place| self.read(vec![place]));
+    }
+
+    /// The id for a topic whose znode has none when this node is elected in `epoch`.
+    fn missing_id(&mut self, tree: &Tree, name: &str, epoch: i32) -> Uuid {
+        let partitions = format!("{}/partitions/", TopicZnode::path(name));
+        if !tree.has_prefix(&partitions) {
+            // No partition has ever had a leader, so the topic is new.
+            return self.entropy.id();
+        }
+        // Another controller in between may have recreated the topic.
+        let previous = Some(self.tip.image()).filter(|image| image.provenance.last_epoch == epoch - 1);
+        // The derived id tells brokers to keep their logs, whatever id those have.
+        previous
+            .and_then(|image| image.topics.by_name(name))
+            .map_or_else(|| derived_topic_id(name), |topic| topic.id)
     }
 
     /// Reads again, unless that is about to happen.
@@ -356,7 +376,6 @@ impl ZooKeeperStore {
             return;
         }
         let image = self.tip.image();
-        let mut new_ids = Vec::new();
         let difference = match (target, found) {
             (Target::Children(folder), Found::Children(names)) => {
                 if NOTIFICATIONS.contains(&folder.as_str()) {
@@ -371,16 +390,16 @@ impl ZooKeeperStore {
                 if let Some(multi_builder) = &mut self.multi_builder {
                     multi_builder.note(path, znode.as_ref());
                 }
-                let mut new_id = |name: &str| new_id(&mut self.entropy, &mut new_ids, name);
-                diff::data(image, path, znode.as_ref(), &mut new_id)
+                diff::data(image, path, znode.as_ref(), &mut |_| self.entropy.id())
             }
             _ => return,
         };
         match difference {
             Ok(difference) => {
                 consequences.observed.extend(self.observe(difference.records));
-                let ids = new_ids.iter().filter_map(|(name, id)| id_op(name, found.data(), *id));
-                consequences.ids.extend(ids);
+                consequences
+                    .ids
+                    .extend(found.data().and_then(|znode| id_op(self.tip.image(), target.path(), znode)));
                 consequences.read.extend(difference.read.into_iter().map(Target::Data));
             }
             Err(error) => {
@@ -416,7 +435,7 @@ impl ZooKeeperStore {
         self.events.push_back(StoreEvent::Committed(end));
     }
 
-    /// Writes the ids that were just assigned to topics without one. No broker learns of these topics before that.
+    /// Writes the ids that topic znodes lack. No broker learns of a newly assigned id before that.
     fn write_ids(&mut self, first_offset: i64, ids: Vec<Op>) {
         if let Some(multi_builder) = self.multi_builder.as_ref().filter(|_| !ids.is_empty()) {
             let multis = multi_builder.multis_of(ids);
@@ -448,17 +467,13 @@ impl ZooKeeperStore {
     }
 }
 
-fn new_id(entropy: &mut Entropy, new_ids: &mut Vec<(String, Uuid)>, name: &str) -> Uuid {
-    let id = entropy.id();
-    new_ids.push((name.to_owned(), id));
-    id
-}
-
-/// Writes the id of an old topic into its znode.
-fn id_op(name: &str, znode: Option<&Znode>, id: Uuid) -> Option<Op> {
-    let znode = znode?;
-    let topic = TopicZnode { topic_id: Some(id), ..TopicZnode::decode(&znode.data).ok()? };
-    Some(Op::Set { path: TopicZnode::path(name), data: topic.encode(), version: Some(znode.version) })
+/// Writes the id that a topic has in the image into its znode, if that has none. Tools from before Kafka 2.8 create topics
+/// without an id, and drop it when they add partitions (KAFKA-14190).
+fn id_op(image: &MetadataImage, path: &str, znode: &Znode) -> Option<Op> {
+    let ZnodeKind::Topic(name) = ZnodeKind::of(path) else { return None };
+    let mut topic = TopicZnode::decode(&znode.data).ok().filter(|topic| topic.topic_id.is_none())?;
+    topic.topic_id = Some(image.topics.by_name(&name)?.id);
+    Some(Op::Set { path: path.to_owned(), data: topic.encode(), version: Some(znode.version) })
 }
 
 impl MetadataStore for ZooKeeperStore {
@@ -495,6 +510,11 @@ impl MetadataStore for ZooKeeperStore {
         });
         let deleted = deleted.collect();
         self.queue(first_offset, multis, deleted);
+        // Reading a new topic sets the watch on its znode.
+        let created = deltas.iter().flat_map(|delta| &delta.changes.topics_created);
+        let created = created.filter_map(|id| self.tip.image().topics.by_id(*id));
+        let created = created.map(|topic| Target::Data(TopicZnode::path(&topic.name))).collect();
+        self.read(created);
         Ok(())
     }
 

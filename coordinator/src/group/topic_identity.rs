@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use metadata::delta::MetadataDelta;
 use metadata::image::MetadataImage;
+use metadata::zookeeper::migration::is_derived_topic_id;
 use uuid::Uuid;
 
 use crate::source_rules::Absence;
@@ -37,6 +38,8 @@ pub(super) struct KnownTopics {
 pub(super) enum Named {
     /// The topic exists, and has this id.
     Exists(Uuid),
+    /// The topic exists, and got this id because ZooKeeper had none. Offsets with its earlier id are still valid.
+    Reidentified(Uuid),
     /// No topic has the name.
     Deleted,
     /// The metadata lacks the topic. Only its source can tell whether it exists.
@@ -53,7 +56,7 @@ impl Named {
             Self::Exists(id) => has_id && *id != offset.topic_id,
             Self::Deleted => true,
             Self::Missing => has_id,
-            Self::Unknown => false,
+            Self::Reidentified(_) | Self::Unknown => false,
         }
     }
 }
@@ -79,6 +82,7 @@ impl KnownTopics {
     /// What is known of the topic with this name.
     pub(super) fn named(&self, name: &str) -> Named {
         match self.id_of(name) {
+            Some(id) if is_derived_topic_id(name, id) => Named::Reidentified(id),
             Some(id) => Named::Exists(id),
             None if self.image.is_none() => Named::Unknown,
             None if self.absence == Absence::Unconfirmed && !self.deleted.contains(name) => Named::Missing,

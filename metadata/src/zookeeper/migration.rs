@@ -49,10 +49,16 @@ impl Migrated {
     }
 }
 
-/// The new id of a topic that has none in ZooKeeper, as with an `inter.broker.protocol.version` below 2.8. All nodes derive
-/// the same one. The brokers have not stored one either.
+/// The new id of an existing topic that has none in ZooKeeper: it never had one, as with an `inter.broker.protocol.version`
+/// below 2.8, or an old tool has dropped it. All nodes derive the same one.
 pub fn derived_topic_id(name: &str) -> Uuid {
     Uuid::new_v5(&Uuid::nil(), name.as_bytes())
+}
+
+/// Whether `id` is the [`derived_topic_id`]. Unlike any other new id, it does not mean that the topic was recreated.
+pub fn is_derived_topic_id(name: &str, id: Uuid) -> bool {
+    // The version saves computing a hash for other ids.
+    id.get_version() == Some(uuid::Version::Sha1) && id == derived_topic_id(name)
 }
 
 /// Converts all znodes.

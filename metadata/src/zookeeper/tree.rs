@@ -45,6 +45,11 @@ impl Tree {
         below.filter(|name| !name.contains('/')).collect()
     }
 
+    /// Whether the path of any znode starts with `prefix`.
+    pub fn has_prefix(&self, prefix: &str) -> bool {
+        self.znodes.range(prefix.to_owned()..).next().is_some_and(|(path, _)| path.starts_with(prefix))
+    }
+
     /// Notes a znode that was read.
     pub fn put(&mut self, path: impl Into<String>, znode: Znode) {
         self.znodes.insert(path.into(), znode);

@@ -7,3 +7,4 @@ mod mode;
 mod server;
 mod sessions;
 mod steps;
+mod topic_ids;

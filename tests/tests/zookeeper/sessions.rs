@@ -26,7 +26,7 @@ pub(crate) fn behind_relay(cluster: &mut Cluster, id: usize) -> Relay {
     relay
 }
 
-fn wait_for_line(node: &Node, text: &str) {
+pub(crate) fn wait_for_line(node: &Node, text: &str) {
     let found = node.output().wait(0, WAIT_TIMEOUT, |line| line.contains(text).then_some(()));
     found.unwrap_or_else(|why| panic!("no line has {text:?}: {why}"));
 }

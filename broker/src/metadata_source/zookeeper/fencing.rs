@@ -75,6 +75,8 @@ pub(crate) enum LogState {
     Unavailable,
     /// There is no log. If there was one, it may be in a directory that has failed.
     PerhapsOffline,
+    /// Logs of the topic are open under an id that ZooKeeper has lost. They get the new id at the next start.
+    OpenWithLostId,
 }
 
 /// Whether broker `me` takes the role that LeaderAndIsr has for its replica.
@@ -90,6 +92,7 @@ pub(super) fn check_role(
         LogState::Offline => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
         LogState::Unavailable if is_known => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
         LogState::PerhapsOffline if !state.is_new => return Err(ErrorCode::KAFKA_STORAGE_ERROR),
+        LogState::OpenWithLostId => return Err(ErrorCode::INCONSISTENT_TOPIC_ID),
         _ => {}
     }
     if known.is_some_and(|known| known.topic_id != topic_id) {

@@ -7,6 +7,7 @@ use metadata::directory;
 use metadata::image::resource_type;
 use metadata::local::LocalPartition;
 use metadata::partition::PartitionRegistration;
+use metadata::zookeeper::migration::is_derived_topic_id;
 use storage::dirs::write_partition_metadata;
 use storage::{TopicPartition, is_shortage};
 
@@ -189,7 +190,7 @@ impl ReplicaManager {
             Some(mut found) => {
                 found.log.set_config(settings.log.clone());
                 found.check(&name, &mine.state, self.is_metadata_restored)?;
-                if found.topic_id.is_none() {
+                if found.topic_id != Some(mine.topic_id) {
                     write_partition_metadata(found.log.dir(), mine.topic_id)?;
                 }
                 self.compare_with_metadata(&mut found, &mine.state);
@@ -207,9 +208,24 @@ impl ReplicaManager {
         let assigned = mine.state.directory(self.node_id);
         found.sort_by_key(|log| (assigned != Some(self.dirs[log.log_dir].id), log.topic_id.is_none()));
         let at = found.iter().position(|log| log.topic_id.is_none_or(|id| id == mine.topic_id));
+        let at = at.or_else(|| {
+            let log = found.first().filter(|_| self.keeps_log_with_other_id(mine))?;
+            tracing::warn!(
+                "Giving {} a new topic id, because the metadata has lost the old one",
+                log.log.dir().display()
+            );
+            Some(0)
+        });
         let claimed = at.map(|at| found.remove(at));
         found.into_iter().for_each(|log| self.mark_stray(name, log.log_dir, log.log.dir()));
         claimed
+    }
+
+    /// Whether the topic's id was lost, so that the replica's log still has the earlier one. A log that a reassignment finds
+    /// here may be left over from a deleted topic instead.
+    fn keeps_log_with_other_id(&self, mine: &LocalPartition) -> bool {
+        is_derived_topic_id(&mine.topic, mine.topic_id)
+            && (mine.state.isr.contains(&self.node_id) || !mine.state.adding_replicas.contains(&self.node_id))
     }
 
     /// Whether new logs are missing that may be created if the metadata is applied again. The reason

@@ -3,6 +3,7 @@
 //! In KRaft mode this ends before clients come. In ZooKeeper mode it lasts until the controller names the replica, either
 //! with a role or to delete it. Until then, the logs keep their offsets in the checkpoints, and a clean stop closes them.
 
+use metadata::zookeeper::migration::is_derived_topic_id;
 use storage::dirs::Checkpoint;
 use storage::{StorageError, TopicPartition};
 use uuid::Uuid;
@@ -16,6 +17,11 @@ use crate::replica::partition::recovery_point;
 impl ReplicaManager {
     /// What this broker has of a replica.
     pub(crate) fn log_state(&self, topic_id: Uuid, name: &TopicPartition) -> LogState {
+        if is_derived_topic_id(&name.topic, topic_id)
+            && self.by_name.get(&*name.topic).is_some_and(|topic| topic.id != topic_id)
+        {
+            return LogState::OpenWithLostId;
+        }
         if let Some(partition) = self.hosted_as(name) {
             return if partition.is_offline() { LogState::Offline } else { LogState::Usable };
         }

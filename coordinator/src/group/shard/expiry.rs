@@ -108,7 +108,7 @@ impl Shard {
             self.offsets.visit_topic(topic, |group, partition, offset| {
                 if named.has_lost(offset) {
                     lost.insert((group.clone(), topic.clone(), partition));
-                } else if let Named::Exists(id) = named {
+                } else if let Named::Exists(id) | Named::Reidentified(id) = named {
                     if std::mem::replace(&mut offset.topic_id, id).is_nil() && stores_ids {
                         self.without_id.entry(group.clone()).or_default().push((topic.clone(), partition));
                     }
