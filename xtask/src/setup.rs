@@ -249,9 +249,11 @@ pub(crate) fn go_program(shell: &Shell) -> Result<String, Failed> {
 fn java(shell: &Shell, version: &str, artifacts: &[&str], sources: &[&str]) -> Result<(), Failed> {
     let dir = shell.setup_dir().join(format!("kafka-{version}"));
     let pom = pom(artifacts);
-    unless_stamped(&dir, &[], &pom, || {
+    // Kafka 3.9 brings a second SLF4J binding. The order of the directory would decide which one wins, and only Log4j 2 is configured.
+    let exclusions = "-DexcludeArtifactIds=slf4j-reload4j";
+    unless_stamped(&dir, &[], &format!("{pom}{exclusions}"), || {
         fs::write(dir.join("pom.xml"), &pom).map_err(|e| Failed(format!("pom.xml: {e}")))?;
-        let words = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs"];
+        let words = ["-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=libs", exclusions];
         shell.run_in(&dir, &[], "mvn", &words)
     })?;
     let classes = dir.join("classes");
