@@ -350,6 +350,13 @@ impl<L: ReadableLog> Replica<L> {
         Ok((state.log.log_start_offset(), state.log.log_end_offset()))
     }
 
+    /// The first offset of a leader's epoch, as OffsetForLeaderEpoch reports it.
+    pub fn epoch_start(&self, leader_epoch: i32) -> Option<i64> {
+        let state = self.0.lock();
+        let leads = state.check_epoch(leader_epoch).is_ok() && state.is_leader();
+        leads.then(|| state.log.end_offset_for_epoch(leader_epoch - 1).map_or(-1, |(_, end)| end))
+    }
+
     /// Takes the next step of a leader in recovery. `None` if it does not have to recover.
     ///
     /// # Errors

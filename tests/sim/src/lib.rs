@@ -147,6 +147,8 @@ mod tests {
     #[test]
     fn clusters_in_zookeeper_keep_every_invariant() {
         runs(Kind::ZooKeeper, 0..25);
+        // A member of the ISR is killed while its old segments are set aside.
+        runs(Kind::ZooKeeper, 4922..4923);
     }
 
     /// These seeds once broke an invariant. They test the same situations only until a change of the code

@@ -7,6 +7,10 @@ use minikafka_tests::cluster::{Cluster, Mode, Role};
 use minikafka_tests::kafka_tools::run_ours;
 use minikafka_tests::node::{Node, Target};
 use minikafka_tests::setup;
+use minikafka_tests::wait::wait_for;
+use minikafka_tests::wire::name;
+use protocol::messages::DeleteRecordsRequest;
+use protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 
 fn logs(node: &Node, parts: &[&str]) -> Result<(), String> {
     let has_all = |line: &str| parts.iter().all(|part| line.contains(part)).then_some(());
@@ -65,4 +69,31 @@ fn both_sides_name_the_user_of_a_node_without_rights() {
     for id in [1, 2] {
         logs(cluster.node(id), &["User:ANONYMOUS", "super.users"]).unwrap();
     }
+}
+
+#[test]
+fn a_follower_names_the_request_that_its_leader_denies() {
+    let keys = [
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+        ("allow.everyone.if.no.acl.found", "true"),
+    ];
+    let mut cluster = Cluster::start(Target::Ours, &[Role::Combined, Role::Broker], Mode::KRAFT, &keys);
+    cluster.create_assigned(1, "t", &[&[1, 2]]);
+    cluster.node_mut(2).stop();
+    cluster.produce("t", 0, "missed");
+
+    // A follower that is below the leader's log start needs ListOffsets, which requires Describe.
+    let partitions = vec![DeleteRecordsPartition::default().with_offset(1)];
+    let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(partitions);
+    let mut leader = cluster.wire(1);
+    leader.call(2, &DeleteRecordsRequest::default().with_topics(vec![topic])).unwrap();
+    wait_for("the record is deleted", || leader.log_start("t", 0).unwrap() == 1);
+    let at = cluster.node(1).bootstrap();
+    let deny = ["--bootstrap-server", &at, "--add", "--deny-principal", "User:ANONYMOUS", "--topic", "t"];
+    let ran = run_ours("kafka-acls", &deny, "");
+    assert_eq!(ran.code, 0, "{ran:?}");
+    wait_for("the ACL applies", || leader.log_start("t", 0).is_err());
+
+    cluster.node_mut(2).start();
+    logs(cluster.node(2), &["WARN", "t-0", "ListOffsets", "TOPIC_AUTHORIZATION_FAILED"]).unwrap();
 }

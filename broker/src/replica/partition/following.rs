@@ -29,7 +29,9 @@ pub(crate) enum Truncation {
     To(i64),
     FullyAndStartAt(i64),
     /// Keeps the records until they are fetched again ([`super::repair`]).
-    ToReplace,
+    ToReplace {
+        epoch_start: i64,
+    },
 }
 
 /// Appends records from another replica. The leader may have deleted the first records of a batch, so that an
@@ -75,7 +77,7 @@ impl<L: ReplicaLog> Partition<L> {
         }
         if !records.is_empty() {
             self.before_write()?;
-            state.note_refetched(records);
+            state.note_refetched(records, leader.high_watermark);
             let write = || append_copied(&mut state.log, records, now_ms);
             appended = Some(self.home.stall_detector.write_inside(self.log_dir(), write)?);
             self.request_sync(state);
@@ -131,7 +133,7 @@ impl<L: ReplicaLog> Partition<L> {
                 state.log.truncate_to(offset)?
             }
             Truncation::FullyAndStartAt(offset) => state.log.truncate_fully_and_start_at(offset)?,
-            Truncation::ToReplace => self.begin_replacement(state)?,
+            Truncation::ToReplace { epoch_start } => self.begin_replacement(state, epoch_start)?,
         };
         if state.log.log_end_offset() < checkpointed {
             self.unwritten_truncations.fetch_add(1, Ordering::AcqRel);

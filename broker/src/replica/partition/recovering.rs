@@ -212,8 +212,8 @@ impl<L: ReplicaLog> Partition<L> {
 mod tests {
     use protocol::batch::BatchBuilder;
 
-    use super::super::Truncation;
     use super::super::tests::{partition, settings_source};
+    use super::super::{LeaderOffsets, Truncation};
     use super::*;
     use crate::metadata_cache::MetadataCache;
 
@@ -298,10 +298,49 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let partition = following_after_loss(dir.path(), 3);
         assert_eq!(partition.lock().log.log_end_offset(), 5);
-        partition.truncate(&mut partition.lock(), Truncation::ToReplace).unwrap().remove().unwrap();
+        partition
+            .truncate(&mut partition.lock(), Truncation::ToReplace { epoch_start: 5 })
+            .unwrap()
+            .remove()
+            .unwrap();
         assert_eq!(partition.log_end_offset(), 0, "a compacted log is replaced as a whole");
         partition.apply(&PartitionRegistration { leader: -1, ..registration(&[2, 1], &[2], 2) }).unwrap();
         assert_eq!((partition.log_end_offset(), partition.lock().hole()), (5, Some(3)));
+    }
+
+    /// The leader adds a follower to the ISR at its high watermark, and may die before the follower learns of that.
+    #[test]
+    fn refetched_records_stay_once_the_leader_may_count_on_them() {
+        let (old_log, new_log) = ((5, Some(0)), (4, Some(1)));
+        for (refetched, high_watermark, epoch_start, expected) in [
+            (4, 3, 3, new_log),
+            (4, 4, 3, new_log),
+            (4, 9, 3, old_log),
+            (2, 2, 2, old_log),
+            // The high watermark of a restarted leader is stale.
+            (4, 0, 4, (4, Some(0))),
+            (4, 0, 5, old_log),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let partition = following_after_loss(dir.path(), 3);
+            partition
+                .truncate(&mut partition.lock(), Truncation::ToReplace { epoch_start })
+                .unwrap()
+                .remove()
+                .unwrap();
+            for offset in 0..refetched {
+                let mut batch = BatchBuilder::new(offset).leader_epoch((offset >= epoch_start).into());
+                batch.push_pair(0, Some(b"key"), Some(b"value"));
+                let leader = LeaderOffsets { high_watermark, log_start: 0 };
+                partition.append_as_follower(&mut partition.lock(), &batch.build(), leader, 0).unwrap();
+            }
+            partition.apply(&PartitionRegistration { leader: 1, ..registration(&[2, 1], &[1], 2) }).unwrap();
+            let log = (partition.log_end_offset(), partition.lock().log.latest_epoch());
+            assert_eq!(
+                log, expected,
+                "{refetched} records, high watermark {high_watermark}, epoch from {epoch_start}"
+            );
+        }
     }
 
     #[test]

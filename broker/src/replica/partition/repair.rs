@@ -4,6 +4,7 @@
 //! - The log does not change before the leader has responded. Until then the follower reports the start of the hole as its
 //!   log end, so that nobody takes its log for complete.
 //! - The old records are deleted only when the new ones are synced. They come back if the leader changes before that.
+//! - They never come back in place of records that the replica may have acknowledged as a member of the ISR.
 //! - A replica that is elected before its repair leads with the records after its hole.
 //!
 //! A compacted log is always replaced as a whole: what the leader has removed may delete or abort any earlier record. For the
@@ -25,6 +26,10 @@ pub(super) struct Replaced {
     /// The log end that the leader has heard.
     fetch_offset: i64,
     log_end: i64,
+    /// The first offset of the leader's epoch.
+    epoch_start: i64,
+    /// From the last response with records.
+    leader_high_watermark: Option<i64>,
     /// The leader has a hole too.
     has_skipped: bool,
 }
@@ -42,16 +47,20 @@ impl<L: ReplicaLog> PartitionState<L> {
         self.hole().is_some() || self.replaced.is_some()
     }
 
-    /// Whether the new records reach as far as the old ones, which are still kept. Once the replica is in the ISR, it must
-    /// keep what it acknowledges, so it only has to reach the log end with which it has joined.
+    /// Whether the new records reach as far as the old ones, or must stay because the leader may count on them. The leader adds
+    /// a replica to the ISR once it has reached the high watermark and the start of the epoch. The replica learns of that later.
     pub(crate) fn is_replacement_complete(&self) -> bool {
-        let goal = |old: &Replaced| if self.has_rejoined { old.fetch_offset } else { old.log_end };
-        self.replaced.as_deref().is_some_and(|old| self.log.log_end_offset() >= goal(old))
+        let Some(old) = self.replaced.as_deref() else { return false };
+        let log_end = self.log.log_end_offset();
+        let may_join = old.leader_high_watermark.is_some_and(|at| log_end >= at.max(old.epoch_start));
+        log_end >= if self.has_rejoined || may_join { old.fetch_offset } else { old.log_end }
     }
 
     /// Looks at `records` of the leader before they are appended.
-    pub(super) fn note_refetched(&mut self, records: &[u8]) {
-        if let Some(old) = self.replaced.as_mut().filter(|_| !self.settings.log.cleanup_compact) {
+    pub(super) fn note_refetched(&mut self, records: &[u8], leader_high_watermark: i64) {
+        let Some(old) = &mut self.replaced else { return };
+        old.leader_high_watermark = Some(leader_high_watermark);
+        if !self.settings.log.cleanup_compact {
             old.has_skipped |= !has_every_offset(records, self.log.log_end_offset());
         }
     }
@@ -116,6 +125,7 @@ impl<L: ReplicaLog> Partition<L> {
     pub(super) fn begin_replacement(
         &self,
         state: &mut PartitionState<L>,
+        epoch_start: i64,
     ) -> Result<DoomedFiles, StorageError> {
         let log_end = state.log.log_end_offset();
         let fetch_offset = state.hole().unwrap_or(log_end);
@@ -127,6 +137,8 @@ impl<L: ReplicaLog> Partition<L> {
             high_watermark: self.high_watermark(),
             fetch_offset,
             log_end,
+            epoch_start,
+            leader_high_watermark: None,
             has_skipped: false,
         };
         let doomed = state.log.begin_replacement(from)?;

@@ -23,7 +23,7 @@ use super::session::{FollowerSession, Position};
 use crate::clock::millis;
 use crate::replica::acks::{AckPlace, PendingAck};
 use crate::replica::log::ReplicaLog;
-use crate::replica::partition::{Partition, Truncation};
+use crate::replica::partition::{Partition, PartitionState, Truncation};
 use crate::replica::waiters::{IdlePartitions, IdleRegistration, WaitsFor};
 use crate::wire::TopicKey;
 
@@ -52,6 +52,8 @@ pub(crate) enum Input<L> {
     Fetched(FetchResponse),
     /// The first and the next offset of the leader's log. `None` if the leader has returned an error.
     Offsets(Option<(i64, i64)>),
+    /// The first offset of the leader's epoch, or -1 in epoch 0. `None` if the leader has returned an error.
+    EpochStart(Option<i64>),
     /// The checkpoints are written, but for those of these log directories.
     LogStartsKept(BTreeSet<usize>),
 }
@@ -62,8 +64,9 @@ pub(crate) enum Action {
     /// Closes the connection. The open requests get no response.
     Disconnect,
     Fetch(FetchRequest),
-    /// Asks for the first and the next offset of the leader in this epoch.
-    ListOffsets {
+    /// Asks the leader of this epoch about one partition.
+    Ask {
+        question: Question,
         #[cfg_attr(not(feature = "simulation"), expect(dead_code, reason = "the request has names only"))]
         key: Key,
         name: TopicPartition,
@@ -73,6 +76,15 @@ pub(crate) enum Action {
     KeepLogStarts(BTreeSet<usize>),
     /// Waits a short time for these syncs. The next request leaves out the partitions that still need theirs.
     AwaitSyncs(Arc<PendingAck>),
+}
+
+/// What a follower must know before it truncates its log.
+#[derive(Clone, Copy)]
+pub(crate) enum Question {
+    /// The answer is [`Input::Offsets`].
+    Offsets,
+    /// The answer is [`Input::EpochStart`].
+    EpochStart,
 }
 
 #[derive(Clone, Copy)]
@@ -130,8 +142,8 @@ pub(crate) struct Fetcher<L> {
     trimmed: BTreeSet<usize>,
     /// Whether they were tried since the last response. A slow disk gets them after the next one.
     has_tried_trimmed: bool,
-    /// The partitions whose end the leader does not have. The last one is asked for.
-    out_of_range: Vec<Key>,
+    /// What to ask the leader before the next Fetch. The last one is asked first.
+    questions: Vec<(Key, Question)>,
 }
 
 impl<L: ReplicaLog> Fetcher<L> {
@@ -148,7 +160,7 @@ impl<L: ReplicaLog> Fetcher<L> {
             resume_ms: None,
             trimmed: BTreeSet::new(),
             has_tried_trimmed: false,
-            out_of_range: Vec::new(),
+            questions: Vec::new(),
         }
     }
 
@@ -162,6 +174,7 @@ impl<L: ReplicaLog> Fetcher<L> {
                     Followed { partition, leader_epoch, backoff, paused_until_ms: 0, idle: None, sync: None };
                 self.followed.insert(key, followed);
                 self.due.insert(key);
+                self.questions.retain(|(about, _)| *about != key);
                 self.has_new = true;
             }
             Input::Remove(key) => {
@@ -175,11 +188,17 @@ impl<L: ReplicaLog> Fetcher<L> {
             }
             Input::Disconnected => self.link = Link::Failed,
             Input::Fetched(response) => self.fetched(&response, now_ms, host),
-            Input::Offsets(range) => {
-                if let Some(key) = self.out_of_range.pop() {
-                    self.back_into_range(key, range, now_ms, host);
-                }
-            }
+            Input::Offsets(range) => self.answered(now_ms, host, |partition, state| {
+                response::back_into_range(host, partition, state, range?)
+            }),
+            Input::EpochStart(offset) => self.answered(now_ms, host, |partition, state| {
+                Some(response::truncate(
+                    host,
+                    partition,
+                    state,
+                    Truncation::ToReplace { epoch_start: offset? },
+                ))
+            }),
             Input::LogStartsKept(unwritten) => self.trimmed = unwritten,
         }
     }
@@ -197,7 +216,7 @@ impl<L: ReplicaLog> Fetcher<L> {
             }
             Link::Down(_) | Link::Connecting => return None,
             Link::Up { version, may_wait } => {
-                let request = self.list_offsets().or_else(|| self.fetch(version, may_wait, now_ms, host));
+                let request = self.ask().or_else(|| self.fetch(version, may_wait, now_ms, host));
                 if request.is_some() || !self.followed.is_empty() {
                     return request;
                 }
@@ -206,7 +225,7 @@ impl<L: ReplicaLog> Fetcher<L> {
             Link::Failed => now_ms + pause_ms(&mut self.backoff, host.random()),
         };
         self.link = Link::Down(until_ms);
-        self.out_of_range.clear();
+        self.questions.clear();
         Some(Action::Disconnect)
     }
 
@@ -224,11 +243,11 @@ impl<L: ReplicaLog> Fetcher<L> {
         self.session.is_open() && self.session.in_flight() < IN_FLIGHT_MAX
     }
 
-    fn list_offsets(&mut self) -> Option<Action> {
-        self.out_of_range.retain(|key| self.followed.contains_key(key));
-        let key = *self.out_of_range.last()?;
+    fn ask(&mut self) -> Option<Action> {
+        self.questions.retain(|(key, _)| self.followed.contains_key(key));
+        let (key, question) = *self.questions.last()?;
         let Followed { partition, leader_epoch, .. } = self.followed.get(&key)?;
-        Some(Action::ListOffsets { key, name: partition.name.clone(), leader_epoch: *leader_epoch })
+        Some(Action::Ask { question, key, name: partition.name.clone(), leader_epoch: *leader_epoch })
     }
 
     fn fetch(&mut self, version: i16, may_wait: bool, now_ms: i64, host: &impl Host<L>) -> Option<Action> {
@@ -317,7 +336,8 @@ impl<L: ReplicaLog> Fetcher<L> {
                     }
                     // A session has each high watermark only once.
                     FetcherStep::Lost => self.link = Link::Failed,
-                    FetcherStep::OutOfRange => self.out_of_range.push(key),
+                    FetcherStep::OutOfRange => self.questions.push((key, Question::Offsets)),
+                    FetcherStep::Replace => self.questions.push((key, Question::EpochStart)),
                     FetcherStep::Stop => drop(self.followed.remove(&key)),
                 }
             }
@@ -329,34 +349,27 @@ impl<L: ReplicaLog> Fetcher<L> {
         }
     }
 
-    /// The leader does not have the end of this log. Either it has lost
-    /// records, or it has deleted the records that come next (KIP-101).
-    fn back_into_range(&mut self, key: Key, range: Option<(i64, i64)>, now_ms: i64, host: &impl Host<L>) {
+    /// Applies the answer to the last question. If `apply` returns `None`, the partition is fetched again a little later.
+    fn answered(
+        &mut self,
+        now_ms: i64,
+        host: &impl Host<L>,
+        apply: impl FnOnce(&Arc<Partition<L>>, &mut PartitionState<L>) -> Option<FetcherStep>,
+    ) {
+        let Some((key, _)) = self.questions.pop() else { return };
         let Some(followed) = self.followed.get_mut(&key) else { return };
-        let partition = followed.partition.clone();
-        let step = range.and_then(|(earliest, latest)| {
-            let mut state = partition.try_enter()?;
+        let step = followed.partition.try_enter().and_then(|mut state| {
             if !response::is_followed(&state, followed.leader_epoch) {
                 return Some(FetcherStep::Stop);
             }
-            let log_end = state.hole().unwrap_or(state.log.log_end_offset());
-            let truncation = match response::into_range(log_end, earliest, latest)? {
-                Truncation::FullyAndStartAt(_) if state.hole().is_some() => {
-                    if state.accept_hole_below(earliest) {
-                        return Some(FetcherStep::Fetch);
-                    }
-                    Truncation::ToReplace
-                }
-                truncation => truncation,
-            };
-            tracing::warn!(
-                "{}: offset {log_end} is out of the leader's range {earliest} to {latest}: {truncation:?}",
-                partition.name
-            );
-            Some(response::truncate(host, &partition, &mut state, truncation))
+            apply(&followed.partition, &mut state)
         });
         match step {
-            None => self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host)),
+            None | Some(FetcherStep::Pause) => {
+                self.resume_ms = sooner(self.resume_ms, followed.pause(now_ms, host))
+            }
+            Some(FetcherStep::KeepLogStart) => _ = self.trimmed.insert(followed.partition.log_dir()),
+            Some(FetcherStep::Replace) => self.questions.push((key, Question::EpochStart)),
             Some(FetcherStep::Stop) => drop(self.followed.remove(&key)),
             Some(_) => {}
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 use protocol::messages::fetch_response::PartitionData;
-use storage::{AppendError, DoomedFiles, StorageError};
+use storage::{AppendError, DoomedFiles, StorageError, TopicPartition};
 
 use super::session::{Position, Terms};
 use crate::replica::followed_leader::where_logs_part;
@@ -46,6 +46,8 @@ pub(super) enum FetcherStep {
     Lost,
     /// The leader does not have the offset. Ask for the offsets that it has.
     OutOfRange,
+    /// The records must be fetched again. Ask where the leader's epoch starts, and then set them aside.
+    Replace,
     /// Stop fetching. The replica does not follow any more, or not in
     /// this epoch, or the disk has failed. A new order starts it again.
     Stop,
@@ -81,9 +83,7 @@ pub(super) fn take<L: ReplicaLog>(
         }
         // The replica keeps fetching, so it still truncates its log to match a new leader.
         FollowerVerdict::Append if partition.is_paused() => FetcherStep::Pause,
-        FollowerVerdict::Append if state.hole().is_some() => {
-            truncate(host, partition, &mut state, Truncation::ToReplace)
-        }
+        FollowerVerdict::Append if state.hole().is_some() => FetcherStep::Replace,
         FollowerVerdict::Append
             if state.has_missed_compaction(data.records.as_deref().unwrap_or_default()) =>
         {
@@ -92,7 +92,7 @@ pub(super) fn take<L: ReplicaLog>(
                  keys or aborted records. This is expected after a restore from a backup or a long outage",
                 partition.name
             );
-            truncate(host, partition, &mut state, Truncation::ToReplace)
+            FetcherStep::Replace
         }
         FollowerVerdict::Append => append(host, partition, state, data),
         FollowerVerdict::Refused(ErrorCode::OFFSET_OUT_OF_RANGE) => FetcherStep::OutOfRange,
@@ -101,9 +101,19 @@ pub(super) fn take<L: ReplicaLog>(
             FetcherStep::Stop
         }
         FollowerVerdict::Refused(code) => {
-            tracing::debug!("{}: fetch failed: {}", partition.name, code.name());
+            log_refusal(&partition.name, "Fetch", code);
             FetcherStep::Pause
         }
+    }
+}
+
+/// Retriable errors are normal while leadership moves. Others, such as a missing ACL, last until an operator acts.
+#[cold]
+pub(super) fn log_refusal(name: &TopicPartition, request: &str, code: ErrorCode) {
+    if code.is_retriable() {
+        tracing::debug!("{name}: the leader answered {request} with {code}");
+    } else {
+        tracing::warn!("{name}: cannot replicate, because the leader answered {request} with {code}");
     }
 }
 
@@ -144,8 +154,31 @@ fn judge<L: ReplicaLog>(state: &PartitionState<L>, asked: Position, data: &Parti
     }
 }
 
+/// The leader does not have the end of this log. Either it has lost
+/// records, or it has deleted the records that come next (KIP-101).
+pub(super) fn back_into_range<L: ReplicaLog>(
+    host: &impl Host<L>,
+    partition: &Arc<Partition<L>>,
+    state: &mut PartitionState<L>,
+    (earliest, latest): (i64, i64),
+) -> Option<FetcherStep> {
+    let log_end = state.hole().unwrap_or(state.log.log_end_offset());
+    let truncation = match into_range(log_end, earliest, latest)? {
+        Truncation::FullyAndStartAt(_) if state.hole().is_some() => {
+            let is_repaired = state.accept_hole_below(earliest);
+            return Some(if is_repaired { FetcherStep::Fetch } else { FetcherStep::Replace });
+        }
+        truncation => truncation,
+    };
+    tracing::warn!(
+        "{}: offset {log_end} is out of the leader's range {earliest} to {latest}: {truncation:?}",
+        partition.name
+    );
+    Some(truncate(host, partition, state, truncation))
+}
+
 /// How to truncate a log that ends at `log_end`, so that it is within the leader's range. `None` if it already is.
-pub(super) fn into_range(log_end: i64, earliest: i64, latest: i64) -> Option<Truncation> {
+fn into_range(log_end: i64, earliest: i64, latest: i64) -> Option<Truncation> {
     if latest < log_end {
         Some(Truncation::To(latest))
     } else if earliest > log_end {

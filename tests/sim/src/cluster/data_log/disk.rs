@@ -135,6 +135,11 @@ impl DataLog {
         }
     }
 
+    /// The records that the next start finds: the old ones, if their replacement is incomplete.
+    pub(crate) fn lasting(&self) -> &DataLog {
+        self.replaced.as_deref().filter(|old| self.end < old.end).unwrap_or(self)
+    }
+
     /// Goes back to the log from before a replacement.
     pub(super) fn restore(&mut self, old: DataLog) {
         let start = self.start.clamp(old.start, old.end);
