@@ -149,9 +149,17 @@ impl<'a> Builder<'a> {
         Ok(programs)
     }
 
-    /// Builds all tests and examples.
+    /// Builds all tests and examples, and checks that the release build of the node is still in place for them.
     pub(super) fn tests(&mut self) -> Result<Vec<Test>, Failed> {
+        let node = self.shell.program("release/minikafka");
+        let modified = || fs::metadata(&node).and_then(|file| file.modified()).ok();
+        let before = modified();
         let programs = self.compile(&["test", "--no-run"])?;
+        if modified() != before {
+            return Err(Failed(format!(
+                "building the tests has replaced {node}. Cargo does that if `node` has integration tests, so keep them elsewhere"
+            )));
+        }
         list(self.shell, &programs)
     }
 
