@@ -17,6 +17,9 @@ const KITS: [(&str, Option<Need>); 5] = [
 
 /// The linters and tests of the kits, with the release build. Returns why some could not run.
 pub(crate) fn test(shell: &Shell, unmet: &BTreeMap<Need, String>) -> Result<Option<String>, Failed> {
+    if let Err(Failed(why)) = install_patch(shell) {
+        return Ok(Some(why));
+    }
     let (node, mut reasons) = (shell.program("release/minikafka"), Vec::new());
     for (kit, need) in KITS {
         match need.and_then(|need| unmet.get(&need)) {
@@ -42,6 +45,7 @@ pub(crate) fn command(shell: &Shell, task: &str, names: &[&str]) -> Result<(), F
     };
     let chosen = KITS.iter().filter(|(kit, _)| names.is_empty() || names.contains(kit));
     setup::programs(shell, &chosen.clone().filter_map(|(_, need)| *need).collect::<Vec<_>>())?;
+    install_patch(shell)?;
     chosen.into_iter().try_for_each(|(kit, _)| run(shell, kit, &node, tasks))
 }
 
@@ -59,13 +63,14 @@ pub(crate) fn package(
     names.iter().try_for_each(|kit| run(shell, kit, "", &[&["setup"], &package]))
 }
 
+/// The kits' tests use `patch` to add a bug to each example.
+fn install_patch(shell: &Shell) -> Result<(), Failed> {
+    if has("patch") { Ok(()) } else { setup::install(shell, &["patch"]) }
+}
+
 /// Runs tasks of one kit. `node` is the program for its tests, or empty.
 fn run(shell: &Shell, kit: &str, node: &str, tasks: &[&[&str]]) -> Result<(), Failed> {
     let (script, work) = (format!("kits/{kit}/tasks.sh"), shell.program(&format!("kits/{kit}")));
-    // The examples get their bugs with it.
-    if !has("patch") {
-        setup::install(shell, &["patch"])?;
-    }
     let go = (kit == "go").then(|| setup::go_program(shell)).transpose()?;
     let mut env = vec![("KIT_WORK", work.as_str())];
     env.extend(go.as_deref().map(|go| ("GO", go)));

@@ -29,6 +29,8 @@ const JAVA: &[&str] = &[
     "tests/clients/java/WarmUp.java",
 ];
 
+const ACTIONLINT: &str = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
+
 /// The JavaScript of the page.
 const PAGE: &str = "steering/page/web";
 
@@ -57,11 +59,15 @@ fn workflows(shell: &Shell) -> Result<Option<String>, Failed> {
         Ok(go) => go,
         Err(Failed(why)) => return Ok(Some(why)),
     };
+    // `go run` would contact the module proxy on every run.
+    let bin = shell.setup_dir().join("actionlint");
+    setup::unless_stamped(&bin, &[], ACTIONLINT, || {
+        shell.run_with(&[("GOBIN", &bin.display().to_string())], &go, &["install", ACTIONLINT])
+    })?;
     let directory = shell.root().join(".github/workflows");
     let names = files(&directory);
-    let mut words = vec!["run", "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"];
-    words.extend(names.iter().map(String::as_str));
-    shell.run_in(&directory, &[], &go, &words).map(|()| None)
+    let words: Vec<&str> = names.iter().map(String::as_str).collect();
+    shell.run_in(&directory, &[], &bin.join("actionlint").display().to_string(), &words).map(|()| None)
 }
 
 fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {
