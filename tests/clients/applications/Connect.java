@@ -1,4 +1,5 @@
 import java.net.ServerSocket;
+import java.net.Socket;
 import java.net.URI;
 import java.net.http.HttpClient;
 import java.net.http.HttpRequest;
@@ -13,8 +14,10 @@ public class Connect {
     public static void main(String[] words) throws Exception {
         String from = words[0], id = words[2], bootstrap = words[3];
         int replicas = bootstrap.split(",").length, port;
-        try (ServerSocket free = new ServerSocket(0)) {
-            port = free.getLocalPort();
+        // A connection in TIME_WAIT keeps the system from giving the port to another test.
+        try (ServerSocket free = new ServerSocket(0); Socket client = new Socket("127.0.0.1", free.getLocalPort())) {
+            free.accept().close();
+            port = client.getPort();
         }
         Path worker = Files.createTempFile(id, ".properties");
         worker.toFile().deleteOnExit();

@@ -29,7 +29,8 @@ pub fn free_port() -> u16 {
         if let Ok(claim) = UdpSocket::bind(("127.0.0.1", first)) {
             blocks.insert(0, claim);
             blocks.truncate(MOST_BLOCKS);
-            *unused = first..first + BLOCK;
+            // Tests replace ports in outputs, where a round number such as 15000 is also the default of a setting.
+            *unused = first + 1..first + BLOCK;
         }
     }
     panic!("no port of {PORTS:?} is free");

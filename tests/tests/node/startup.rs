@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use minikafka_tests::node::ports::free_ports;
+use minikafka_tests::node::ports::{free_port, free_ports};
 use minikafka_tests::setup;
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -128,8 +128,11 @@ fn failed_starts_say_what_kafka_says() {
         let properties = case["properties"].as_object().unwrap();
         let occupied = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let taken = occupied.local_addr().unwrap().to_string();
-        // The golden data has the port of the original controller. Replace it by the port that is taken here.
-        let text = |value: &serde_json::Value| value.as_str().unwrap().replace("127.0.0.1:29801", &taken);
+        let free = format!(":{}", free_port());
+        // Other tests may be using the ports of the golden data. The broker gets a free one, the controller a taken one.
+        let text = |value: &serde_json::Value| {
+            value.as_str().unwrap().replace("127.0.0.1:29801", &taken).replace(":29800", &free)
+        };
         let mut lines: String =
             properties.iter().map(|(key, value)| format!("{key}={}\n", text(value))).collect();
         if properties["log.dirs"] == "taken" {
@@ -280,7 +283,7 @@ fn dev_removes_its_directory() {
 
 #[test]
 fn dev_runs_a_node_that_is_only_a_controller() {
-    let (place, port) = (WorkDir::new(), minikafka_tests::node::ports::free_port());
+    let (place, port) = (WorkDir::new(), free_port());
     let keys = format!(
         "process.roles=controller listeners=CONTROLLER://127.0.0.1:{port} controller.quorum.voters=1@127.0.0.1:{port} \
          advertised.listeners="

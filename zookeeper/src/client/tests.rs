@@ -72,9 +72,8 @@ async fn watches_survive_a_restart_and_report_what_was_missed() {
         missing.push(watching.watch_exists(&long(number)).await.unwrap().1);
     }
 
-    let other_port = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap().port();
     first.stop().await;
-    let elsewhere = server(&dir, other_port).await;
+    let elsewhere = server(&dir, 0).await;
     let writer = client(&elsewhere).await;
     writer.set_data("/changed", b"1", None).await.unwrap();
     writer.create(&long(49), b"", Persistent).await.unwrap();

@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
+import java.net.Socket;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -132,7 +133,12 @@ class ResetTest {
 
   @Test void usersOfOnePortEachKeepTheirData() throws IOException {
     int port;
-    try (ServerSocket free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) { port = free.getLocalPort(); }
+    // A connection in TIME_WAIT keeps the system from giving the port to another test.
+    try (ServerSocket free = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+        Socket client = new Socket(free.getInetAddress(), free.getLocalPort())) {
+      free.accept().close();
+      port = client.getPort();
+    }
     Options options = new Options(Cluster.builder().singleNode().port(port));
     List<Fixture> fixtures = List.of(new Fixture(options), new Fixture(options));
     for (int turn = 0; turn < 4; turn++) {
