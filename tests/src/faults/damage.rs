@@ -127,7 +127,12 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
             // A metadata log that only ends early looks like a copy of a running node, and starts. So it gets no `CutTail`.
             let first = u64::from(kind == Kind::MetadataTail);
             let tail = Kind::TAIL[random.between(first, Kind::TAIL.len() as u64) as usize];
-            harm_tail(&mut new, tail, random)
+            if (kind, tail) == (Kind::MetadataTail, Kind::FlipTail) {
+                // Only one bit: with a larger length and a wrong checksum, the last batch would seem to end early too.
+                flip(&mut new, tail_start(&old, random.between(1, 5) as usize)?, 1, random)
+            } else {
+                harm_tail(&mut new, tail, random)
+            }
         }
         _ if Kind::TAIL.contains(&kind) => harm_tail(&mut new, kind, random),
         _ => garble(&mut new, random),
@@ -144,6 +149,8 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
 }
 
 const DELETED: &str = "deleted";
+/// The position of the magic byte in a batch.
+const MAGIC_AT: usize = batch::PREFIX_SIZE - 1;
 
 /// Files of a topic's partitions whose names end with one of `ends`.
 fn files(data: &Path, folder: &str, ends: &[&str]) -> Vec<PathBuf> {
@@ -255,15 +262,14 @@ fn harm_tail(log: &mut Vec<u8>, kind: Kind, random: &mut Random) -> Option<Strin
     })
 }
 
-/// Flips bits of the batches from `start` on. Base offsets are left out: the checksum does not cover them, and only an
-/// intact later batch reveals a change. [`flip_header`] changes them.
+/// Flips bits of the batches from `start` on. Base offsets and magic bytes are left to [`flip_header`]: the checksum
+/// does not cover them, so a change is only recognized as damage if the bytes after them are intact.
 fn flip(log: &mut [u8], start: usize, count: u64, random: &mut Random) -> Option<String> {
-    let base_offsets: Vec<Range<usize>> =
-        batches(log).into_iter().map(|(bytes, _)| bytes.start..bytes.start + 8).collect();
+    let headers: Vec<usize> = batches(log).into_iter().map(|(bytes, _)| bytes.start).collect();
     let mut bits = Vec::new();
     for _ in 0..count {
         let at = random.between(start as u64, log.len() as u64) as usize;
-        if !base_offsets.iter().any(|bytes| bytes.contains(&at)) {
+        if !headers.iter().any(|header| matches!(at.checked_sub(*header), Some(0..8 | MAGIC_AT))) {
             let bit = random.between(0, 8);
             log[at] ^= 1 << bit;
             bits.push(format!("{at}.{bit}"));
@@ -274,7 +280,9 @@ fn flip(log: &mut [u8], start: usize, count: u64, random: &mut Random) -> Option
 
 fn flip_header(log: &mut [u8], random: &mut Random) -> Option<String> {
     let (bytes, offsets) = pick(random, batches(log))?;
-    let (at, bit) = (bytes.start + random.between(0, 17) as usize, random.between(0, 8));
+    let at = bytes.start + random.between(0, batch::PREFIX_SIZE as u64) as usize;
+    // Bit 0 would turn the magic into 3. The node takes that for the next message format, and refuses to start.
+    let bit = random.between(u64::from(at == bytes.start + MAGIC_AT), 8);
     log[at] ^= 1 << bit;
     Some(format!("flipped bit {at}.{bit} of the header at {}, offsets {offsets:?}", bytes.start))
 }
