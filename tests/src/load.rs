@@ -18,6 +18,7 @@ use uuid::Uuid;
 use crate::node::Target;
 use crate::random::Random;
 use crate::verify::ledger::{Ledger, Value};
+use crate::wait::until;
 use crate::wire::{Wire, name, produce_request};
 
 const IN_FLIGHT: usize = 5;
@@ -85,7 +86,11 @@ impl Producer {
         if !self.idempotent {
             self.begin_anew();
         } else if self.producer_id < 0 {
-            let answer = wire.init_producer_id()?;
+            // The broker waits only briefly for a block of ids, which the controller must sync first.
+            let answer = until("a producer id", || match wire.init_producer_id() {
+                Ok(answer) if ErrorCode(answer.error_code) == ErrorCode::COORDINATOR_LOAD_IN_PROGRESS => None,
+                result => Some(result),
+            })?;
             check("InitProducerId", ErrorCode(answer.error_code))?;
             self.producer_id = answer.producer_id.0;
         }

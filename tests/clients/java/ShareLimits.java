@@ -8,8 +8,8 @@ import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /**
- * A member of a share group with what Kafka 4.2 has added: it gets three records at a time, and keeps the first ones for longer than
- * a record may be kept. Prints each record when it is finished, and ends after the given number.
+ * A member of a share group with what Kafka 4.2 has added: it gets three records at a time, and renews the locks of the first ones.
+ * After each renewal, it prints "renewed" and waits for a byte of input. Then it prints each record that it accepts, up to the given number.
  */
 public class ShareLimits {
     private static final int MOST = 3;
@@ -17,19 +17,21 @@ public class ShareLimits {
     public static void main(String[] words) throws Exception {
         String topic = words[0], group = words[1], bootstrap = words[2];
         int count = Integer.parseInt(words[3]);
-        long keepMs = Long.parseLong(words[4]);
+        int renewals = Integer.parseInt(words[4]);
         Map<String, Object> config = Map.of("bootstrap.servers", bootstrap, "group.id", group, "max.poll.records", MOST,
             "share.acquire.mode", "record_limit", "share.acknowledgement.mode", "explicit",
             "key.deserializer", StringDeserializer.class, "value.deserializer", StringDeserializer.class);
         try (KafkaShareConsumer<String, String> consumer = new KafkaShareConsumer<>(config)) {
             consumer.subscribe(List.of(topic));
             List<ConsumerRecord<String, String>> records = poll(consumer);
-            for (long end = System.currentTimeMillis() + keepMs; System.currentTimeMillis() < end; Thread.sleep(300)) {
+            for (int renewal = 0; renewal < renewals; renewal++) {
                 List<Long> before = offsets(records);
                 finish(consumer, records, AcknowledgeType.RENEW);
                 // The consumer returns them once more.
                 records = poll(consumer);
                 check(offsets(records).equals(before), "renewed " + before + ", and got " + offsets(records));
+                System.out.println("renewed");
+                check(System.in.read() >= 0, "the test has ended");
             }
             for (int finished = 0; ; records = poll(consumer)) {
                 finish(consumer, records, AcknowledgeType.ACCEPT);

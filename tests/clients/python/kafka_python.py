@@ -4,6 +4,7 @@ import sys
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 from kafka.consumer.subscription_state import ConsumerRebalanceListener
+from kafka.errors import KafkaConnectionError, NodeNotReadyError
 
 from driver import Member, assigned, raw, record, seen, serve
 
@@ -63,8 +64,14 @@ class Client:
         c.subscribe([r["topic"]], listener=Told(name))
 
         def poll():
-            # Longer than a join takes, also on a busy machine: 3.0.12 forgets a join that takes longer than a poll.
-            for ms in c.poll(3000).values():
+            try:
+                # Longer than a join takes, also on a busy machine: 3.0.12 forgets a join that takes longer than a poll.
+                polled = c.poll(3000)
+            except (KafkaConnectionError, NodeNotReadyError) as error:
+                # 3.0.12 raises these retriable errors if it looks for the coordinator while the broker is down.
+                print(error, file=sys.stderr)
+                return
+            for ms in polled.values():
                 for m in ms:
                     seen(name, m.partition, m.offset)
 

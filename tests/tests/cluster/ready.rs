@@ -89,19 +89,24 @@ fn a_group_that_joins_the_moment_the_port_accepts() {
     judge("right after the start", &unexpected);
 }
 
+/// The error of a request that creates its topic in round 0. The node waits only 100 ms for that, so a later error is retried.
+fn once_created(round: i64, mut request: impl FnMut() -> ErrorCode) -> ErrorCode {
+    let began = Instant::now();
+    until("the topic exists", || {
+        let error = request();
+        let has_waited = round == 0 && began.elapsed() >= Duration::from_millis(100);
+        (!error.is_retriable() || !has_waited).then_some(error)
+    })
+}
+
 /// One member goes through all steps of a group. Returns the name and the error of each request.
 fn join(wire: &mut Wire, round: i64) -> Vec<(&'static str, ErrorCode)> {
     let text = StrBytes::from_static_str;
     let group = GroupId(text("early"));
     let mut errors = Vec::new();
     let find = FindCoordinatorRequest::default().with_key_type(0).with_coordinator_keys(vec![text("early")]);
-    let began = Instant::now();
-    let error = until("the offsets topic exists", || {
-        let found = wire.call(4, &find).expect("an answer to FindCoordinator");
-        let error = ErrorCode(found.coordinators[0].error_code);
-        // The first request creates the topic, and waits for it only this long.
-        let has_waited = round == 0 && began.elapsed() >= Duration::from_millis(100);
-        (error != ErrorCode::COORDINATOR_NOT_AVAILABLE || !has_waited).then_some(error)
+    let error = once_created(round, || {
+        ErrorCode(wire.call(4, &find).expect("an answer to FindCoordinator").coordinators[0].error_code)
     });
     errors.push(("FindCoordinator", error));
 
@@ -140,8 +145,11 @@ fn join(wire: &mut Wire, round: i64) -> Vec<(&'static str, ErrorCode)> {
     let beaten = wire.call(4, &beat).expect("an answer to Heartbeat");
     errors.push(("Heartbeat", ErrorCode(beaten.error_code)));
 
-    let topic = wire.metadata("early").expect("an answer to Metadata");
-    errors.extend(topic.into_iter().map(|e| ("Metadata", e)));
+    let error = once_created(round, || {
+        let topic = wire.metadata("early").expect("an answer to Metadata");
+        topic.into_iter().find(|error| *error != ErrorCode::NONE).unwrap_or(ErrorCode::NONE)
+    });
+    errors.push(("Metadata", error));
     let partition = OffsetCommitRequestPartition::default()
         .with_committed_offset(round)
         .with_committed_metadata(Some(text("")));

@@ -4,7 +4,7 @@
 mod upstream;
 
 use std::collections::HashSet;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::ops::Range;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -15,6 +15,7 @@ use minikafka_tests::cluster::{Cluster, Mode, Role, text};
 use minikafka_tests::node::{Node, Target, java};
 use minikafka_tests::random::Random;
 use minikafka_tests::setup;
+use minikafka_tests::steered::Steered;
 use minikafka_tests::wire::{Wire, batch};
 use protocol::ErrorCode;
 use protocol::messages::alter_configs_request::{AlterConfigsResource, AlterableConfig};
@@ -28,6 +29,7 @@ use protocol::messages::{
     AlterConfigsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DescribeShareGroupOffsetsRequest,
     GroupId, ShareFetchRequest, ShareGroupHeartbeatRequest, TopicName, UpdateFeaturesRequest,
 };
+use serde_json::json;
 use uuid::Uuid;
 
 const TOPIC: &str = "work";
@@ -261,31 +263,42 @@ async fn franz_go_on_three_nodes() {
     every_record_is_processed(go_member, Nodes::three()).await;
 }
 
-/// A member asks for an exact number of records, and works on them for longer than the group allows without news.
+/// A member asks for an exact number of records, and keeps them beyond the lock duration by renewing their locks.
 #[test]
 fn a_member_keeps_exactly_what_it_wants() {
     if Target::from_env() == Target::Apache {
         // Apache Kafka 4.1 cannot do this.
         return;
     }
-    let locks = [
-        ("group.share.min.record.lock.duration.ms", "1000"),
-        ("group.share.record.lock.duration.ms", "2000"),
-    ];
-    let node = Node::fresh(Target::Ours, &locks);
-    let addresses = [node.bootstrap()];
+    // The locks last ten minutes, so only an advance of the clock can expire them, however slow the JVM is.
+    let kafka = Steered::start(&[
+        "--override=group.share.max.record.lock.duration.ms=600000",
+        "--override=group.share.record.lock.duration.ms=600000",
+        // The records have old timestamps, so an advance would delete them.
+        "--override=log.retention.ms=-1",
+    ]);
+    let addresses = [kafka.bootstrap().to_owned()];
     prepare(&addresses[0]);
     let mut wire = Wire::connect(&addresses[0]).expect("a connection");
     assert_eq!(wire.create_topic(TOPIC, PARTITIONS).expect("an answer"), ErrorCode::NONE);
-    // All records are in one batch.
-    wire.produce(TOPIC, 0, batch(&["a record"; 20])).expect("an answer");
+    // The other records come after the renewals. The Java client sometimes fetches ahead, and nobody would renew those locks.
+    wire.produce(TOPIC, 0, batch(&["a record"; 3])).expect("an answer");
     let words = java(setup::NEW_KAFKA);
     let mut member = Command::new(&words[0]);
     member.args(&words[1..]).arg("ShareLimits");
-    let output = member.args([TOPIC, GROUP, &addresses[0], "20", "5000"]).output().expect("a JVM");
-    let errors = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{errors}");
-    assert_eq!(String::from_utf8_lossy(&output.stdout).lines().count(), 20, "{errors}");
+    member.args([TOPIC, GROUP, &addresses[0], "20", "4"]);
+    let mut member = member.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("a JVM");
+    let mut input = member.stdin.take().expect("its input");
+    let mut lines = BufReader::new(member.stdout.take().expect("its output")).lines().map_while(Result::ok);
+    for _ in 0..4 {
+        assert_eq!(lines.next().as_deref(), Some("renewed"));
+        kafka.post("clock/advance", json!({"by": "6m"}));
+        writeln!(input).expect("the member is running");
+    }
+    // The broker must split this batch to obey the limit.
+    wire.produce(TOPIC, 0, batch(&["a record"; 17])).expect("an answer");
+    assert_eq!(lines.count(), 20);
+    assert!(member.wait().expect("its status").success());
     assert_eq!(progress(&addresses), Some((20, 0)));
 }
 
