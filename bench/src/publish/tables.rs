@@ -105,14 +105,18 @@ pub(super) const TABLES: &[Table] = &[
         runs: &["client --only 1KiB-1p-none --only 100B-10p-zstd --only latency --rounds 3"],
         sides: &[Ours, Rdkafka],
         rows: &[
-            ("Produce 1 KiB records, one partition, 1,000 records/s", "client-1KiB-1p-none", "send krec/s"),
-            ("Consume them, 1,000 records/s", "client-1KiB-1p-none", "read krec/s"),
             (
-                "Produce 100-byte records, 10 partitions, zstd, 1,000 records/s",
+                "Produce 1 KiB records, one partition, thousand records/s",
+                "client-1KiB-1p-none",
+                "send krec/s",
+            ),
+            ("Consume them, thousand records/s", "client-1KiB-1p-none", "read krec/s"),
+            (
+                "Produce 100-byte records, 10 partitions, zstd, thousand records/s",
                 "client-100B-10p-zstd",
                 "send krec/s",
             ),
-            ("Consume them, 1,000 records/s", "client-100B-10p-zstd", "read krec/s"),
+            ("Consume them, thousand records/s", "client-100B-10p-zstd", "read krec/s"),
             ("Median latency at one record per millisecond, µs", "client-latency-1000", "p50 us"),
             ("CPU time per record at that rate, µs", "client-latency-1000", "cpu us/msg"),
         ],
