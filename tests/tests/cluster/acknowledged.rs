@@ -54,7 +54,7 @@ fn to_both(topic: &str, value: &str) -> ProduceRequest {
 /// then the record is gone, and another record has its offset.
 #[test]
 fn a_record_that_was_truncated_is_not_acknowledged() {
-    let cluster = cluster(&[]);
+    let cluster = cluster(&[("replica.fetch.max.bytes", "1")]);
     cluster.create_assigned(2, "t", &[&[2, 4], &[3, 2]]);
     for partition in [0, 1] {
         cluster.wait_partition(2, "t", partition, |view| view.isr.len() == 2);
@@ -67,7 +67,7 @@ fn a_record_that_was_truncated_is_not_acknowledged() {
     cluster.wait_identical(&[2, 3], "t", 1);
 
     [3, 4].iter().for_each(|id| cluster.node(*id).freeze());
-    // A frozen follower may still receive the answer to its last fetch. Records after that exist only on the leader.
+    // A frozen follower still receives the response to its last fetch. The size limit keeps that to one batch.
     let mut wire = cluster.wire(2);
     for (partition, value) in [(0, "asked for"), (1, "asked for")] {
         let request = produce_request("t", partition, batch(&[value])).with_acks(1);
@@ -77,8 +77,8 @@ fn a_record_that_was_truncated_is_not_acknowledged() {
     wait_for("the append", || cluster.log_bytes(2, "t", 1).windows(4).any(|bytes| bytes == b"lost"));
     // Move the leadership to node 3, which does not have the record, and back.
     prefer(&cluster, 2, "t", 1);
-    cluster.node(3).thaw();
     cluster.wait_partition(2, "t", 1, |view| view.leader == Some(3));
+    cluster.node(3).thaw();
     for n in 0..4 {
         cluster.produce("t", 1, &format!("another {n}"));
     }

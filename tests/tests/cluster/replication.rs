@@ -347,7 +347,9 @@ fn the_in_sync_set_shrinks_and_grows_back(mode: Mode) {
 
 fn a_tail_that_no_other_replica_has_is_cut_off(mode: Mode) {
     // Followers are frozen only for a moment, and must stay in the ISR.
-    let mut cluster = Cluster::start(Target::from_env(), &APART, mode, &settings("6000", "30000"));
+    let mut settings = settings("6000", "30000");
+    settings.push(("replica.fetch.max.bytes", "1"));
+    let mut cluster = Cluster::start(Target::from_env(), &APART, mode, &settings);
     create(&cluster, 2, "tail", 1);
     let first = cluster.wait_partition(2, "tail", 0, |view| view.isr == [2, 3, 4]);
     let leader = first.leader.expect("a leader");
@@ -357,7 +359,7 @@ fn a_tail_that_no_other_replica_has_is_cut_off(mode: Mode) {
     cluster.wait_identical(&[2, 3, 4], "tail", 0);
 
     others.iter().for_each(|id| cluster.node(*id).freeze());
-    // A frozen follower may still receive the answer to its last fetch. Records after that exist only on the leader.
+    // A frozen follower still receives the response to its last fetch. The size limit keeps that to one batch.
     for _ in 0..200 {
         let request = produce_request("tail", 0, batch(&["lost"])).with_acks(1);
         wire.call(9, &request).expect("an answer to Produce");
