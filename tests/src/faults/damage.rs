@@ -128,7 +128,7 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
             let first = u64::from(kind == Kind::MetadataTail);
             let tail = Kind::TAIL[random.between(first, Kind::TAIL.len() as u64) as usize];
             if (kind, tail) == (Kind::MetadataTail, Kind::FlipTail) {
-                // Only one bit: with a larger length and a wrong checksum, the last batch would seem to end early too.
+                // Only one bit: if the last batch and one of its records both got larger lengths, it would seem to end early too.
                 flip(&mut new, tail_start(&old, random.between(1, 5) as usize)?, 1, random)
             } else {
                 harm_tail(&mut new, tail, random)

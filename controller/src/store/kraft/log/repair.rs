@@ -11,7 +11,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use protocol::batch::{BatchHeader, batch_size, compute_crc};
+use protocol::batch::{BatchHeader, HEADER_SIZE, batch_size, compute_crc, take_record};
+use protocol::compress::Codec;
 use storage::durable;
 use storage::names::FileKind;
 
@@ -77,12 +78,24 @@ fn valid_prefix(bytes: &[u8], base_offset: i64) -> (usize, i64) {
     (size, end)
 }
 
-/// Whether `rest` is empty or only the beginning of a batch. A corrupt length field looks the same, but then either the checksum
-/// matches, or a valid batch follows.
+/// Whether `rest` is empty or only the beginning of a batch. A corrupt length field looks the same, but then the checksum
+/// matches, all records are there, or a valid batch follows.
 fn is_incomplete_batch(rest: &[u8]) -> bool {
     let has_batch_at =
         |at: usize| raft::batch::batches(&rest[at..]).next().is_some_and(|batch| batch.is_ok());
     batch_size(rest).is_ok_and(|size| size.is_none_or(|size| size > rest.len()))
-        && !BatchHeader::parse_current(rest).is_ok_and(|header| header.crc == compute_crc(rest))
+        && !BatchHeader::parse_current(rest).is_ok_and(|header| {
+            header.crc == compute_crc(rest) || has_all_records(&header, &rest[HEADER_SIZE..])
+        })
         && !(1..rest.len()).any(has_batch_at)
+}
+
+/// Whether `bytes` is long enough for every record of the batch, according to the records' own lengths.
+fn has_all_records(header: &BatchHeader, mut bytes: &[u8]) -> bool {
+    header.codec() == Some(Codec::None)
+        && (0..header.records_count).all(|_| {
+            // A complete record is consumed even if its fields are invalid.
+            let before = bytes.len();
+            take_record(&mut bytes).is_ok() || bytes.len() < before
+        })
 }

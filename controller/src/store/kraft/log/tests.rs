@@ -98,6 +98,22 @@ fn a_copy_that_ends_below_its_synced_end_starts_as_a_newcomer() {
 }
 
 #[test]
+fn a_last_batch_with_a_corrupt_length_and_a_corrupt_record_is_refused() {
+    let (temporary, [.., last]) = three_segments();
+    let good = fs::read(&last).unwrap();
+    let batch = good.len() / 2;
+    // Every byte of the record after its length.
+    for at in batch + protocol::batch::HEADER_SIZE + 1..good.len() {
+        let mut bad = good.clone();
+        bad[batch + 9] ^= 1;
+        bad[at] ^= 1;
+        fs::write(&last, &bad).unwrap();
+        assert!(matches!(KraftLog::open(temporary.path(), config()), Err(OpenError::Damaged(_))), "{at}");
+        assert_eq!(fs::read(&last).unwrap(), bad);
+    }
+}
+
+#[test]
 fn a_hole_above_the_synced_end_is_a_torn_write() {
     let losses: [fn(&mut Vec<u8>); 3] = [Vec::clear, |bytes| bytes[..40].fill(0), |bytes| bytes[16] = 3];
     for lose in losses {
