@@ -29,18 +29,18 @@ const MEASURING: &[&str] = &["producer-perf", "consumer-perf", "end-to-end"];
 /// Replaces the addresses and directories of a node by their names.
 pub(super) struct Normal {
     fixed: Vec<(String, String)>,
-    /// Tables may have a port alone. It counts only as a whole word: a checksum or a time can contain its digits.
-    ports: Vec<(String, String)>,
 }
 
 impl Normal {
     /// `places` has the names and their values.
     pub(super) fn new(places: &[(&str, String)]) -> Normal {
-        let fixed = places.iter().map(|(name, value)| (value.clone(), (*name).to_owned())).collect();
-        let port = |(name, value): &(&str, String)| {
-            Some((value.rsplit_once(':')?.1.to_owned(), name.replace('}', "-port}")))
-        };
-        Normal { fixed, ports: places.iter().filter_map(port).collect() }
+        let whole = places.iter().map(|(name, value)| (value.clone(), (*name).to_owned()));
+        // Tables have the host and the port in two columns. A port without its host could be any other number.
+        let in_columns = places.iter().filter_map(|(name, value)| {
+            let (host, port) = value.rsplit_once(':')?;
+            Some((format!("{host} {port}"), format!("{host} {}", name.replace('}', "-port}"))))
+        });
+        Normal { fixed: whole.chain(in_columns).collect() }
     }
 
     /// The lines of a tool's output in comparable form.
@@ -55,10 +55,8 @@ impl Normal {
     }
 
     fn line(&self, tool: &str, line: &str) -> String {
-        let mut line =
-            self.fixed.iter().fold(line.to_owned(), |line, (value, name)| line.replace(value, name));
-        line = self.ports.iter().fold(line, |line, (port, name)| whole_words(&line, port, name));
-        line = line.split_whitespace().collect::<Vec<_>>().join(" ");
+        let mut line = line.split_whitespace().collect::<Vec<_>>().join(" ");
+        line = self.fixed.iter().fold(line, |line, (value, name)| line.replace(value, name));
         while let Some(start) = find_uuid(&line) {
             line.replace_range(start..start + 36, "<uuid>");
         }
@@ -90,16 +88,6 @@ impl Normal {
             _ => line,
         }
     }
-}
-
-/// Replaces `word` where no letter or digit touches it.
-fn whole_words(line: &str, word: &str, by: &str) -> String {
-    let ends_word = |c: char| !c.is_alphanumeric();
-    let replace = |part: &str| match part.trim_end_matches(ends_word) == word {
-        true => part.replace(word, by),
-        false => part.to_owned(),
-    };
-    line.split_inclusive(ends_word).map(replace).collect()
 }
 
 /// Replaces the characters that match `of_it` directly after `before`.
@@ -171,10 +159,11 @@ mod tests {
     }
 
     #[test]
-    fn the_digits_of_a_port_in_another_number_stay() {
-        let normal = Normal::new(&[("{controller}", "127.0.0.1:20961".to_owned())]);
-        let line = "port=20961, at 127.0.0.1:20961 offset: 3120961 20961";
-        let expected = "port={controller-port}, at {controller} offset: 3120961 {controller-port}";
-        assert_eq!(normal.line("dump-log", line), expected);
+    fn a_port_is_replaced_only_after_its_host() {
+        let normal = Normal::new(&[("{broker}", "127.0.0.1:29201".to_owned())]);
+        let line = "1  127.0.0.1   29201  at 127.0.0.1:29201";
+        assert_eq!(normal.line("cluster", line), "1 127.0.0.1 {broker-port} at {broker}");
+        let recorded = r#"position: 29201 offset: 3129201 {"host":"127.0.0.1","port":29201}"#;
+        assert_eq!(normal.line("dump-log", recorded), recorded);
     }
 }
