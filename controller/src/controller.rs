@@ -599,7 +599,7 @@ impl<S: MetadataStore> Controller<S> {
     /// Does all work that is due.
     pub(crate) fn on_timer(&mut self) -> Result<(), String> {
         self.release_held();
-        self.excuse_the_connected();
+        self.renew_connected_sessions();
         self.probe_silent_brokers();
         let now_ms = self.now_ms();
         let unfinished = self.active.as_mut().and_then(|active| active.unfinished.pop_front());

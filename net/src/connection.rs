@@ -160,18 +160,19 @@ async fn serve_protected<S: Reception>(
             Ok(())
         }
     };
-    let (service, entrance) = (&context.service, PendingLogin::new(&context.protection));
-    let entered = tokio::select! {
-        entered = entrance.secure(socket, &mut info) => entered,
+    let service = &context.service;
+    let login = PendingLogin::new(&context.protection);
+    let secured = tokio::select! {
+        secured = login.secure(socket, &mut info) => secured,
         () = context.cancel.cancelled() => return Ok(()),
     };
-    let mut transport = match entered {
+    let mut transport = match secured {
         Ok(transport) => transport,
         Err(refused) => return failed(refused, &info),
     };
     let mut state = service.open(&info);
     let session = tokio::select! {
-        session = entrance.log_in(&mut transport, &**service, &mut state) => session,
+        session = login.log_in(&mut transport, &**service, &mut state) => session,
         () = context.cancel.cancelled() => return Ok(()),
     };
     let session = match session {

@@ -14,7 +14,7 @@ pub(super) fn grace_ms(leniency: &Leniency) -> i64 {
 
 impl<S: MetadataStore> Controller<S> {
     /// While the cluster waits for slow nodes, a connection counts as a heartbeat.
-    pub(super) fn excuse_the_connected(&mut self) {
+    pub(super) fn renew_connected_sessions(&mut self) {
         let Some(until_ms) = self.setup.leniency.silence_excused_until(self.now_ms()) else { return };
         let (own, connections) = (self.setup.rules.node_id, &self.setup.brokers);
         if let Some(active) = &mut self.active {
