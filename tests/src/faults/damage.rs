@@ -124,15 +124,10 @@ pub fn damage(data: &Path, topic: &str, kind: Kind, random: &mut Random) -> Opti
         Kind::FlipSealed => flip(&mut new, 0, 1, random),
         Kind::FlipSealedHeader => flip_header(&mut new, random),
         Kind::GroupsTail | Kind::MetadataTail => {
-            // A metadata log that only ends early looks like a copy of a running node, and starts. So it gets no `CutTail`.
+            // A metadata log that is cut between batches looks like a copy of a running node, and starts. So it gets no `CutTail`.
             let first = u64::from(kind == Kind::MetadataTail);
             let tail = Kind::TAIL[random.between(first, Kind::TAIL.len() as u64) as usize];
-            if (kind, tail) == (Kind::MetadataTail, Kind::FlipTail) {
-                // Only one bit: if the last batch and one of its records both got larger lengths, it would seem to end early too.
-                flip(&mut new, tail_start(&old, random.between(1, 5) as usize)?, 1, random)
-            } else {
-                harm_tail(&mut new, tail, random)
-            }
+            harm_tail(&mut new, tail, random)
         }
         _ if Kind::TAIL.contains(&kind) => harm_tail(&mut new, kind, random),
         _ => garble(&mut new, random),

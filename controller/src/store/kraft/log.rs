@@ -60,7 +60,8 @@ pub enum OpenError {
     Storage(#[from] StorageError),
     /// Committed records are missing. The log was not changed.
     #[error(
-        "the metadata log cannot be used: {0}. Restore the file, or copy the directory from another controller"
+        "the metadata log cannot be used: {0}. Restore the file, or copy the directory from another controller. \
+         If the file was copied from a running node, see \"Back up and restore a node\" in docs/operations.md"
     )]
     Damaged(#[source] storage::OpenError),
 }

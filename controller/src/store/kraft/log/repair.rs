@@ -3,7 +3,8 @@
 //! - Segments that the newest snapshot covers are deleted. Retention may have removed some of them during a copy.
 //! - At or above the synced end, the log is truncated at the first batch that is invalid or missing. Unsynced pages and segments
 //!   reach the disk in any order, so valid batches may follow it.
-//! - Below the synced end, the last segment may just end early, because it was copied before the synced end was.
+//! - Below the synced end, the last segment may end after a complete batch, because it was copied before the synced end was.
+//!   An incomplete batch is refused there: a complete one with a corrupt length can look the same.
 //!
 //! Anything else is corruption, and no file is changed.
 
@@ -11,8 +12,6 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use protocol::batch::{BatchHeader, HEADER_SIZE, batch_size, compute_crc, take_record};
-use protocol::compress::Codec;
 use storage::durable;
 use storage::names::FileKind;
 
@@ -34,7 +33,7 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> io::Resu
     };
     let (rest, later) = (&bytes[valid_bytes..], &segments[last + 1..]);
     if end < synced_end {
-        if end == 0 || !later.is_empty() || !is_incomplete_batch(rest) {
+        if end == 0 || !later.is_empty() || !rest.is_empty() {
             return Ok(None);
         }
     } else if !rest.is_empty() || !later.is_empty() {
@@ -76,26 +75,4 @@ fn valid_prefix(bytes: &[u8], base_offset: i64) -> (usize, i64) {
         (size, end) = (size + batch.bytes().len(), batch.next_offset());
     }
     (size, end)
-}
-
-/// Whether `rest` is empty or only the beginning of a batch. A corrupt length field looks the same, but then the checksum
-/// matches, all records are there, or a valid batch follows.
-fn is_incomplete_batch(rest: &[u8]) -> bool {
-    let has_batch_at =
-        |at: usize| raft::batch::batches(&rest[at..]).next().is_some_and(|batch| batch.is_ok());
-    batch_size(rest).is_ok_and(|size| size.is_none_or(|size| size > rest.len()))
-        && !BatchHeader::parse_current(rest).is_ok_and(|header| {
-            header.crc == compute_crc(rest) || has_all_records(&header, &rest[HEADER_SIZE..])
-        })
-        && !(1..rest.len()).any(has_batch_at)
-}
-
-/// Whether `bytes` is long enough for every record of the batch, according to the records' own lengths.
-fn has_all_records(header: &BatchHeader, mut bytes: &[u8]) -> bool {
-    header.codec() == Some(Codec::None)
-        && (0..header.records_count).all(|_| {
-            // A complete record is consumed even if its fields are invalid.
-            let before = bytes.len();
-            take_record(&mut bytes).is_ok() || bytes.len() < before
-        })
 }

@@ -7,6 +7,9 @@ use raft::Log as _;
 
 use super::*;
 
+/// The size of a batch that [`append`] writes.
+const BATCH_SIZE: usize = 74;
+
 fn config() -> KraftLogConfig {
     KraftLogConfig { segment_bytes: 1 << 20, segment_ms: i64::MAX, durable: true, now_ms: || 0 }
 }
@@ -86,7 +89,7 @@ fn restart(dir: &Path) -> (i64, bool) {
 
 #[test]
 fn a_copy_that_ends_below_its_synced_end_starts_as_a_newcomer() {
-    for (kept, end) in [(None, 4), (Some(0), 4), (Some(5), 4), (Some(70), 4), (Some(100), 5)] {
+    for (kept, end) in [(None, 4), (Some(0), 4), (Some(BATCH_SIZE), 5)] {
         let (temporary, [.., last]) = three_segments();
         match kept {
             Some(kept) => fs::write(&last, &fs::read(&last).unwrap()[..kept]).unwrap(),
@@ -98,15 +101,29 @@ fn a_copy_that_ends_below_its_synced_end_starts_as_a_newcomer() {
 }
 
 #[test]
-fn a_last_batch_with_a_corrupt_length_and_a_corrupt_record_is_refused() {
+fn a_copy_that_ends_within_a_batch_starts_once_it_is_truncated_where_the_error_says() {
+    for (kept, end) in [(5, 4), (70, 4), (BATCH_SIZE + 26, 5)] {
+        let (temporary, [.., last]) = three_segments();
+        let copy = &fs::read(&last).unwrap()[..kept];
+        fs::write(&last, copy).unwrap();
+        let error = KraftLog::open(temporary.path(), config()).unwrap_err();
+        let OpenError::Damaged(storage::OpenError::Damaged { path, position, .. }) = error else {
+            panic!("{error}");
+        };
+        assert_eq!(fs::read(&last).unwrap(), copy);
+        File::options().write(true).open(path).unwrap().set_len(position).unwrap();
+        assert_eq!(restart(temporary.path()), (end, true), "{kept}");
+    }
+}
+
+#[test]
+fn a_last_batch_with_a_corrupt_length_and_corrupt_contents_is_refused() {
     let (temporary, [.., last]) = three_segments();
     let good = fs::read(&last).unwrap();
-    let batch = good.len() / 2;
-    // Every byte of the record after its length.
-    for at in batch + protocol::batch::HEADER_SIZE + 1..good.len() {
+    for at in BATCH_SIZE + protocol::batch::PREFIX_SIZE..good.len() {
         let mut bad = good.clone();
-        bad[batch + 9] ^= 1;
-        bad[at] ^= 1;
+        bad[BATCH_SIZE + 9] ^= 1;
+        bad[at] ^= 2;
         fs::write(&last, &bad).unwrap();
         assert!(matches!(KraftLog::open(temporary.path(), config()), Err(OpenError::Damaged(_))), "{at}");
         assert_eq!(fs::read(&last).unwrap(), bad);
