@@ -4,6 +4,7 @@ mod file_path;
 
 use std::ffi::OsStr;
 use std::fmt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -14,6 +15,13 @@ pub(crate) use file_path::FilePath;
 pub(crate) const MAX_END_OFFSET: i64 = i64::MAX - 1;
 /// Longest name of a folder.
 const MAX_NAME: usize = 255;
+
+/// The file that keeps the bytes of a segment from `position` on.
+pub fn quarantine_path(path: &Path, position: u64) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(format!(".{position}.quarantined"));
+    PathBuf::from(name)
+}
 
 /// A topic's name with a partition number.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]

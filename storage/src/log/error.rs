@@ -16,8 +16,7 @@ pub enum OpenError {
     /// Bytes that were on the disk are missing, in a log that must not lose anything
     /// ([`crate::OpenArgs::durable_end`]). Nothing was changed.
     #[error(
-        "{path} is damaged or truncated at byte {position}: offset {first_offset} cannot be read, although \
-         all offsets below {durable_end} had been flushed; nothing was changed"
+        "{path} is damaged or truncated at byte {position}: offset {first_offset} cannot be read; nothing was changed"
     )]
     Damaged {
         /// The segment.
@@ -26,8 +25,6 @@ pub enum OpenError {
         position: u64,
         /// First offset that is missing.
         first_offset: i64,
-        /// See [`crate::OpenArgs::durable_end`].
-        durable_end: i64,
     },
     /// The folder has an entry that cannot be part of a replica log.
     #[error("{path}: {reason}")]

@@ -25,7 +25,7 @@ use crate::config::LogConfig;
 use crate::durable;
 use crate::error::StorageError;
 use crate::leader_epochs::EpochRun;
-use crate::names::{FileKind, MANIFEST_FILE, missing_offset};
+use crate::names::{FileKind, MANIFEST_FILE, missing_offset, quarantine_path};
 use crate::scan::{Bounds, is_unknown_format};
 use crate::segment::Segment;
 
@@ -388,7 +388,6 @@ impl Opening {
                 path: self.segments.last().map_or(self.dir.to_path_buf(), |s| s.path(FileKind::Log)),
                 position: self.segments.last().map_or(0, Segment::size),
                 first_offset: log_end_offset,
-                durable_end,
             }),
             _ => Ok(()),
         }
@@ -408,8 +407,8 @@ impl Opening {
             .map_err(StorageError::of("read", &path))?;
         let torn = checked.damage.iter().position(|damage| self.is_torn(at, damage));
         let torn = torn.map(|torn| checked.cut_before(torn));
-        if let Some(durable_end) = self.args.durable_end {
-            self.refuse_damage(at, &checked, durable_end)?;
+        if self.args.durable_end.is_some() {
+            self.refuse_damage(at, &checked)?;
         } else {
             for wrong in &checked.wrong_epochs {
                 // The records are good, so the only copy keeps them. A follower fetches them again.
@@ -464,7 +463,7 @@ impl Opening {
         self.report.torn_bytes += rest.end - rest.start;
         if torn.keep || torn.bytes != rest {
             self.remember_missing(torn.first_offset..i64::MAX)?;
-            let copy = recovery::quarantine_path(&segment.path(FileKind::Log), rest.start);
+            let copy = quarantine_path(&segment.path(FileKind::Log), rest.start);
             recovery::write_ranges(&copy, &*segment.file()?, &[rest])?;
             tracing::warn!("The data after an incomplete write is kept in {}", copy.display());
         }
@@ -477,7 +476,7 @@ impl Opening {
         for segment in later.iter().rev().filter(|segment| segment.size() > 0) {
             let path = segment.path(FileKind::Log);
             self.remember_missing(log_end..i64::MAX)?;
-            let copy = recovery::quarantine_path(&path, 0);
+            let copy = quarantine_path(&path, 0);
             fs::rename(&path, &copy).map_err(StorageError::of("rename", &path))?;
             tracing::warn!("The data after an incomplete write is kept in {}", copy.display());
             self.report.torn_bytes += segment.size();
@@ -491,7 +490,7 @@ impl Opening {
 
     /// Refuses a log that must not lose anything, if records are missing or damaged. A torn
     /// write is not in `checked` any more.
-    fn refuse_damage(&self, at: usize, checked: &Checked, durable_end: i64) -> Result<(), OpenError> {
+    fn refuse_damage(&self, at: usize, checked: &Checked) -> Result<(), OpenError> {
         let limit = self.segments.get(at + 1).map(Segment::base_offset);
         let is_short = limit.is_some_and(|limit| checked.next_offset < limit);
         let first = checked.damage.first();
@@ -500,7 +499,6 @@ impl Opening {
                 path: self.segments[at].path(FileKind::Log),
                 position: first.map_or(checked.file_size, |damage| damage.bytes.start),
                 first_offset: first.map_or(checked.next_offset, |damage| damage.first_offset),
-                durable_end,
             });
         }
         Ok(())

@@ -11,7 +11,7 @@ use std::fs::{self, File};
 use std::io;
 use std::io::Write;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use protocol::batch::{BatchHeader, HEADER_SIZE, patch_leader_epoch};
 
@@ -19,6 +19,7 @@ use super::api::Quarantined;
 use crate::durable;
 use crate::error::StorageError;
 use crate::leader_epochs::EpochRun;
+use crate::names::quarantine_path;
 use crate::scan::{BatchScan, Bounds, CUT_OFF, Depth, OLD_FORMAT, Search, Step, is_unknown_magic};
 use crate::segment_file::SegmentFile;
 
@@ -250,13 +251,6 @@ pub(super) fn quarantine(
         durable::sync_dir(dir)?;
     }
     Ok(quarantined)
-}
-
-/// The file that keeps the bytes of a segment from `position` on.
-pub(super) fn quarantine_path(path: &Path, position: u64) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(format!(".{position}.quarantined"));
-    PathBuf::from(name)
 }
 
 /// Copies parts of a segment to a new file, and syncs that.

@@ -26,6 +26,7 @@ use raft::{OffsetAndEpoch, QuorumState, SnapshotChunk, SnapshotInfo};
 use storage::dirs::{CLUSTER_METADATA_DIR, read_partition_metadata, write_partition_metadata};
 use storage::{LogConfig, OpenArgs, StorageError, durable};
 
+use self::repair::report_lost_records;
 use self::synced_end::SyncedEnd;
 use crate::store::kraft::{MetadataLog, SnapshotWriter};
 
@@ -64,6 +65,17 @@ pub enum OpenError {
          If the file was copied from a running node, see \"Back up and restore a node\" in docs/operations.md"
     )]
     Damaged(#[source] storage::OpenError),
+    /// The leader epoch of the last batch is corrupt. No checksum covers it.
+    #[error(
+        "the metadata log cannot be used: the batch at offset {offset} in {dir} has a corrupt leader epoch. Restore the \
+         last segment, or copy the directory from another controller"
+    )]
+    Epoch {
+        /// The directory of the log.
+        dir: PathBuf,
+        /// The base offset of the batch.
+        offset: i64,
+    },
 }
 
 /// The configuration of a metadata log. Sizes are in bytes, times in ms.
@@ -118,9 +130,14 @@ impl KraftLog {
                 "Removed an incomplete write from the end of the metadata log"
             );
         }
+        check_last_epoch(&log)?;
         let end = log.log_end_offset().max(snapshot_end);
         if end < required_end {
-            report_lost_records(&dir, end, required_end)?;
+            let cause = format!(
+                "ends at offset {end}, but was synced up to offset {required_end}. This is expected in a copy of a running \
+                 node; otherwise the disk has lost data"
+            );
+            report_lost_records(&dir, &cause)?;
         }
         // Records beyond the stored end may not be on the disk yet. The first sync brings them there.
         let synced_end = config.durable.then(|| SyncedEnd::open(&dir, stored_end, end)).transpose()?;
@@ -182,20 +199,21 @@ impl KraftLog {
     }
 }
 
-/// Handles a log that lacks records which this node may have acknowledged. Its vote could elect a leader without them, so a voter
-/// of a static quorum votes like one with a new disk until it has caught up. A dynamic quorum has no such state.
-fn report_lost_records(dir: &Path, end: i64, synced_end: i64) -> Result<(), OpenError> {
-    tracing::error!(
-        "The metadata log in {} ends at offset {end}, but was synced up to offset {synced_end}. This is expected in a copy of \
-         a running node; otherwise the disk has lost data. The missing records are fetched from the quorum's leader. They are \
-         lost if this is the only controller, or if a leader without them is elected first",
-        dir.display()
-    );
-    if let Some(state) = read_quorum_state(dir)? {
-        let text = QuorumState { is_newcomer: true, ..state }.encode();
-        durable::replace(&dir.join(raft::quorum_state::FILE_NAME), text.as_bytes())?;
+/// Refuses a log whose last epoch begins with a data batch, because a leader begins its epoch with a control batch. An epoch that is
+/// too high would let this node win an election without the newest records.
+fn check_last_epoch(log: &storage::Log) -> Result<(), OpenError> {
+    let previous_epoch = log.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch - 1));
+    let end = log.log_end_offset();
+    let Some((_, offset)) =
+        previous_epoch.filter(|(_, offset)| (log.log_start_offset() + 1..end).contains(offset))
+    else {
+        return Ok(());
+    };
+    let bytes = log.read(offset, 1, end, true).map_err(io::Error::other)?.read()?;
+    if raft::batch::batches(&bytes).next().is_some_and(|batch| batch.is_ok_and(|batch| batch.is_control())) {
+        return Ok(());
     }
-    Ok(())
+    Err(OpenError::Epoch { dir: log.dir().to_owned(), offset })
 }
 
 /// The complete snapshots in `dir`, by ascending id. Deletes snapshots that were never finished.

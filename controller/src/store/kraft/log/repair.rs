@@ -1,22 +1,26 @@
 //! Repairs what a power loss, or a copy of a running node, leaves of the metadata log. It runs only if the log fails to open.
 //!
-//! - Segments that the newest snapshot covers are deleted. Retention may have removed some of them during a copy.
+//! - Segments that the newest snapshot covers are removed if one of them is invalid or missing. Retention may have deleted it
+//!   during a copy.
 //! - At or above the synced end, the log is truncated at the first batch that is invalid or missing. Unsynced pages and segments
 //!   reach the disk in any order, so valid batches may follow it.
 //! - Below the synced end, the last segment may end after a complete batch, because it was copied before the synced end was.
 //!   An incomplete batch is refused there: a complete one with a corrupt length can look the same.
 //!
-//! Anything else is corruption, and no file is changed.
+//! Removed bytes are kept in `.quarantined` files. Anything else is corruption, and no file is changed.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
+use raft::QuorumState;
 use storage::durable;
-use storage::names::FileKind;
+use storage::names::{FileKind, quarantine_path};
+
+use super::{OpenError, read_quorum_state};
 
 /// Returns the log end offset after the repair, or `None` if the log is corrupt.
-pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> io::Result<Option<i64>> {
+pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> Result<Option<i64>, OpenError> {
     let path = |base_offset: i64| dir.join(FileKind::Log.name(base_offset));
     let segments = base_offsets(dir)?;
     let Some(first) = segments.iter().rposition(|base_offset| *base_offset <= snapshot_end) else {
@@ -32,25 +36,60 @@ pub(super) fn repair(dir: &Path, snapshot_end: i64, synced_end: i64) -> io::Resu
         last += 1;
     };
     let (rest, later) = (&bytes[valid_bytes..], &segments[last + 1..]);
-    if end < synced_end {
-        if end == 0 || !later.is_empty() || !rest.is_empty() {
-            return Ok(None);
-        }
-    } else if !rest.is_empty() || !later.is_empty() {
-        let (bytes, later_segments) = (rest.len(), later.len());
-        tracing::warn!(
-            offset = end,
-            bytes,
-            later_segments,
-            "Truncating unsynced writes at the end of the metadata log"
+    if end < synced_end && (end == 0 || !later.is_empty() || !rest.is_empty()) {
+        return Ok(None);
+    }
+    if !rest.is_empty() {
+        // The storage layer removes an ordinary torn write itself. These bytes may be committed records, because the synced end is
+        // too low after a power loss, and after Apache Kafka has used the directory.
+        let segment = path(segments[last]);
+        let copy = quarantine_path(&segment, valid_bytes as u64);
+        let cause = format!(
+            "is truncated at offset {end}, where it is invalid. The rest is kept in {}",
+            copy.display()
         );
-        later.iter().rev().try_for_each(|base_offset| fs::remove_file(path(*base_offset)))?;
-        let file = File::options().write(true).open(path(segments[last]))?;
+        report_lost_records(dir, &cause)?;
+        durable::replace(&copy, rest)?;
+        let file = File::options().write(true).open(segment)?;
         file.set_len(valid_bytes as u64)?;
         durable::sync_all(&file, dir)?;
     }
-    segments[..first].iter().try_for_each(|base_offset| fs::remove_file(path(*base_offset)))?;
+    quarantine(dir, later, "follow an incomplete write")?;
+    for pair in segments[..=first].windows(2) {
+        let bytes = fs::read(path(pair[0]))?;
+        if valid_prefix(&bytes, pair[0]) != (bytes.len(), pair[1]) {
+            quarantine(dir, &segments[..first], "are damaged or incomplete, and are covered by a snapshot")?;
+            break;
+        }
+    }
     Ok(Some(end))
+}
+
+/// Handles a log that may lack records which this node has acknowledged. Its vote could elect a leader without them, so a voter
+/// of a static quorum votes like one with a new disk until it has caught up. A dynamic quorum has no such state.
+pub(super) fn report_lost_records(dir: &Path, cause: &str) -> Result<(), OpenError> {
+    tracing::error!(
+        "The metadata log in {} {cause}. The missing records are fetched from the quorum's leader. They are lost if this is \
+         the only controller, or if a leader without them is elected first",
+        dir.display()
+    );
+    // Only the format of a static quorum, which lists the voters, can store the flag.
+    let unknown = || QuorumState { current_voters: Some(Vec::new()), ..QuorumState::default() };
+    let state = QuorumState { is_newcomer: true, ..read_quorum_state(dir)?.unwrap_or_else(unknown) };
+    Ok(durable::replace(&dir.join(raft::quorum_state::FILE_NAME), state.encode().as_bytes())?)
+}
+
+/// Takes whole segments out of the log.
+fn quarantine(dir: &Path, base_offsets: &[i64], reason: &str) -> Result<(), OpenError> {
+    if base_offsets.is_empty() {
+        return Ok(());
+    }
+    tracing::warn!(log = %dir.display(), ?base_offsets, "Renaming segments to *.quarantined, because they {reason}");
+    for base_offset in base_offsets {
+        let path = dir.join(FileKind::Log.name(*base_offset));
+        fs::rename(&path, quarantine_path(&path, 0))?;
+    }
+    Ok(durable::sync_dir(dir)?)
 }
 
 /// The base offsets of the segments, in ascending order.

@@ -6,7 +6,7 @@
 //!
 //! The offset must never be too high. It is written in place:
 //!
-//! - Raising it needs no sync. After a loss of power it may be too low, which only makes the check weaker.
+//! - Raising it needs no sync. After a power loss it may be too low, so [`super::repair`] does not rely on it alone.
 //! - Creating it is synced, and so is lowering it before the log is cut.
 
 use std::fs::{self, File, OpenOptions};

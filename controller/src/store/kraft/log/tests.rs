@@ -4,6 +4,7 @@ use std::fs;
 
 use protocol::batch::BatchBuilder;
 use raft::Log as _;
+use storage::names::quarantine_path;
 
 use super::*;
 
@@ -134,23 +135,68 @@ fn a_last_batch_with_a_corrupt_length_and_corrupt_contents_is_refused() {
 fn a_hole_above_the_synced_end_is_a_torn_write() {
     let losses: [fn(&mut Vec<u8>); 3] = [Vec::clear, |bytes| bytes[..40].fill(0), |bytes| bytes[16] = 3];
     for lose in losses {
-        let (temporary, [_, middle, _]) = three_segments();
+        let (temporary, [_, middle, last]) = three_segments();
+        let later = fs::read(&last).unwrap();
         SyncedEnd::open(middle.parent().unwrap(), Some(6), 2).unwrap();
         let mut bytes = fs::read(&middle).unwrap();
         lose(&mut bytes);
-        fs::write(&middle, bytes).unwrap();
-        assert_eq!(restart(temporary.path()), (2, false));
+        fs::write(&middle, &bytes).unwrap();
+        // Invalid bytes can also be committed records that were corrupted.
+        assert_eq!(restart(temporary.path()), (2, !bytes.is_empty()));
+        assert_eq!(fs::read(quarantine_path(&last, 0)).unwrap(), later);
     }
 }
 
 #[test]
+fn corruption_above_an_outdated_synced_end_is_kept_and_withholds_the_vote() {
+    for has_quorum_state in [true, false] {
+        let (temporary, [.., last]) = three_segments();
+        SyncedEnd::open(last.parent().unwrap(), Some(6), 1).unwrap();
+        if !has_quorum_state {
+            fs::remove_file(last.with_file_name(raft::quorum_state::FILE_NAME)).unwrap();
+        }
+        let mut bytes = fs::read(&last).unwrap();
+        bytes[BATCH_SIZE - 2] ^= 1;
+        fs::write(&last, &bytes).unwrap();
+        assert_eq!(restart(temporary.path()), (4, true));
+        assert_eq!(fs::read(quarantine_path(&last, 0)).unwrap(), bytes);
+    }
+}
+
+#[test]
+fn a_corrupt_epoch_in_the_last_batch_is_refused() {
+    let (temporary, [.., last]) = three_segments();
+    let good = fs::read(&last).unwrap();
+    let mut bad = good.clone();
+    // Bytes 12 to 15 of a batch are its leader epoch.
+    bad[BATCH_SIZE + 14] ^= 1;
+    fs::write(&last, &bad).unwrap();
+    for _ in 0..2 {
+        let error = KraftLog::open(temporary.path(), config()).unwrap_err();
+        assert!(matches!(error, OpenError::Epoch { offset: 5, .. }), "{error}");
+    }
+    fs::write(&last, &good).unwrap();
+    assert_eq!(restart(temporary.path()), (6, false));
+}
+
+#[test]
+fn valid_segments_below_a_snapshot_survive_a_repair() {
+    let (temporary, [first, _, last]) = three_segments();
+    fs::write(first.with_file_name(file_name(OffsetAndEpoch { offset: 4, epoch: 1 })), "a snapshot").unwrap();
+    File::options().write(true).open(last).unwrap().set_len(BATCH_SIZE as u64).unwrap();
+    let log = KraftLog::open(temporary.path(), config()).unwrap();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (0, 5));
+}
+
+#[test]
 fn a_missing_segment_is_accepted_only_below_a_snapshot() {
-    let (temporary, [_, middle, _]) = three_segments();
+    let (temporary, [first, middle, _]) = three_segments();
     fs::remove_file(&middle).unwrap();
     assert!(matches!(KraftLog::open(temporary.path(), config()), Err(OpenError::Damaged(_))));
     fs::write(middle.with_file_name(file_name(OffsetAndEpoch { offset: 5, epoch: 1 })), "a snapshot")
         .unwrap();
     assert_eq!(restart(temporary.path()), (6, false));
+    assert!(quarantine_path(&first, 0).exists());
 }
 
 #[test]
