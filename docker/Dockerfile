@@ -7,7 +7,7 @@
 #   docker build -f docker/Dockerfile --platform linux/arm64 .                  for another processor
 #
 # All have one static program. All but `bare` share one layer with it, bash (the start scripts and test libraries need it) and
-# busybox (sed, grep, sleep and the like). `docs/containers.md` says how large each part is.
+# busybox (sed, grep, sleep and the like).
 
 # The stage or image that has the program as /minikafka. An image with a ready program spares the compilation.
 ARG PROGRAM=build
