@@ -8,7 +8,7 @@ use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::runtime::Handle;
+use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -27,6 +27,19 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
             Err(_) => std::future::pending().await,
         },
     }
+}
+
+/// Runs a short command on a new single-threaded runtime. It does not wait for abandoned blocking calls, such as a DNS lookup that
+/// has timed out.
+///
+/// # Errors
+///
+/// The runtime cannot be started.
+pub fn block_on<T>(command: impl Future<Output = T>) -> std::io::Result<T> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let result = runtime.block_on(command);
+    runtime.shutdown_background();
+    Ok(result)
 }
 
 /// Marks work whose failure concerns only itself, such as one connection. If it panics, the process continues.
@@ -115,5 +128,27 @@ impl Tasks {
             Ok(()) => 0,
             Err(_) => self.tracker.len(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn a_command_does_not_wait_for_an_abandoned_blocking_call() {
+        let (release, released) = mpsc::channel();
+        let (start, started) = tokio::sync::oneshot::channel();
+        let command = async {
+            tokio::task::spawn_blocking(move || {
+                start.send(()).unwrap();
+                released.recv_timeout(Duration::from_secs(30))
+            });
+            started.await.unwrap();
+        };
+        block_on(command).unwrap();
+        release.send(()).expect("the call is still waiting");
     }
 }

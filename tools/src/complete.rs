@@ -169,11 +169,9 @@ fn ask(before: &[String], question: impl AsyncFnOnce(Client) -> Thrown<Vec<Strin
         // A warning would stand in the middle of the line that is being typed.
         question(connect::connect_telling(&properties, |_| {})?).await
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let names = runtime.ok().and_then(|runtime| {
-        runtime.block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, asked).await.ok()?.ok() })
-    });
-    names.unwrap_or_default()
+    let names =
+        net::tasks::block_on(async { tokio::time::timeout(COMPLETION_TIMEOUT, asked).await.ok()?.ok() });
+    names.ok().flatten().unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -39,8 +39,8 @@ pub fn run(arguments: &[String]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     screen::out(format!("Connecting to {address}"));
-    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(run_lines(address, lines(command.join(" ")))),
+    match net::tasks::block_on(run_lines(address, lines(command.join(" ")))) {
+        Ok(code) => code,
         Err(error) => {
             screen::err(format!("the runtime cannot be started: {error}"));
             ExitCode::FAILURE
@@ -82,8 +82,11 @@ async fn run_lines(address: &str, mut lines: mpsc::Receiver<String>) -> ExitCode
 async fn run_line(address: &str, session: &mut Option<Session>, line: &str) -> Result<(), String> {
     let unsupported = || format!("minikafka's zookeeper-shell does not support `{line}`.\n{USAGE}");
     let command = Command::parse(line).ok_or_else(unsupported)?;
-    if session.take_if(|session| session.has_ended()).is_some() {
-        screen::err("The session has expired, with its ephemeral znodes and watches. Reconnecting.");
+    if let Some(open) = session
+        && open.is_lost().await
+    {
+        *session = None;
+        screen::err("The session is lost, with its ephemeral znodes and watches. Reconnecting.");
     }
     let session = match session {
         Some(session) => session,

@@ -33,7 +33,12 @@ pub use self::watches::{AddWatchMode, WatchedEvent, Watcher};
 pub use crate::path::is_valid as is_valid_path;
 pub use crate::tree::{EventKind, Stat};
 
-const DEFAULT_SESSION_TIMEOUT: Duration = Duration::from_secs(6);
+/// The session timeout of ZooKeeper's own shell.
+const TOOL_SESSION_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a tool looks for a server.
+const TOOL_CONNECT_TIMEOUT: Duration = Duration::from_secs(6);
+/// How long it waits for each one. Two silent servers leave time for a third within a health check's usual 5 s.
+const TOOL_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(2_400);
 /// As an expected version, this matches every version.
 const ANY_VERSION: i32 = -1;
 
@@ -74,9 +79,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// Opens a session with `HOST:PORT,…[/CHROOT]`, with a timeout of 6 s.
+    /// Opens a session with `HOST:PORT,…[/CHROOT]`, with the timeouts of a command-line tool.
     pub async fn connect(address: &str) -> Result<Self, Error> {
-        Self::open(Servers::new(address, DEFAULT_SESSION_TIMEOUT), None).await
+        let servers = Servers::with_attempt_timeout(address, TOOL_SESSION_TIMEOUT, TOOL_ATTEMPT_TIMEOUT);
+        timeout(TOOL_CONNECT_TIMEOUT, Self::open(servers, None)).await.map_err(|_| Error::NoHosts)?
     }
 
     /// Resumes `session`, or opens a new one. Keeps trying for the duration of the session timeout.

@@ -12,7 +12,7 @@ use client::{Admin, Client, Config, ErrorCode, NewTopic, ScramCredential, ScramM
 use serde::Deserialize;
 use settings::providers;
 
-use super::{ContainerError, files, wait};
+use super::{ContainerError, files};
 
 /// How long the brokers may take to start, which includes pulling images and attaching volumes.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
@@ -85,7 +85,7 @@ fn with_admin(file: &Path, job: impl AsyncFnOnce(&Admin) -> Outcome) -> Result<(
     for (key, value) in &properties {
         config.set(key, value).map_err(|e| ContainerError::file(file, &e))?;
     }
-    let outcome = wait::block_on(async { job(&Client::new(config)?.admin()).await })?;
+    let outcome = net::tasks::block_on(async { job(&Client::new(config)?.admin()).await })?;
     outcome.map_err(|error| ContainerError::Refused(error.to_string()))
 }
 

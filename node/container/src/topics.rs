@@ -11,8 +11,8 @@ use protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicCo
 use protocol::messages::{CreateTopicsRequest, TopicName};
 use protocol::{ErrorCode, StrBytes};
 
+use super::ContainerError;
 use super::variables::Pairs;
-use super::{ContainerError, wait};
 
 /// How long to wait for the broker if `START_TIMEOUT` says nothing, in seconds.
 const BROKER_START_TIMEOUT: u64 = 600;
@@ -41,7 +41,7 @@ pub fn create(config: &NodeConfig, variables: &Pairs) -> Result<(), ContainerErr
         .and_then(|seconds| seconds.parse().ok())
         .unwrap_or(BROKER_START_TIMEOUT);
     let end = Instant::now() + Duration::from_secs(timeout);
-    let created = wait::block_on(async {
+    let created = net::tasks::block_on(async {
         loop {
             match ask(host, listener.port, &mut topics).await {
                 Err(e) if Instant::now() < end => {

@@ -52,8 +52,3 @@ fn seconds(text: &str) -> Result<Duration, String> {
     let time = number.and_then(|number| Duration::try_from_secs_f64(number).ok());
     time.ok_or_else(|| "expected a number of seconds".to_owned())
 }
-
-/// Runs a task on a new single-threaded runtime.
-pub fn block_on<T>(task: impl Future<Output = T>) -> io::Result<T> {
-    Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(task))
-}

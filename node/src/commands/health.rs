@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
-use container::{HEALTH_ADDRESS, health, wait};
+use container::{HEALTH_ADDRESS, health};
 use hyper::header::HOST;
 use hyper::{Request, Response};
 use net::http::Stream;
@@ -24,7 +24,7 @@ pub(crate) fn run(address: &str) -> ExitCode {
         return ExitCode::FAILURE;
     };
     let is_of_image = || address == HEALTH_ADDRESS && health::is_here();
-    match wait::block_on(get_readiness(&listener)).flatten() {
+    match net::tasks::block_on(get_readiness(&listener)).flatten() {
         Ok(response) => {
             let body = String::from_utf8_lossy(response.body());
             println!("{}", body.trim_end());

@@ -1,6 +1,11 @@
 //! The commands of `zookeeper-shell` that depend on its session.
 
+use std::io::{BufRead, BufReader, Write};
+use std::process::Stdio;
+
 use minikafka_tests::kafka_tools::run_ours;
+use minikafka_tests::node::process::dying_with_the_test;
+use minikafka_tests::setup;
 use minikafka_tests::zookeeper::{Ensemble, ZooKeeper};
 
 #[test]
@@ -36,4 +41,21 @@ fn watches_print_their_events() {
         events("addWatch /a\nset /a/b 1\ndelete /a/b\nremovewatches /a\ndelete /a"),
         "NodeDataChanged path:/a/b, NodeDeleted path:/a/b"
     );
+}
+
+#[test]
+fn an_open_shell_reconnects_to_a_server_that_has_lost_its_data() {
+    let mut server = ZooKeeper::start_at("127.0.0.1", Ensemble::BuiltIn);
+    let mut command = dying_with_the_test(setup::minikafka());
+    command.args(["zookeeper-shell", &server.address()]).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut shell = command.spawn().unwrap();
+    let mut input = shell.stdin.take().unwrap();
+    let mut output = BufReader::new(shell.stdout.take().unwrap()).lines().map(Result::unwrap);
+    writeln!(input, "create /a").unwrap();
+    assert_eq!(output.nth(1).as_deref(), Some("Created /a"));
+    server.swap_data();
+    writeln!(input, "ls /").unwrap();
+    drop(input);
+    assert_eq!(output.last().as_deref(), Some("[zookeeper]"));
+    assert!(shell.wait().unwrap().success());
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::task::yield_now;
 use tokio_util::task::AbortOnDropHandle;
 use zookeeper::client::{
-    AddWatchMode, Client, CreateMode, Error, Stat, WatchedEvent, Watcher, is_valid_path,
+    AddWatchMode, Client, CreateMode, Error, Stat, State, WatchedEvent, Watcher, is_valid_path,
 };
 
 use super::command::{Action, Command};
@@ -15,6 +15,8 @@ use crate::output::screen;
 
 /// How long the shell waits for the server to end the session.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a command waits for a disconnected session, before it opens a new one.
+const RESUME_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A znode has at most one watch of each kind.
 #[derive(PartialEq, Eq, Hash)]
@@ -43,9 +45,11 @@ impl Session {
         }
     }
 
-    /// Whether the session has expired.
-    pub(super) fn has_ended(&self) -> bool {
-        self.client.has_ended()
+    /// Whether the session has expired or cannot be resumed, as on a server that has lost its data.
+    pub(super) async fn is_lost(&self) -> bool {
+        let mut state = self.client.state();
+        let settled = state.wait_for(|state| !matches!(state, State::Connecting));
+        tokio::time::timeout(RESUME_TIMEOUT, settled).await.is_err() || self.client.has_ended()
     }
 
     /// Ends the session, which deletes its ephemeral znodes.

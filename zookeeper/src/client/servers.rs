@@ -24,7 +24,7 @@ use crate::request::Connect;
 
 /// The name by which existing log filters select the warning about an unreachable server.
 const LOG_TARGET: &str = "minikafka_controller::store::zookeeper::session::servers";
-const DEFAULT_PORT: u16 = 2181;
+const DEFAULT_PORT: &str = "2181";
 /// The pauses between two rounds over all servers.
 pub(super) const RECONNECT_BACKOFF_MIN: Duration = Duration::from_millis(50);
 const RECONNECT_BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -57,6 +57,8 @@ pub struct Servers {
     /// Counts the attempts. It moves on before each, so one that is given up does not hide the other servers.
     turn: AtomicUsize,
     pub(super) session_timeout: Duration,
+    /// Limits [`Servers::attempt_timeout`].
+    max_attempt_timeout: Duration,
     /// The newest transaction that this node is known to have seen. A server that lacks it refuses the connection.
     last_zxid: AtomicI64,
 }
@@ -73,20 +75,25 @@ struct Server {
 impl Servers {
     /// `connect` is `HOST[:PORT],…[/CHROOT]`.
     pub fn new(connect: &str, session_timeout: Duration) -> Arc<Self> {
+        Self::with_attempt_timeout(connect, session_timeout, Duration::MAX)
+    }
+
+    /// Like [`Servers::new`], but gives up on a silent server after at most `max_attempt_timeout`.
+    pub(super) fn with_attempt_timeout(
+        connect: &str,
+        session_timeout: Duration,
+        max_attempt_timeout: Duration,
+    ) -> Arc<Self> {
         let connect = connect.trim().replace("tcp://", "");
         let (list, chroot) = connect.split_at(connect.find('/').unwrap_or(connect.len()));
-        let server = |name: &str| {
-            let has_port = name.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
-            let name = if has_port { name.to_owned() } else { format!("{name}:{DEFAULT_PORT}") };
-            Server { name, turn: AtomicUsize::new(0), warned: LogPause::default() }
-        };
         // The brokers of a cluster begin with different servers.
         let turn = AtomicUsize::new(steady_ms().rem_euclid(1 << 16) as usize);
         Arc::new(Self {
-            all: list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(server).collect(),
+            all: list.split(',').map(str::trim).filter(|name| !name.is_empty()).map(Server::new).collect(),
             chroot: chroot.trim_end_matches('/').to_owned(),
             turn,
             session_timeout,
+            max_attempt_timeout,
             last_zxid: AtomicI64::new(0),
         })
     }
@@ -156,11 +163,21 @@ impl Servers {
 
     /// The timeout for one address of a name. Silent servers leave a part of the session for the others.
     fn attempt_timeout(&self, addresses: usize) -> Duration {
-        self.session_timeout / u32::try_from(self.all.len() * addresses).unwrap_or(u32::MAX).clamp(3, 9)
+        let attempts = u32::try_from(self.all.len() * addresses).unwrap_or(u32::MAX).clamp(3, 9);
+        (self.session_timeout / attempts).min(self.max_attempt_timeout)
     }
 }
 
 impl Server {
+    /// As in ZooKeeper's own client, the port can be empty, and any host can be in brackets.
+    fn new(address: &str) -> Self {
+        let (host, port) =
+            address.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).unwrap_or((address, ""));
+        let host = if host.contains(':') { host } else { host.trim_matches(['[', ']']) };
+        let port = if port.is_empty() { DEFAULT_PORT } else { port };
+        Self { name: format!("{host}:{port}"), turn: AtomicUsize::new(0), warned: LogPause::default() }
+    }
+
     fn is_valid(&self) -> bool {
         self.name.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
     }
@@ -251,9 +268,9 @@ mod tests {
 
     #[test]
     fn a_name_without_a_port_gets_that_of_zookeeper() {
-        let servers = Servers::new("a , b:1,,[::1],[::1]:2", Duration::from_secs(18));
+        let servers = Servers::new("a , b:1,,[::1],[::1]:2,c:,[d]:3,[::1]:", Duration::from_secs(18));
         let names: Vec<&str> = servers.all.iter().map(|server| server.name.as_str()).collect();
-        assert_eq!(names, ["a:2181", "b:1", "[::1]:2181", "[::1]:2"]);
+        assert_eq!(names, ["a:2181", "b:1", "[::1]:2181", "[::1]:2", "c:2181", "d:3", "[::1]:2181"]);
     }
 
     #[tokio::test]

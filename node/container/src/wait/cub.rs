@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Parser, ValueEnum};
 use net::client::{ClientLimits, Connection};
+use net::tasks::block_on;
 use protocol::messages::MetadataRequest;
 use rustix::fs::{Access, access};
 
 use super::http::{Request, Url, basic_login};
-use super::{block_on, connect, seconds};
+use super::{connect, seconds};
 
 /// Time between two attempts.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);

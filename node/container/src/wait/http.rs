@@ -10,10 +10,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::body::Bytes;
 use hyper::header::HeaderName;
+use net::tasks::block_on;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::tcp::ReadHalf;
-
-use super::block_on;
 
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
