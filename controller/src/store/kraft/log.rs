@@ -19,6 +19,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use metadata::directory::METADATA_TOPIC_ID;
+use protocol::batch::BatchHeader;
 use protocol::batch::control::ControlRecord;
 use raft::log::LogError;
 use raft::snapshot::{DELETED_SUFFIX, PARTIAL_SUFFIX, file_name, parse_file_name};
@@ -67,13 +68,13 @@ pub enum OpenError {
     Damaged(#[source] storage::OpenError),
     /// The leader epoch of the last batch is corrupt. No checksum covers it.
     #[error(
-        "the metadata log cannot be used: the batch at offset {offset} in {dir} has a corrupt leader epoch. Restore the \
-         last segment, or copy the directory from another controller"
+        "the metadata log cannot be used: the batch at offset {offset} in {dir}, or the one before it, has a corrupt leader \
+         epoch. Restore the segment, or copy the directory from another controller"
     )]
     Epoch {
         /// The directory of the log.
         dir: PathBuf,
-        /// The base offset of the batch.
+        /// The base offset of the last batch.
         offset: i64,
     },
 }
@@ -199,21 +200,23 @@ impl KraftLog {
     }
 }
 
-/// Refuses a log whose last epoch begins with a data batch, because a leader begins its epoch with a control batch. An epoch that is
-/// too high would let this node win an election without the newest records.
+/// Refuses a log whose last batch raises the epoch but is not a control batch, with which every leader begins. An epoch that is too
+/// high would let this node win an election without the newest records. The storage layer ignores such an epoch in an earlier batch.
 fn check_last_epoch(log: &storage::Log) -> Result<(), OpenError> {
-    let previous_epoch = log.latest_epoch().and_then(|epoch| log.end_offset_for_epoch(epoch - 1));
-    let end = log.log_end_offset();
-    let Some((_, offset)) =
-        previous_epoch.filter(|(_, offset)| (log.log_start_offset() + 1..end).contains(offset))
-    else {
-        return Ok(());
+    let header_before = |end: i64| -> io::Result<Option<BatchHeader>> {
+        if end <= log.log_start_offset() {
+            return Ok(None);
+        }
+        let bytes = log.read(end - 1, 1, end, true).map_err(io::Error::other)?.read()?;
+        Ok(BatchHeader::parse_current(&bytes).ok())
     };
-    let bytes = log.read(offset, 1, end, true).map_err(io::Error::other)?.read()?;
-    if raft::batch::batches(&bytes).next().is_some_and(|batch| batch.is_ok_and(|batch| batch.is_control())) {
-        return Ok(());
+    if let Some(last) = header_before(log.log_end_offset())?.filter(|last| !last.is_control())
+        && let Some(previous) = header_before(last.base_offset)?
+        && previous.partition_leader_epoch < last.partition_leader_epoch
+    {
+        return Err(OpenError::Epoch { dir: log.dir().to_owned(), offset: last.base_offset });
     }
-    Err(OpenError::Epoch { dir: log.dir().to_owned(), offset })
+    Ok(())
 }
 
 /// The complete snapshots in `dir`, by ascending id. Deletes snapshots that were never finished.

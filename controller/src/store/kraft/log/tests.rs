@@ -179,6 +179,20 @@ fn a_corrupt_epoch_in_the_last_batch_is_refused() {
     assert_eq!(restart(temporary.path()), (6, false));
 }
 
+/// Retention moves the start of the first epoch up to the snapshot, which can be in the middle of a segment.
+#[test]
+fn an_epoch_that_retention_has_shortened_is_not_corrupt() {
+    let (temporary, _) = three_segments();
+    let mut log = KraftLog::open(temporary.path(), config()).unwrap();
+    let id = OffsetAndEpoch { offset: 3, epoch: 1 };
+    log.snapshot_writer(id)(b"a snapshot").unwrap();
+    log.adopt_snapshot(id, b"a snapshot", 0).unwrap();
+    log.delete_before(id).unwrap();
+    log.close().unwrap();
+    drop(log);
+    assert_eq!(restart(temporary.path()), (6, false));
+}
+
 #[test]
 fn valid_segments_below_a_snapshot_survive_a_repair() {
     let (temporary, [first, _, last]) = three_segments();
