@@ -25,7 +25,7 @@ pub(crate) struct Shell {
     target: PathBuf,
     /// The file that gets the output in place of the terminal.
     log: Option<Arc<File>>,
-    has_lowest_priority: bool,
+    has_low_priority: bool,
 }
 
 impl Shell {
@@ -34,17 +34,12 @@ impl Shell {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("xtask/ lies in the repository");
         let exe = std::env::current_exe().expect("the path of the running program");
         let target = exe.ancestors().nth(2).expect("the program lies two levels under the target directory");
-        Shell {
-            root: root.to_path_buf(),
-            target: target.to_path_buf(),
-            log: None,
-            has_lowest_priority: false,
-        }
+        Shell { root: root.to_path_buf(), target: target.to_path_buf(), log: None, has_low_priority: false }
     }
 
-    /// A shell whose commands get only the processor time that nobody else wants.
-    pub(crate) fn at_lowest_priority(&self) -> Shell {
-        Shell { has_lowest_priority: true, ..self.clone() }
+    /// A shell whose commands give way to the tests. At the lowest priority, they would hardly progress on a busy machine.
+    pub(crate) fn at_low_priority(&self) -> Shell {
+        Shell { has_low_priority: true, ..self.clone() }
     }
 
     /// Runs a step whose output would mix with that of others. The output goes to a file, and is printed after a failure.
@@ -185,9 +180,9 @@ impl Shell {
     /// A command without the variables in which cargo describes this package. Build scripts watch them, so with them cargo
     /// would build again what the user has just built.
     fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(if self.has_lowest_priority { "nice" } else { program });
-        if self.has_lowest_priority {
-            command.args(["-n", "19", program]);
+        let mut command = Command::new(if self.has_low_priority { "nice" } else { program });
+        if self.has_low_priority {
+            command.args(["-n", "10", program]);
         }
         for name in std::env::vars_os().filter_map(|(name, _)| name.into_string().ok()) {
             if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {

@@ -5,7 +5,7 @@
 //! ```text
 //!   set-up ───────────────────────────┬─ tests, each in its own process; the kits ────┬─ result
 //!   release build ─┬─ test programs ──┤                                               │
-//!                  └─ image ──────────┴─ doc tests, other systems (lowest priority) ──┘
+//!                  └─ image ──────────┴─ doc tests, other systems (low priority) ─────┘
 //! ```
 
 mod load;
@@ -159,7 +159,7 @@ fn build_for_release(
 /// The compilers get the CPU time that the tests leave. Steps that download keep their priority, or they would time out.
 fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
     let doc_tests =
-        |shell: &Shell| scope.builder(&shell.at_lowest_priority())?.cargo_test(&[], &["-q", "--doc"]);
+        |shell: &Shell| scope.builder(&shell.at_low_priority())?.cargo_test(&[], &["-q", "--doc"]);
     let mut steps = vec![("doc tests", shell.in_background("doc-tests", doc_tests).map(|()| None))];
     if scope != Scope::Check {
         steps.push((
@@ -169,7 +169,7 @@ fn beside_the_tests(shell: &Shell, scope: Scope) -> Vec<Step> {
         steps.push(("the Helm chart", shell.in_background("chart", kubernetes::lint)));
         let checks: &[_] = if scope == Scope::All { &cross::CHECKS } else { &[cross::MACOS] };
         let types = shell.in_background("cross", |shell| match cross::setup(shell) {
-            Ok(()) => cross::run(&shell.at_lowest_priority(), checks).map(|()| None),
+            Ok(()) => cross::run(&shell.at_low_priority(), checks).map(|()| None),
             Err(Failed(why)) => Ok(Some(why)),
         });
         steps.push(("the type checks for other systems", types));

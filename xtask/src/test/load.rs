@@ -12,7 +12,7 @@ const INTERVAL: Duration = Duration::from_millis(300);
 /// The ticks of all processors so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Ticks {
-    /// Idle, or given to the steps that run at the lowest priority.
+    /// Idle, or given to the steps that run at a low priority.
     spare: u64,
     all: u64,
 }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_of_the_lowest_priority_is_room_and_a_wait_for_the_disk_is_none() {
+    fn work_of_low_priority_is_room_and_a_wait_for_the_disk_is_none() {
         let since_boot = |stat| had_room(Ticks::default(), parse(stat).unwrap_or_default());
         assert!(since_boot("cpu  50 30 10 10 0 0 0 0 0 0\ncpu0 1 2 3"));
         assert!(!since_boot("cpu  50 0 10 10 30 0 0 0 0 0"));
