@@ -124,9 +124,10 @@ async fn acknowledgements_that_are_lost_with_the_connection_are_reported() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broker_that_hangs_delays_only_its_own_acknowledgements() {
     let (scene, mut consumer) = Scene::new("2", &[]).await;
-    scene
-        .kafka
-        .post("rules", json!({"when": {"api": "ShareAcknowledge", "node": 1}, "then": {"hold": true}}));
+    // A ShareFetch that the consumer has asked for, but not sent yet, carries acknowledgements too.
+    for api in ["ShareAcknowledge", "ShareFetch"] {
+        scene.kafka.post("rules", json!({"when": {"api": api, "node": 1}, "then": {"hold": true}}));
+    }
     scene.accept_all(&mut consumer);
     let closed = tokio::spawn(consumer.close());
     scene.wait_for_lag(3);
