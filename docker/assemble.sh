@@ -14,7 +14,7 @@ for package in bash-static busybox-static; do
 done
 # Mozilla's CAs only: the bundle in /etc/ssl would include private ones from the base image.
 mkdir -p "$root/etc/ssl/certs"
-# net/src/tls/settings.rs recognizes the bundle by its first line.
+# crates/net/src/tls/settings.rs recognizes the bundle by its first line.
 echo '# Public CAs of the minikafka image' |
   awk 1 - /usr/share/ca-certificates/mozilla/*.crt > "$root/etc/ssl/certs/ca-certificates.crt"
 install -D -m 644 /usr/share/doc/ca-certificates/copyright "$root/usr/share/doc/ca-certificates/copyright"

@@ -311,7 +311,7 @@ mod tests {
     #[test]
     fn the_formats_before_kafka_0_11_are_read() {
         let mut chunk = chunk(Vec::new(), 7, &[]);
-        chunk.batches = Bytes::from_static(include_bytes!("../../protocol/testdata/old-formats.log"));
+        chunk.batches = Bytes::from_static(include_bytes!("../../crates/protocol/testdata/old-formats.log"));
         let first = chunk.next().unwrap().unwrap();
         assert_eq!((first.offset, first.timestamp, first.value), (7, -1, Some("v7".into())));
         assert_eq!(offsets(&mut chunk), (8..40).chain([40, 42, 44, 45]).collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! `cargo xtask codegen`: generates `protocol/src/generated/` and the tables in `protocol/src/schema/` from the message
+//! `cargo xtask codegen`: generates `crates/protocol/src/generated/` and the tables in `crates/protocol/src/schema/` from the message
 //! schemas in Apache Kafka's jars.
 //!
 //! The output has the schemas' names, types, versions and defaults, but none of their prose.
@@ -58,7 +58,7 @@ fn files(shell: &Shell) -> Result<Vec<(String, String)>, Failed> {
     let tables = tables::files(&kraft, &zookeeper).map_err(Failed)?;
     let structs = structs::files(&kraft, &zookeeper).map_err(Failed)?;
     let file = |(name, purpose, body)| {
-        (format!("protocol/src/{name}.rs"), format!("//! {purpose}\n{source}\n{body}"))
+        (format!("crates/protocol/src/{name}.rs"), format!("//! {purpose}\n{source}\n{body}"))
     };
     Ok(tables.into_iter().chain(structs).map(file).collect())
 }

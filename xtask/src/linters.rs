@@ -16,23 +16,23 @@ const EXEMPT_SCRIPTS: &[&str] = &[
     "docker/tests/compose/update_run.sh",
     "docker/tests/secrets.sh",
     "docker/tests/zookeeper.sh",
-    "security/testdata/curves/",
-    "security/testdata/old/",
+    "crates/security/testdata/curves/",
+    "crates/security/testdata/old/",
     "tests/compat/aiokafka/",
     "tests/compat/kafka-home/bin/kafka-run-class.sh",
     "tests/scripts/",
 ];
 /// The Java programs that are not exempt.
 const JAVA: &[&str] = &[
-    "security/testdata/origins/Make.java",
-    "text/testdata/properties/Record.java",
+    "crates/security/testdata/origins/Make.java",
+    "crates/text/testdata/properties/Record.java",
     "tests/clients/java/WarmUp.java",
 ];
 
 const ACTIONLINT: &str = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
 
 /// The JavaScript of the page.
-const PAGE: &str = "steering/page/web";
+const PAGE: &str = "crates/page/web";
 
 /// Runs all, after the set-up. If this machine cannot run some, returns the reasons.
 pub(crate) fn run(shell: &Shell) -> Result<Option<String>, Failed> {
@@ -79,7 +79,7 @@ fn javascript(shell: &Shell) -> Result<Option<String>, Failed> {
     setup::node_modules(
         shell,
         &dir,
-        &["steering/page/lint/package.json", "steering/page/lint/eslint.config.js"],
+        &["crates/page/lint/package.json", "crates/page/lint/eslint.config.js"],
     )?;
     let path = |name: &str| dir.join(name).display().to_string();
     let words = ["--max-warnings=0", "--config", &path("eslint.config.js"), PAGE];

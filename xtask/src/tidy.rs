@@ -74,7 +74,8 @@ const PURE: &[&str] = &["protocol", "text", "security", "metadata", "raft", "sto
 const IMPURE: &[&str] = &["tokio", "tokio-util", "getrandom", "rand", "mio"];
 
 /// The crates that serve both modes of the controller.
-const BOTH_MODES: &[&str] = &["broker/src/", "controller/src/", "net/src/", "raft/src/", "storage/src/"];
+const BOTH_MODES: &[&str] =
+    &["broker/src/", "controller/src/", "crates/net/src/", "crates/raft/src/", "crates/storage/src/"];
 /// The only places in these crates that know ZooKeeper mode: the store, the source of metadata, and what connects them.
 const ZOOKEEPER_MODE: &[&str] = &[
     "broker/src/metadata_source/zookeeper",
@@ -186,9 +187,8 @@ fn circles(sources: &[(String, String)]) -> Result<Vec<String>, Failed> {
     for (layer, _) in LAYERS {
         let start = match *layer {
             "kit" => "kits/rust/src/".to_owned(),
-            "settings" | "container" => format!("node/{layer}/src/"),
-            "page" => "steering/page/src/".to_owned(),
-            _ => format!("{layer}/src/"),
+            "broker" | "controller" | "client" | "node" | "xtask" => format!("{layer}/src/"),
+            _ => format!("crates/{layer}/src/"),
         };
         let inside =
             sources.iter().filter_map(|(path, text)| Some((path.strip_prefix(&start)?, text.as_str())));

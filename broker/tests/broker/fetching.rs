@@ -258,7 +258,7 @@ async fn read_committed_on_a_log_of_apache_kafka() {
             std::fs::remove_file(data.join(".kafka_cleanshutdown")).unwrap();
             std::fs::remove_dir_all(&folder).unwrap();
             std::fs::create_dir(&folder).unwrap();
-            let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../storage/testdata/txn");
+            let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/../crates/storage/testdata/txn");
             for entry in std::fs::read_dir(golden).unwrap() {
                 let name = entry.as_ref().unwrap().file_name().into_string().unwrap();
                 if let Some((offset, kind)) = name.strip_prefix("txn-0-").and_then(|n| n.split_once('.')) {

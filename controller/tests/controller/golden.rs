@@ -15,7 +15,7 @@ use uuid::Uuid;
 use crate::node::{CLUSTER_ID, Node, create_topics, register, unfence};
 
 fn golden(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../metadata/testdata").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/metadata/testdata").join(name)
 }
 
 /// Copies a recorded folder of Apache Kafka into a metadata log directory.

@@ -7,7 +7,7 @@
 //!                                      runner ─▶ the command ─▶ its clusters
 //! ```
 //!
-//! Only this file and `runner` do IO or read the clock. The clusters' side is `steering/src/cluster/exploration.rs`.
+//! Only this file and `runner` do IO or read the clock. The clusters' side is `crates/steering/src/cluster/exploration.rs`.
 
 mod compare;
 mod fault;

@@ -2,7 +2,7 @@
 //! They also take the options of Apache Kafka 4.2 to 4.4 (`args::newer_options`), and those of 2 and 3
 //! (`args::older_options`, `znodes`).
 //!
-//! Each tool has a module. It reads its options from the usage text that it prints (`tools/usage/`), asks the cluster
+//! Each tool has a module. It reads its options from the usage text that it prints (`crates/tools/usage/`), asks the cluster
 //! through the `client` library, and renders the response with pure functions.
 //!
 //! | modules | purpose |

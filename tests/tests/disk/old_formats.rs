@@ -16,7 +16,7 @@ use protocol::messages::{FindCoordinatorRequest, GroupId, OffsetFetchRequest};
 
 /// Written by Apache Kafka 3.9.2: both formats, plain and with gzip, snappy and lz4. The record at offset n has the key
 /// `k{n % 7}` and the value `v{n}`. There are none at 41 and 43, and 42 is a tombstone. The last one is 45.
-const OLD: &[u8] = include_bytes!("../../../protocol/testdata/old-formats.log");
+const OLD: &[u8] = include_bytes!("../../../crates/protocol/testdata/old-formats.log");
 /// A wrapper of format 1 with gzip, as Apache Kafka 3.9.2 writes it. The group `g` commits the offsets 11 and then 12 for
 /// partition 0 of `t`.
 const OLD_COMMITS: &[u8] = include_bytes!("../../testdata/old-format-offsets.log");

@@ -78,7 +78,8 @@ fn is_path(code: &str, entries: &[String]) -> bool {
 #[test]
 fn a_wrong_path_is_noticed() {
     let entries = markdown::entries("");
-    let right = "`broker/src/api.rs`, `replica/leader.rs`, `raft/src/`, [`README.md`](x), broker/src/x.rs";
+    let right =
+        "`broker/src/api.rs`, `replica/leader.rs`, `crates/raft/src/`, [`README.md`](x), broker/src/x.rs";
     let no_paths = "`docs/*.md`, `/v1/`, `apache/kafka`, `target/release/`, `acks=all`";
     assert!(lost_paths(right, &entries).is_empty());
     assert!(lost_paths(no_paths, &entries).is_empty());

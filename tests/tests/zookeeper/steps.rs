@@ -1,5 +1,5 @@
 //! Does with three brokers what was done with three brokers of Apache Kafka 3.9.2, in 35 steps, and compares every znode
-//! after each step with what Apache Kafka left (`metadata/testdata/zookeeper-3.9.2.jsonl`).
+//! after each step with what Apache Kafka left (`crates/metadata/testdata/zookeeper-3.9.2.jsonl`).
 //!
 //! Not compared are ids, times, ports and salts. [`DIFFERENCES`] has everything else that minikafka writes otherwise.
 //! Chance decided three things for Apache Kafka, and the steps here ask for its result: where replicas are, which broker
@@ -21,7 +21,7 @@ use protocol::messages::create_topics_request::{
 use protocol::messages::{BrokerId, CreateTopicsRequest};
 use serde_json::{Value, json};
 
-const GOLDEN: &str = include_str!("../../../metadata/testdata/zookeeper-3.9.2.jsonl");
+const GOLDEN: &str = include_str!("../../../crates/metadata/testdata/zookeeper-3.9.2.jsonl");
 /// The longest time until the znodes are those of a step.
 const LIMIT: Duration = Duration::from_secs(40);
 

@@ -1,4 +1,4 @@
-//! Turns schemas into struct definitions for the macros in `protocol/src/message.rs`.
+//! Turns schemas into struct definitions for the macros in `crates/protocol/src/message.rs`.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

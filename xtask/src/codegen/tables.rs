@@ -1,4 +1,4 @@
-//! Turns schemas into the source of the tables. `protocol/src/schema/field.rs` has the functions that the tables call.
+//! Turns schemas into the source of the tables. `crates/protocol/src/schema/field.rs` has the functions that the tables call.
 
 use serde_json::Value;
 

@@ -66,10 +66,10 @@ fn coordinator() -> Arc<GroupCoordinator> {
 /// The `__consumer_offsets` from a directory of Apache Kafka 4.1.2.
 fn golden(coordinator: &GroupCoordinator) {
     let logs: [&[u8]; 4] = [
-        include_bytes!("../../../../coordinator/testdata/consumer_offsets/0.log"),
-        include_bytes!("../../../../coordinator/testdata/consumer_offsets/1.log"),
-        include_bytes!("../../../../coordinator/testdata/consumer_offsets/2.log"),
-        include_bytes!("../../../../coordinator/testdata/consumer_offsets/3.log"),
+        include_bytes!("../../../../crates/coordinator/testdata/consumer_offsets/0.log"),
+        include_bytes!("../../../../crates/coordinator/testdata/consumer_offsets/1.log"),
+        include_bytes!("../../../../crates/coordinator/testdata/consumer_offsets/2.log"),
+        include_bytes!("../../../../crates/coordinator/testdata/consumer_offsets/3.log"),
     ];
     for (partition, log) in (0..).zip(logs) {
         coordinator.resign(partition, None);
