@@ -10,11 +10,11 @@ use serde_json::Value;
 use crate::circles::Uses;
 use crate::shell::{Failed, Shell, WORKSPACE};
 
-/// The most lines of a Rust file. Files that contain only tests are exempt.
+/// The most lines of code in a Rust file. Files that contain only tests are exempt.
 const FILE_CAP: usize = 1000;
 /// The most modules in one folder of a crate.
 const FOLDER_CAP: usize = 27;
-/// The most lines of a function. The `=>` lines of a flat match do not count.
+/// The most lines of code in a function. The `=>` lines of a flat match do not count.
 const FUNCTION_CAP: usize = 70;
 /// Each crate, and the crates of the workspace that it may use. `tests`, `sim` and `xtask` may use any crate.
 const LAYERS: &[(&str, &[&str])] = &[
@@ -237,8 +237,9 @@ fn file(path: &str, text: &str) -> Vec<String> {
         complaints.push(format!("{path}: name it after the module, beside its directory"));
     }
     let lines: Vec<&str> = text.lines().collect();
-    if lines.len() > FILE_CAP && !is_test {
-        complaints.push(format!("{path}: {} lines, more than {FILE_CAP}", lines.len()));
+    let lines_of_code = lines.iter().filter(|line| is_code(line)).count();
+    if lines_of_code > FILE_CAP && !is_test {
+        complaints.push(format!("{path}: {lines_of_code} lines of code, more than {FILE_CAP}"));
     }
     if !is_test {
         complaints.extend(long_functions(path, &lines));
@@ -250,6 +251,12 @@ fn file(path: &str, text: &str) -> Vec<String> {
         complaints.push(format!("{path}: a clock of a thread: the time is an argument, or a `Clock`"));
     }
     complaints
+}
+
+/// Blank lines and comments do not count toward a limit, so that no limit is a reason to leave them out.
+fn is_code(line: &str) -> bool {
+    let line = line.trim_start();
+    !line.is_empty() && !line.starts_with("//")
 }
 
 /// Counts the lines that name ZooKeeper mode where both modes have the same code.
@@ -289,13 +296,28 @@ fn long_functions(path: &str, lines: &[&str]) -> Vec<String> {
         let indent = &line[..line.len() - code.len()];
         let end = lines[start..].iter().position(|l| l.strip_prefix(indent) == Some("}")).unwrap_or(0);
         let body = &lines[start..=start + end];
-        let counted = body.iter().filter(|l| !l.contains("=>")).count();
+        let counted = body.iter().filter(|line| is_code(line) && !line.contains("=>")).count();
         if counted > FUNCTION_CAP {
             complaints.push(format!(
-                "{path}:{}: a function of {counted} lines, more than {FUNCTION_CAP}",
+                "{path}:{}: a function with {counted} lines of code, more than {FUNCTION_CAP}",
                 start + 1
             ));
         }
     }
     complaints
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn blank_lines_and_comments_do_not_count_toward_the_function_limit() {
+        let function =
+            |steps| format!("//! A file.\nfn f() {{\n{}}}\n", "\n    // Why.\n    step();\n".repeat(steps));
+
+        // The signature and the closing brace are code too.
+        assert_eq!(file("a.rs", &function(FUNCTION_CAP - 2)), [""; 0]);
+        assert_eq!(file("a.rs", &function(FUNCTION_CAP - 1)).len(), 1);
+    }
 }
