@@ -333,7 +333,7 @@ pub(crate) struct FormatOptions {
     /// The cluster id
     #[arg(long, short = 't', value_name = "ID")]
     pub(crate) cluster_id: String,
-    /// A SCRAM credential, such as SCRAM-SHA-256=[name=alice,password=alice-secret]; can be repeated
+    /// A SCRAM credential, such as SCRAM-SHA-256=[name=admin,password=admin-secret]; can be repeated
     #[arg(long, short = 'S', value_name = "CREDENTIAL")]
     pub(crate) add_scram: Vec<String>,
     /// Skip directories that are already formatted

@@ -493,7 +493,7 @@ pub(crate) mod offsets {
 
         pub struct OffsetCommitValue(0..=4, flexible 4..) {
             offset: i64;
-            /// The leader epoch of the last record that the consumer has read, -1 if unknown.
+            /// The leader epoch in which the last consumed record was written, or -1 if unknown.
             leader_epoch: i32 = -1, ignorable 3..;
             metadata: String;
             commit_timestamp: i64;

@@ -452,7 +452,7 @@ const KEYS = [
         => group_share_assignment_interval_ms: i32,
     list("group.share.assignors").or("simple"),
     int("group.share.delivery.count.limit").or("5").between(2, 10)
-        .does("Maximum number of delivery attempts for a record. After that, the record is archived."),
+        .does("How many times a record can be delivered before it is archived."),
     int("group.share.heartbeat.interval.ms").or("5000").at_least(1)
         .does("Heartbeat interval for members of a share group.")
         => group_share_heartbeat_interval_ms: i32,

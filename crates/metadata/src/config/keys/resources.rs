@@ -45,7 +45,7 @@ pub(super) const GROUP: &[ConfigDef] = &[
         .or("5")
         .at_least(2)
         .falls_back_to(&[same("group.share.delivery.count.limit")])
-        .does("Maximum number of delivery attempts for a record."),
+        .does("How many times a record can be delivered before it is archived."),
     int("share.heartbeat.interval.ms")
         .or("5000")
         .at_least(1)
