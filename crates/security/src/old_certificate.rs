@@ -1,36 +1,36 @@
 //! Certificates without extensions, which Java accepts and rustls does not.
 //!
-//! Most guides for Kafka sign with `openssl x509 -req`. Up to OpenSSL 3.1, that makes a certificate of version 1. It names its
-//! host only in the subject.
+//! Most guides for Kafka sign with `openssl x509 -req`. Up to OpenSSL 3.1, that produces an X.509 version 1 certificate,
+//! which has the host name only in its subject.
 
 use rustls_pki_types::{SignatureVerificationAlgorithm, TrustAnchor};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate, X509Version};
 
 use crate::der::{BIT_STRING, DerReader, SEQUENCE};
 
-/// The algorithms of signatures that count.
+/// The accepted signature algorithms.
 pub type Algorithms<'a> = &'a [&'static dyn SignatureVerificationAlgorithm];
 
-/// A certificate of version 1.
+/// An X.509 version 1 certificate.
 pub struct OldCertificate<'a> {
     parsed: X509Certificate<'a>,
     bytes: &'a [u8],
 }
 
 impl<'a> OldCertificate<'a> {
-    /// `None` for every other certificate.
+    /// Returns `None` unless `bytes` is a version 1 certificate without extensions.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (rest, parsed) = X509Certificate::from_der(bytes).ok()?;
         let is_old = rest.is_empty() && parsed.version() == X509Version::V1 && parsed.extensions().is_empty();
         is_old.then_some(Self { parsed, bytes })
     }
 
-    /// The public key with its algorithm, as encoded.
+    /// The DER-encoded SubjectPublicKeyInfo.
     pub fn public_key(&self) -> &[u8] {
         self.parsed.public_key().raw
     }
 
-    /// Whether this authority has signed it. An authority for only some names does not count: nothing here checks them.
+    /// Whether this CA has signed the certificate. CAs with name constraints are rejected, because those are not evaluated.
     pub fn is_issued_by(&self, authority: &TrustAnchor<'_>, algorithms: Algorithms<'_>) -> bool {
         is_issued_by(self.bytes, authority, algorithms)
     }
@@ -43,7 +43,7 @@ impl<'a> OldCertificate<'a> {
     }
 }
 
-/// Whether a CA of the truststore, which is for all names, has signed a certificate of any version.
+/// Whether a trusted CA without name constraints has signed a certificate of any version.
 pub(crate) fn is_issued_by(
     certificate: &[u8],
     authority: &TrustAnchor<'_>,
@@ -60,7 +60,7 @@ pub(crate) fn has_signed_certificate(issuer: &[u8], certificate: &[u8], algorith
     signer.is_some_and(|(name, key)| is_signed(certificate, name, key, algorithms))
 }
 
-/// Whether a certificate has this issuer, and a signature of this key.
+/// Whether a certificate names this issuer and is signed with this key.
 fn is_signed(certificate: &[u8], issuer: &[u8], key: &[u8], algorithms: Algorithms<'_>) -> bool {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
     let Some((signed, named, signature)) = parts(certificate) else { return false };
@@ -75,7 +75,7 @@ fn parts(certificate: &[u8]) -> Option<(&[u8], &[u8], &[u8])> {
     Some((parts.expect(SEQUENCE)?.whole, parts.expect(SEQUENCE)?.content, bits(&mut parts)?))
 }
 
-/// Whether the common name in the subject is this host. As in Java, it counts only if no alternative name is that of a host.
+/// Whether the subject's common name matches this host. As in Java, it is ignored if there is a DNS subject alternative name.
 pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
     let Ok((_, parsed)) = X509Certificate::from_der(certificate) else { return false };
     let Ok(others) = parsed.subject_alternative_name() else { return false };
@@ -83,11 +83,12 @@ pub fn has_common_name(certificate: &[u8], host: &str) -> bool {
     if others.any(|name| matches!(name, GeneralName::DNSName(_) | GeneralName::Invalid(..))) {
         return false;
     }
+
     let name = parsed.subject().iter_common_name().last().and_then(|name| name.as_str().ok());
     name.is_some_and(|name| names_host(name, host))
 }
 
-/// Whether a trusted certificate may sign others. As in Java, it has to say so, unless it is of version 1.
+/// Whether a trusted certificate may sign others. As in Java, it must be marked as a CA or be a version 1 certificate.
 pub fn is_authority(certificate: &[u8]) -> bool {
     X509Certificate::from_der(certificate).is_ok_and(|(_, parsed)| {
         let may_sign =
@@ -96,19 +97,19 @@ pub fn is_authority(certificate: &[u8]) -> bool {
     })
 }
 
-/// The first and the last second of the life of any certificate, since 1970.
+/// The validity period of a certificate of any version, in seconds since the Unix epoch. Both ends are inclusive.
 pub fn validity(certificate: &[u8]) -> Option<(i64, i64)> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     Some((parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp()))
 }
 
-/// Whether the certificate of a CA allows only some names. True if that cannot be told.
+/// Whether a CA certificate has name constraints. Also returns true if it cannot be parsed.
 pub fn limits_names(certificate: &[u8]) -> bool {
     !X509Certificate::from_der(certificate)
         .is_ok_and(|(_, parsed)| matches!(parsed.name_constraints(), Ok(None)))
 }
 
-/// A star at the beginning stands for one label.
+/// Whether `name` matches `host`. A leading wildcard matches exactly one label.
 fn names_host(name: &str, host: &str) -> bool {
     match name.strip_prefix("*.") {
         Some(domain) => host.split_once('.').is_some_and(|(_, rest)| rest.eq_ignore_ascii_case(domain)),
@@ -116,7 +117,7 @@ fn names_host(name: &str, host: &str) -> bool {
     }
 }
 
-/// `key` has the algorithm of a public key, and then its bits.
+/// Verifies a signature. `key` is the content of a SubjectPublicKeyInfo: the algorithm identifier, then the key bits.
 fn verifies(
     algorithm: &dyn SignatureVerificationAlgorithm,
     key: &[u8],
@@ -132,7 +133,7 @@ fn content(sequence: &[u8]) -> Option<&[u8]> {
     Some(DerReader(sequence).expect(SEQUENCE)?.content)
 }
 
-/// Reads a string of bits that fill whole bytes.
+/// Reads a DER bit string that has no unused bits.
 fn bits<'a>(reader: &mut DerReader<'a>) -> Option<&'a [u8]> {
     reader.expect(BIT_STRING)?.content.strip_prefix(&[0])
 }
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_of_another_key_does_not_count() {
+    fn signature_of_another_key_is_rejected() {
         let certificates =
             crate::stores::certificates_of_pem(include_bytes!("../testdata/old/localhost.pem")).unwrap();
         let old = OldCertificate::parse(&certificates[0]).unwrap();
@@ -152,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_stands_for_one_label() {
+    fn wildcard_matches_exactly_one_label() {
         assert!(names_host("Kafka", "kafka") && names_host("*.example.org", "a.example.org"));
         assert!(
             !names_host("*.example.org", "example.org") && !names_host("*.example.org", "a.b.example.org")

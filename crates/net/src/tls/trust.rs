@@ -1,10 +1,10 @@
-//! Which certificates are trusted. The rules are those of rustls, with some of Java's added:
+//! Validates peer certificates. The rules are those of rustls, with these additions from Java:
 //!
-//! - A certificate that lies in the truststore itself is trusted, even if it says that it is a CA. `openssl req -x509`
-//!   makes such certificates, and many set-ups use them for servers and clients. Only a CA may sign others.
-//! - The host name need not be checked (`ssl.endpoint.identification.algorithm`). It may be the common name of the subject.
-//! - A certificate of version 1 is trusted if the truststore has it, or the CA that has signed it.
-//! - Key usages count: `keyCertSign` for CAs, `digitalSignature` for the peer. `anyExtendedKeyUsage` is enough.
+//! - A certificate that is itself in the truststore is trusted, even if it is marked as a CA. `openssl req -x509` creates
+//!   such certificates, and many setups use them for servers and clients. Only a CA may sign other certificates.
+//! - Host name verification can be disabled (`ssl.endpoint.identification.algorithm`), and may match the subject's common name.
+//! - A version 1 certificate is trusted if the truststore contains it or the CA that signed it.
+//! - Key usages are enforced: `keyCertSign` for CAs, and `digitalSignature` for the peer. `anyExtendedKeyUsage` is accepted.
 
 use std::sync::Arc;
 
@@ -27,21 +27,21 @@ use security::old_certificate::{OldCertificate, has_common_name, limits_names, v
 /// The certificates of a truststore.
 #[derive(Clone, Debug)]
 pub(super) struct Trusted {
-    /// Those that may sign others.
+    /// The CAs among them.
     pub(super) roots: Arc<RootCertStore>,
     pub(super) certificates: Arc<[CertificateDer<'static>]>,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
 impl Trusted {
-    /// Checks the issuer, the dates and the purpose of a certificate. `usual` applies the rules of rustls, with those
-    /// intermediates that may sign.
+    /// Checks the issuer, validity period and key usage of a certificate. `verify_with_rustls` runs the standard validation,
+    /// and is given only the intermediates that may sign certificates.
     fn check(
         &self,
         (certificate, intermediates): (&CertificateDer<'_>, &[CertificateDer<'_>]),
         purpose: Purpose,
         now: UnixTime,
-        usual: impl FnOnce(&[CertificateDer<'_>]) -> Result<(), Error>,
+        verify_with_rustls: impl FnOnce(&[CertificateDer<'_>]) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let is_in_store = self.certificates.iter().any(|ours| ours.as_ref() == certificate.as_ref());
         let is_trusted = match OldCertificate::parse(certificate) {
@@ -49,12 +49,20 @@ impl Trusted {
             Some(old) => self.roots.roots.iter().any(|root| old.is_issued_by(root, self.algorithms.all)),
             None => {
                 check_purpose(certificate, purpose).map_err(refusal)?;
+
+                // rustls ignores keyUsage, so hide the intermediates that lack keyCertSign from it.
                 let signers: Vec<_> =
                     intermediates.iter().filter(|one| may_sign_certificates(one)).cloned().collect();
-                let (roots, algorithms) = (&self.roots.roots[..], self.algorithms.all);
-                let chain = Chain { intermediates, roots, algorithms, now: now.as_secs().cast_signed() };
-                match usual(&signers) {
-                    // rustls has found nothing else wrong with the certificate itself when it looks at purposes.
+                let chain = Chain {
+                    intermediates,
+                    roots: &self.roots.roots,
+                    algorithms: self.algorithms.all,
+                    now: now.as_secs().cast_signed(),
+                };
+
+                match verify_with_rustls(&signers) {
+                    // rustls rejects anyExtendedKeyUsage. It checks the extended key usage after the certificate's other
+                    // properties, so only the chain remains to be validated.
                     Err(Error::InvalidCertificate(
                         CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
                     )) if chain.vouches_for(certificate, purpose) => true,
@@ -67,10 +75,12 @@ impl Trusted {
                 }
             }
         };
-        let (first, last) = validity(certificate).ok_or(CertificateError::BadEncoding)?;
+
+        // These certificates were not validated by rustls, so their validity period is checked here.
+        let (not_before, not_after) = validity(certificate).ok_or(CertificateError::BadEncoding)?;
         match now.as_secs().cast_signed() {
-            now if now < first => Err(CertificateError::NotValidYet.into()),
-            now if now > last => Err(CertificateError::Expired.into()),
+            now if now < not_before => Err(CertificateError::NotValidYet.into()),
+            now if now > not_after => Err(CertificateError::Expired.into()),
             _ if is_trusted => Ok(()),
             _ => Err(CertificateError::UnknownIssuer.into()),
         }
@@ -114,7 +124,7 @@ fn refusal(reason: &'static str) -> Error {
     CertificateError::Other(OtherError(reason.into())).into()
 }
 
-/// Checks servers.
+/// Validates server certificates.
 #[derive(Debug)]
 pub(super) struct ServerTrust {
     pub(super) trusted: Trusted,
@@ -128,7 +138,8 @@ impl ServerTrust {
         intermediates: &[CertificateDer<'_>],
         name: &ServerName<'_>,
     ) -> Result<(), Error> {
-        // rustls holds only the alternative names against the limits of CAs.
+        // rustls checks name constraints only against the subject alternative names. The common name is therefore accepted
+        // only if no CA has such constraints.
         if let ServerName::DnsName(host) = name
             && has_common_name(certificate, host.as_ref())
             && self.trusted.roots.roots.iter().all(|authority| authority.name_constraints.is_none())
@@ -136,6 +147,7 @@ impl ServerTrust {
         {
             return Ok(());
         }
+
         let parsed =
             ParsedCertificate::try_from(certificate).map_err(|_| CertificateError::NotValidForName)?;
         verify_server_name(&parsed, name)
@@ -185,14 +197,14 @@ impl ServerCertVerifier for ServerTrust {
     }
 }
 
-/// Checks clients.
+/// Validates client certificates.
 #[derive(Debug)]
 pub(super) struct ClientTrust {
     pub(super) trusted: Trusted,
     pub(super) is_required: bool,
-    /// The subjects of the whole truststore. Clients choose their certificates by them.
+    /// The subjects of all certificates in the truststore. Clients use them to choose a certificate.
     pub(super) hints: Vec<DistinguishedName>,
-    /// The rules of rustls; `None` if the store has no authority.
+    /// The standard verifier of rustls, or `None` if the truststore has no CA.
     pub(super) usual: Option<Arc<dyn ClientCertVerifier>>,
 }
 
