@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn range_and_round_robin_are_those_of_the_java_client() {
+    fn range_and_round_robin_match_the_java_client() {
         let members = [member("c1", &["t1", "t2"]), member("c0", &["t1", "t2"])];
         let counts = counts(&[("t1", 3), ("t2", 3)]);
         let range = assign(Assignor::Range, &members, &counts);
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_member_gets_partitions_in_two_steps() {
+    fn cooperative_assignor_moves_partitions_in_two_rebalances() {
         let counts = counts(&[("t", 4)]);
         let mut old = member("a", &["t"]);
         old.owned = (0..4).map(|index| TopicPartition::new("t", index)).collect();
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn the_second_step_takes_nothing_away_when_subscriptions_differ() {
+    fn second_cooperative_rebalance_revokes_nothing_when_subscriptions_differ() {
         let counts = counts(&[("t0", 4), ("t1", 4), ("t2", 1)]);
         let mut members = [
             member("a", &["t0", "t1"]),
@@ -287,7 +287,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_partition_has_one_reader_and_sticky_is_fair(
+        fn each_partition_has_one_owner_and_sticky_assignments_are_balanced(
             subscriptions in proptest::collection::vec(1u8..8, 1..6),
             sizes in proptest::collection::vec(0..7i32, 3),
             owned in proptest::collection::vec((0..6usize, 0..3usize, 0..7i32), 0..20),

@@ -559,7 +559,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_split() {
+    fn bootstrap_servers_are_split_into_hosts_and_ports() {
         let found = addresses("bootstrap.servers", "a:1, PLAINTEXT://b:2,[::1]:3").unwrap();
         assert_eq!(found, [("a".to_owned(), 1), ("b".to_owned(), 2), ("::1".to_owned(), 3)]);
         for wrong in ["", "a", "a:b", "a:70000"] {
@@ -569,7 +569,7 @@ mod tests {
 
     /// `testdata/java-keys.txt` has the keys of the producer, the consumer and the administrator of Apache Kafka 3.9.2 and 4.4.0.
     #[test]
-    fn each_key_of_java_is_in_one_table() {
+    fn every_java_client_property_is_listed_exactly_once() {
         for key in include_str!("../testdata/java-keys.txt").lines() {
             assert_eq!(Config::names().filter(|known| *known == key).count(), 1, "{key}");
         }
@@ -582,7 +582,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_of_a_file_is_refused_only_where_it_matters() {
+    fn invalid_property_in_a_file_fails_only_the_client_type_that_uses_it() {
         let scopes = [Scope::Client, Scope::Producer, Scope::Consumer];
         for (pairs, refused) in [
             (&[("interceptor.classes", "")][..], [false; 3]),
@@ -631,7 +631,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_effect_is_refused() {
+    fn unsupported_invalid_and_conflicting_properties_are_rejected() {
         let mut config = Config::default();
         for key in ["interceptor.classes", "key.serializer"] {
             assert_eq!(config.set(key, "Mine"), Err(ConfigError::UnknownKey(key.to_owned())));

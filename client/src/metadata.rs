@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_leader_does_not_replace_a_newer_one() {
+    fn older_leader_epoch_does_not_replace_a_newer_one() {
         let now = Instant::now();
         let mut metadata = Metadata::new(AGE);
         assert_eq!(leader(&metadata, now), None);
@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_old_or_doubted_must_be_read_again() {
+    fn expired_or_invalidated_metadata_is_not_used() {
         let now = Instant::now();
         let mut metadata = Metadata::new(AGE);
         metadata.learn(&answer(1, 0), now);
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubted_topic_keeps_its_name() {
+    fn invalidated_topic_can_still_be_found_by_id() {
         let mut metadata = Metadata::new(AGE);
         let mut found = answer(1, 0);
         found.topics[0].topic_id = Uuid::from_u128(7);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forbidden_topic_is_not_a_missing_one() {
+    fn unauthorized_topic_gives_a_non_retriable_authorization_error() {
         let mut metadata = Metadata::new(AGE);
         let mut refused = answer(1, 0);
         refused.topics[0].error_code = ErrorCode::TOPIC_AUTHORIZATION_FAILED.code();

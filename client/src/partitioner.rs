@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_have_the_hashes_of_the_java_client() {
+    fn murmur2_matches_the_java_client() {
         // From UtilsTest of Apache Kafka.
         let cases: [(&[u8], i32); 7] = [
             (b"21", -973_932_308),
@@ -155,7 +155,7 @@ mod tests {
     /// `testdata/java-partitions.txt` has the choices of `BuiltInPartitioner` of Apache Kafka 4.1.2: for each key, the number of
     /// partitions, the chosen one, and the key. The last line has a checksum of 100,000 choices.
     #[test]
-    fn random_keys_have_the_partitions_of_the_java_client() {
+    fn random_keys_get_the_same_partitions_as_in_the_java_client() {
         let mut seed = 42u64;
         let mut random = || {
             seed ^= seed << 13;
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn records_without_a_key_spread_over_all_partitions_in_large_steps() {
+    fn sticky_partitioner_spreads_evenly_and_switches_rarely() {
         let mut chooser = Chooser::new(7);
         let mut counts = [0; 4];
         let mut changes = 0;
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_visits_every_partition() {
+    fn round_robin_visits_every_partition() {
         let mut chooser = Chooser::new(7);
         let mut round: Vec<i32> = (0..5).map(|_| chooser.next(5)).collect();
         round.sort_unstable();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_round_leaves_out_partitions_without_a_leader() {
+    fn round_robin_skips_partitions_without_a_leader() {
         let mut chooser = Chooser::new(7);
         chooser.prefer(vec![0, 2, 3]);
         assert_eq!([(); 6].map(|()| chooser.next(5)), [2, 3, 0, 2, 3, 0]);

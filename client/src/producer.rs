@@ -250,7 +250,7 @@ impl Producer {
 
     /// With `until_gone`, this also waits for requests whose records have had their time.
     async fn wait_for_batches(&self, until_gone: bool) {
-        let _hurry = Hurry::new(&self.shared);
+        let _skip_linger = SkipLingerGuard::new(&self.shared);
         let mut unfinished = self.shared.accumulator.lock().unfinished();
         while let Some(outcome) = unfinished.pop() {
             // Who sent the record gets its result.
@@ -270,7 +270,7 @@ impl Producer {
     }
 
     async fn wait_for_memory(&self, size: usize) -> Result<SemaphorePermit<'_>> {
-        let _hurry = Hurry::new(&self.shared);
+        let _skip_linger = SkipLingerGuard::new(&self.shared);
         let limit = self.shared.client.config().max_block;
         let permit = tokio::time::timeout(limit, self.shared.memory.acquire_many(self.bytes(size)?)).await;
         permit.map_err(|_| Error::Full(limit))?.map_err(|_| Error::Closed)
@@ -284,19 +284,19 @@ impl Producer {
     }
 }
 
-/// While this exists, batches do not wait for more records.
-struct Hurry<'a>(&'a Shared);
+/// While this guard exists, batches are sent without waiting for `linger.ms`.
+struct SkipLingerGuard<'a>(&'a Shared);
 
-impl<'a> Hurry<'a> {
+impl<'a> SkipLingerGuard<'a> {
     fn new(shared: &'a Shared) -> Self {
-        shared.accumulator.lock().hurry += 1;
+        shared.accumulator.lock().skip_linger_count += 1;
         shared.wake.notify_one();
         Self(shared)
     }
 }
 
-impl Drop for Hurry<'_> {
+impl Drop for SkipLingerGuard<'_> {
     fn drop(&mut self) {
-        self.0.accumulator.lock().hurry -= 1;
+        self.0.accumulator.lock().skip_linger_count -= 1;
     }
 }

@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_begins_within_a_batch_and_ends_before_a_cut_one() {
+    fn reading_starts_mid_batch_and_stops_before_a_truncated_batch() {
         for codec in Codec::ALL {
             let batches =
                 vec![batch(0, &["a"]), batch(1, &["b", "c", "d"]).codec(codec, None), batch(4, &["e"])];
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_is_an_error_and_not_a_loop() {
+    fn corrupt_batch_is_reported_only_once() {
         let mut chunk = chunk(vec![batch(0, &["a", "b"])], 0, &[]);
         let mut bytes = chunk.batches.to_vec();
         *bytes.last_mut().unwrap() ^= 1;
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn no_offset_overflows() {
+    fn maximum_offset_does_not_overflow() {
         let mut chunk = chunk(vec![batch(0, &["a"])], -1, &[]);
         chunk.open_batch().unwrap();
         chunk.open.as_mut().unwrap().header.base_offset = i64::MAX;

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow_until_the_time_is_over() {
+    fn backoff_grows_until_the_timeout() {
         let start = Instant::now();
         let mut attempts = Attempts::new(&Config::default(), Duration::from_secs(1), start);
         let missing = || Error::missing(ErrorCode::BROKER_NOT_AVAILABLE, "no broker");
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_topic_gets_a_moment_to_become_known() {
+    fn unknown_topic_is_retried_only_during_the_grace_period() {
         let start = Instant::now();
         let mut attempts = Attempts::new(&Config::default(), Duration::from_secs(60), start);
         let mut unknown = |at| {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_final_error_ends_the_call() {
+    fn non_retriable_error_is_returned_at_once() {
         let now = Instant::now();
         let mut attempts = Attempts::new(&Config::default(), Duration::from_secs(1), now);
         let error = Error::Config(crate::ConfigError::UnknownKey("x".to_owned()));

@@ -30,7 +30,7 @@ fn some_client() -> Client {
 }
 
 #[test]
-fn calls_of_administrators() {
+fn admin_futures_are_send() {
     macro_rules! each {
         ($($admin:ident => $call:expr;)+) => {$(
             let client = some_client();
@@ -84,7 +84,7 @@ fn calls_of_administrators() {
 }
 
 #[test]
-fn producers_and_consumers() {
+fn producer_and_consumer_futures_are_send() {
     let (client, other) = (some_client(), some_client());
     spawned(async move {
         let mut consumer = other.consumer()?;

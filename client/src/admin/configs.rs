@@ -271,7 +271,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_active_controller_takes_a_change() {
+    fn config_changes_go_to_the_active_controller_when_bootstrapped_from_controllers() {
         let broker = Resource::Broker(Some(3));
         assert_eq!((broker.changer(false), broker.changer(true)), (Target::Node(3), Target::Controller));
         assert_eq!(Resource::Topic("orders".to_owned()).changer(true), Target::Controller);

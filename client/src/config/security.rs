@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_are_not_shown() {
+    fn debug_output_hides_passwords() {
         let mut config = SecurityConfig::default();
         assert!(config.set("ssl.key.password", "swordfish") && !config.set("linger.ms", "1"));
         assert!(!format!("{config:?}").contains("swordfish"));

@@ -37,8 +37,8 @@ impl Consumer {
     pub(super) fn fetch(&mut self, node: Arc<Node>, wanted: Vec<Wanted>) {
         let config = self.client.config();
         let changes = self.sessions.entry(node.id).or_default().next(&wanted);
-        let told = changes.told.iter().map(|at| (&*wanted[*at].asked.partition, &wanted[*at]));
-        let topics = by_topic(told).into_iter().map(|(topic, partitions)| {
+        let updated = changes.updated.iter().map(|at| (&*wanted[*at].asked.partition, &wanted[*at]));
+        let topics = by_topic(updated).into_iter().map(|(topic, partitions)| {
             let id = partitions.first().map(|(_, wanted)| wanted.topic).unwrap_or_default();
             let partitions = partitions.into_iter().map(|(index, wanted)| {
                 FetchPartition::default()

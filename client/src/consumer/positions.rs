@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_partition_asks_for_its_offset_first() {
+    fn new_partition_looks_up_its_offset_before_fetching() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         let asked = ask(&mut positions, now).committed.remove(0);
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_fetch_does_not_wait_for_the_caller_but_the_position_does() {
+    fn prefetching_does_not_advance_the_position() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_before_a_seek_does_not_count() {
+    fn response_from_before_a_seek_is_ignored() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
@@ -445,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nearer_replica_is_used_until_it_fails() {
+    fn preferred_read_replica_is_used_until_it_fails() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_that_is_over_wakes_nobody() {
+    fn expired_backoff_of_a_paused_partition_schedules_no_wakeup() {
         let (mut positions, now, pause) = (Positions::default(), Instant::now(), Duration::from_secs(1));
         positions.assign([name()]);
         positions.seek(&name(), Ok(0));
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_goes_on_where_the_logs_part() {
+    fn fetching_resumes_at_the_diverging_offset_after_truncation() {
         let now = Instant::now();
         for (end, next) in [(6, 6), (15, 10)] {
             let mut positions = at_ten(now);
@@ -502,19 +502,19 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_checks_a_committed_epoch_that_it_can_know() {
-        for (epoch, told) in [(2, 2), (3, 3), (4, NO_EPOCH)] {
+    fn committed_epoch_is_sent_unless_it_is_newer_than_the_leader_epoch() {
+        for (epoch, sent_epoch) in [(2, 2), (3, 3), (4, NO_EPOCH)] {
             let (mut positions, now) = (Positions::default(), Instant::now());
             positions.assign([name()]);
             let asked = ask(&mut positions, now).committed.remove(0);
             positions.resume(&asked, Mark { offset: 10, epoch });
             let wanted = fetching(&mut positions, now);
-            assert_eq!((wanted.offset, wanted.last_epoch), (10, told));
+            assert_eq!((wanted.offset, wanted.last_epoch), (10, sent_epoch));
         }
     }
 
     #[test]
-    fn an_offset_is_not_for_a_new_topic_with_the_old_name() {
+    fn position_is_not_reused_for_a_recreated_topic() {
         let now = Instant::now();
         let node = Arc::new(Node { id: 1, host: String::new(), port: 1, rack: None });
         let new =
@@ -524,7 +524,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_looked_for_when_there_is_a_leader() {
+    fn offset_lookup_waits_for_a_leader() {
         let (mut positions, now) = (Positions::default(), Instant::now());
         positions.assign([name()]);
         positions.seek(&name(), Err(OffsetAt::Earliest));

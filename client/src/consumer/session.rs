@@ -9,99 +9,125 @@ use uuid::Uuid;
 use super::positions::Wanted;
 use crate::partition::TopicPartition;
 
-/// What the node knows of a partition: the offset and the epochs of the last request.
+/// The state of a partition that was last sent to the broker, and that its session therefore remembers.
 #[derive(Debug)]
-struct Told {
+struct SentPartition {
     partition: Arc<TopicPartition>,
-    topic: Uuid,
-    place: (i64, i32, i32),
+    topic_id: Uuid,
+    fetch_offset: i64,
+    leader_epoch: i32,
+    last_fetched_epoch: i32,
 }
 
-/// See the module.
+impl SentPartition {
+    fn new(wanted: &Wanted) -> Self {
+        Self {
+            partition: wanted.asked.partition.clone(),
+            topic_id: wanted.topic,
+            fetch_offset: wanted.offset,
+            leader_epoch: wanted.leader_epoch,
+            last_fetched_epoch: wanted.last_epoch,
+        }
+    }
+
+    fn is_for(&self, partition: &Arc<TopicPartition>) -> bool {
+        // Most partitions stay in the session, and comparing pointers is faster than comparing names.
+        Arc::ptr_eq(&self.partition, partition) || self.partition == *partition
+    }
+
+    fn has_position_of(&self, wanted: &Wanted) -> bool {
+        self.fetch_offset == wanted.offset
+            && self.leader_epoch == wanted.leader_epoch
+            && self.last_fetched_epoch == wanted.last_epoch
+    }
+}
+
+/// The consumer's side of its fetch session with one broker.
 #[derive(Debug, Default)]
 pub(super) struct Session {
-    /// 0 without a session.
+    /// The session id, or 0 if there is no session.
     id: i32,
-    /// The number of the next request; 0 begins a new session.
+    /// The session epoch of the next request. Epoch 0 is a full fetch, which starts a new session.
     epoch: i32,
     /// Sorted by partition.
-    told: Vec<Told>,
+    sent: Vec<SentPartition>,
 }
 
-/// The part of a request that depends on the session.
+/// The part of a Fetch request that depends on the session.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Changes {
     pub(super) id: i32,
     pub(super) epoch: i32,
-    /// The places of the partitions in `wanted` that the node must be told of.
-    pub(super) told: Vec<usize>,
-    /// Partitions that are not wanted any more, with the ids of their topics.
+    /// The indexes in `wanted` of the new and changed partitions, which the request must list.
+    pub(super) updated: Vec<usize>,
+    /// The partitions to remove from the session, with their topic ids.
     pub(super) forgotten: Vec<(Arc<TopicPartition>, Uuid)>,
-    /// Whether topics are named by their ids. That is the same in all requests of a session.
+    /// Whether topics are identified by id rather than by name. All requests of a session must agree on this.
     pub(super) has_ids: bool,
 }
 
 impl Session {
-    /// The number of the session; `None` if the node has none.
+    /// The session id, or `None` if the broker has not created a session.
     pub(super) fn id(&self) -> Option<i32> {
         Some(self.id).filter(|id| *id != 0)
     }
 
-    /// What the next request must tell if the node shall answer for all of `wanted`, which is sorted by partition.
+    /// Computes what the next request must contain to fetch all of `wanted`, which is sorted by partition.
     pub(super) fn next(&mut self, wanted: &[Wanted]) -> Changes {
-        let place = |wanted: &Wanted| (wanted.offset, wanted.leader_epoch, wanted.last_epoch);
+        // Switching between topic names and topic ids requires a new session.
         let has_ids = wanted.iter().all(|wanted| !wanted.topic.is_nil());
-        if has_ids != self.told.iter().all(|told| !told.topic.is_nil()) {
+        if has_ids != self.sent.iter().all(|sent| !sent.topic_id.is_nil()) {
             self.failed();
         }
-        let told = wanted.iter();
-        let told = told
-            .map(|w| Told { partition: w.asked.partition.clone(), topic: w.topic, place: place(w) })
-            .collect();
-        let before = std::mem::replace(&mut self.told, told);
-        let is_open = self.epoch != 0;
-        let mut before = before.into_iter().filter(|_| is_open).peekable();
+
+        // A full fetch lists every partition, so it ignores what was sent before.
+        let before = std::mem::replace(&mut self.sent, wanted.iter().map(SentPartition::new).collect());
+        let is_incremental = self.epoch != 0;
+        let mut before = before.into_iter().filter(|_| is_incremental).peekable();
+
+        // Both lists are sorted, so one pass finds the removed, new and changed partitions.
         let mut changes = Changes { id: self.id, epoch: self.epoch, has_ids, ..Changes::default() };
         for (at, wanted) in wanted.iter().enumerate() {
             let name = &wanted.asked.partition;
-            // Most partitions stay, and comparing names takes longer.
-            let is_same = |old: &Told| Arc::ptr_eq(&old.partition, name) || old.partition == *name;
-            while let Some(old) = before.next_if(|old| !is_same(old) && old.partition < *name) {
-                changes.forgotten.push((old.partition, old.topic));
+            while let Some(old) = before.next_if(|old| !old.is_for(name) && old.partition < *name) {
+                changes.forgotten.push((old.partition, old.topic_id));
             }
-            match before.next_if(is_same) {
-                // The topic was made again. A new session is simpler than two partitions with one name.
-                Some(old) if old.topic != wanted.topic => {
+
+            match before.next_if(|old| old.is_for(name)) {
+                // The topic was recreated. A new session is simpler than tracking two partitions with one name.
+                Some(old) if old.topic_id != wanted.topic => {
                     self.epoch = 0;
-                    let told = (0..self.told.len()).collect();
-                    return Changes { epoch: 0, told, forgotten: Vec::new(), ..changes };
+                    let updated = (0..self.sent.len()).collect();
+                    return Changes { epoch: 0, updated, forgotten: Vec::new(), ..changes };
                 }
-                Some(old) if old.place == place(wanted) => {}
-                _ => changes.told.push(at),
+                Some(old) if old.has_position_of(wanted) => {}
+                _ => changes.updated.push(at),
             }
         }
-        changes.forgotten.extend(before.map(|old| (old.partition, old.topic)));
+
+        changes.forgotten.extend(before.map(|old| (old.partition, old.topic_id)));
         changes
     }
 
-    /// The node has answered without an error for the whole request, and named the session.
+    /// Records a response without a top-level error, which carries this session id.
     pub(super) fn answered(&mut self, id: i32) {
         self.epoch = match id {
-            // The node has no place for a session at the moment.
+            // The broker has no room for a session at the moment.
             0 => 0,
             _ => self.epoch.checked_add(1).unwrap_or(1),
         };
         self.id = id;
     }
 
-    /// There is no such answer. The next request replaces the session, if there is one.
+    /// Records a failed request. The next request is a full fetch, which replaces the session if there is one.
     pub(super) fn failed(&mut self) {
         self.epoch = 0;
     }
 
-    /// The node does not know the session any more.
+    /// Records that the broker does not know the session.
     pub(super) fn is_gone(&mut self) {
-        (self.id, self.epoch) = (0, 0);
+        self.id = 0;
+        self.epoch = 0;
     }
 }
 
@@ -119,16 +145,16 @@ mod tests {
         places.iter().map(wanted).collect()
     }
 
-    /// The number of the request, the indexes of the partitions that are told, and those that are forgotten.
+    /// Returns the session epoch of the next request, its updated partitions and its forgotten partitions.
     fn next(session: &mut Session, places: &[(i32, i64)]) -> (i32, Vec<i32>, Vec<i32>) {
         let wanted = wanted(places);
         let changes = session.next(&wanted);
-        let told = changes.told.iter().map(|at| wanted[*at].asked.partition.partition).collect();
-        (changes.epoch, told, changes.forgotten.iter().map(|(name, _)| name.partition).collect())
+        let updated = changes.updated.iter().map(|at| wanted[*at].asked.partition.partition).collect();
+        (changes.epoch, updated, changes.forgotten.iter().map(|(name, _)| name.partition).collect())
     }
 
     #[test]
-    fn a_request_tells_only_what_has_changed() {
+    fn incremental_fetch_lists_only_changed_partitions() {
         let mut session = Session::default();
         assert_eq!(next(&mut session, &[(0, 5), (1, 7)]), (0, vec![0, 1], vec![]));
         session.answered(42);
@@ -140,20 +166,20 @@ mod tests {
     }
 
     #[test]
-    fn another_id_of_a_topic_begins_a_new_session() {
+    fn changed_topic_id_starts_a_new_session() {
         for (id, has_ids) in [(2, true), (0, false)] {
             let mut session = Session::default();
             next(&mut session, &[(0, 5), (1, 7), (2, 0)]);
             session.answered(42);
             let mut wanted = wanted(&[(1, 7), (2, 0)]);
             wanted.iter_mut().for_each(|wanted| wanted.topic = Uuid::from_u128(id));
-            let all = Changes { id: 42, epoch: 0, told: vec![0, 1], forgotten: Vec::new(), has_ids };
+            let all = Changes { id: 42, epoch: 0, updated: vec![0, 1], forgotten: Vec::new(), has_ids };
             assert_eq!(session.next(&wanted), all);
         }
     }
 
     #[test]
-    fn after_a_failure_everything_is_told_again() {
+    fn failure_is_followed_by_a_full_fetch() {
         let mut session = Session::default();
         next(&mut session, &[(0, 5), (1, 7)]);
         session.answered(42);
@@ -167,7 +193,7 @@ mod tests {
         assert_eq!(
             next(&mut session, &[(0, 6)]),
             (0, vec![0], vec![]),
-            "a node without a place for sessions"
+            "the broker has no room for a session"
         );
     }
 }

@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_pattern_is_for_the_whole_name() {
+    fn pattern_must_match_the_whole_topic_name() {
         let pattern = Pattern::new("orders|payments-.*").unwrap();
         assert!(pattern.matches("orders") && pattern.matches("payments-eu"));
         assert!(!pattern.matches("orders-old") && !pattern.matches("my-payments-eu"));

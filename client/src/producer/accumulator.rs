@@ -65,8 +65,8 @@ pub(super) struct Accumulator {
     identity: Option<Identity>,
     /// When the sender looks at the batches again by itself.
     planned: Option<Instant>,
-    /// How many callers want everything to be sent at once.
-    pub(super) hurry: usize,
+    /// The number of callers, such as `flush`, that need batches to be sent without waiting for `linger.ms`.
+    pub(super) skip_linger_count: usize,
 }
 
 /// A record, and where it shall go.
@@ -135,7 +135,7 @@ impl Accumulator {
             in_flight: HashMap::new(),
             identity: None,
             planned: None,
-            hurry: 0,
+            skip_linger_count: 0,
         }
     }
 
@@ -194,7 +194,7 @@ impl Accumulator {
         }
         let is_full = batch.size() >= full_size;
         // A new batch may be ready before the sender looks again. It also fills up the one before it.
-        let ready_at = (is_new || is_full).then(|| lane.ready_at(pace, self.hurry > 0)).flatten();
+        let ready_at = (is_new || is_full).then(|| lane.ready_at(pace, self.skip_linger_count > 0)).flatten();
         let wake = ready_at.is_some_and(|at| self.planned.is_none_or(|planned| at < planned));
         if wake {
             // The next records need not wake the sender again.
@@ -214,7 +214,8 @@ impl Accumulator {
     ) -> Plan {
         let mut plan = Plan::default();
         let mut sizes: HashMap<i32, usize> = HashMap::new();
-        let (mut next, hurry) = (None::<Instant>, self.hurry > 0);
+        let skip_linger = self.skip_linger_count > 0;
+        let mut next = None::<Instant>;
         let mut look_at = |at: Instant| next = Some(next.map_or(at, |next| next.min(at)));
         for (id, PartitionLane { topic, partition, lane }) in self.lanes.iter_mut().enumerate() {
             let taken = |batch| Taken { lane: id, topic: topic.clone(), partition: *partition, batch };
@@ -226,7 +227,7 @@ impl Accumulator {
             if let Some(oldest) = lane.oldest() {
                 look_at(oldest + self.rules.delivery_timeout);
             }
-            let Some(ready_at) = lane.ready_at(&self.rules.pace, hurry) else { continue };
+            let Some(ready_at) = lane.ready_at(&self.rules.pace, skip_linger) else { continue };
             if ready_at > now {
                 look_at(ready_at);
                 continue;
@@ -255,7 +256,7 @@ impl Accumulator {
             }
             *size += batch_size;
             plan.requests.entry(node).or_default().extend(lane.take(self.identity).map(taken));
-            plan.again |= lane.ready_at(&self.rules.pace, hurry).is_some_and(|at| at <= now);
+            plan.again |= lane.ready_at(&self.rules.pace, skip_linger).is_some_and(|at| at <= now);
         }
         for node in plan.requests.keys() {
             *self.in_flight.entry(*node).or_default() += 1;

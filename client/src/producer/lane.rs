@@ -295,8 +295,8 @@ impl Lane {
         self.queue.front().map_or(0, Batch::size)
     }
 
-    /// When the next batch can be sent; `None` if a response must come first. `hurry` does not wait for more records.
-    pub(super) fn ready_at(&self, pace: &Pace, hurry: bool) -> Option<Instant> {
+    /// When the next batch can be sent, or `None` if there is none or a response must arrive first.
+    pub(super) fn ready_at(&self, pace: &Pace, skip_linger: bool) -> Option<Instant> {
         let batch = self.queue.front()?;
         let limit = if self.is_known { pace.in_flight } else { 1 };
         if self.in_flight >= limit || !self.returned.is_empty() || self.gap.is_some() {
@@ -307,7 +307,7 @@ impl Lane {
             return None;
         }
         let is_full = self.queue.len() > 1 || batch.size() >= self.full_size(pace) || is_repeated;
-        let at = if hurry || is_full { batch.created } else { batch.created + pace.linger };
+        let at = if skip_linger || is_full { batch.created } else { batch.created + pace.linger };
         Some(self.not_before.map_or(at, |not_before| at.max(not_before)))
     }
 

@@ -120,7 +120,7 @@ impl Sender {
             tokio::select! {
                 () = self.shared.wake.notified() => {}
                 () = tokio::time::sleep_until(planned.into()) => {}
-                () = self.closed.cancelled(), if !is_closed => self.shared.accumulator.lock().hurry += 1,
+                () = self.closed.cancelled(), if !is_closed => self.shared.accumulator.lock().skip_linger_count += 1,
                 Some(event) = self.events.next() => {
                     self.handle(event);
                     while let Some(Some(event)) = self.events.next().now_or_never() {

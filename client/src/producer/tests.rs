@@ -304,7 +304,7 @@ proptest! {
     }
 
     #[test]
-    fn without_numbers_copies_are_possible_and_the_order_stays(steps in steps()) {
+    fn without_idempotence_retries_may_duplicate_but_keep_the_order(steps in steps()) {
         let mut world = World::new(false, 2);
         let acknowledged = run(&mut world, steps);
         for partition in &world.partitions {
@@ -341,7 +341,7 @@ proptest! {
 }
 
 #[test]
-fn after_a_refusal_batches_stay_below_the_limit() {
+fn batches_stay_below_the_size_limit_after_message_too_large() {
     let mut world = World::new(true, 1);
     world.partitions[0].limit = 100;
     let refusals = [(); 2].map(|()| {
@@ -359,7 +359,7 @@ fn after_a_refusal_batches_stay_below_the_limit() {
 }
 
 #[test]
-fn a_batch_is_sent_again_as_often_as_retries_says_after_growing_pauses() {
+fn batch_is_retried_up_to_the_limit_with_exponential_backoff() {
     for (retries, expected) in [(0, &[5][..]), (4, &[5, 15, 35, 75, 115])] {
         let mut world = World::with(rules(false, retries), 1);
         let (delivery, mut sent_at) = (world.append(7), Vec::new());
@@ -376,7 +376,7 @@ fn a_batch_is_sent_again_as_often_as_retries_says_after_growing_pauses() {
 }
 
 #[test]
-fn keys_can_be_ignored() {
+fn ignore_keys_spreads_one_key_over_all_partitions() {
     let rules = Rules { partitioner: Partitioner::Default, ignores_keys: true, ..rules(false, 0) };
     let mut world = World::with(rules, 4);
     let data = RecordData { key: Some(b"same"), ..RecordData::default() };

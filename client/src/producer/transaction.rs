@@ -22,7 +22,7 @@ use protocol::messages::{
 use protocol::{ErrorCode, StrBytes};
 
 use super::lane::{Identity, Verdict};
-use super::{Hurry, Producer};
+use super::{Producer, SkipLingerGuard};
 use crate::client::{Client, timeout_ms};
 use crate::consumer::GroupCredentials;
 use crate::error::{Error, Result};
@@ -467,8 +467,8 @@ impl Producer {
             transactions.fail(error);
             Ok(())
         });
-        // The sender drops what is left of the transaction.
-        drop(Hurry::new(&self.shared));
+        // Creating the guard wakes the sender, which discards the transaction's remaining batches.
+        drop(SkipLingerGuard::new(&self.shared));
     }
 
     fn transactions<T>(&self, call: impl FnOnce(&mut Transactions) -> Result<T>) -> Result<T> {

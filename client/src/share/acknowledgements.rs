@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_travel_together() {
+    fn adjacent_offsets_share_an_acknowledgement_batch() {
         let mut done = Acknowledgements::default();
         for offset in [7, 4, 5, 6] {
             done.add_all(offset, offset, Some(Acknowledge::Accept));

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_costs_one_batch_and_is_told() {
+    fn corrupt_batch_is_reported_and_rejected_without_affecting_others() {
         assert_eq!(outcome(&[0, 1, 2, 3], 1, 3), (vec![0, 2, 3], 1, vec![(1, 1, vec![3])]));
     }
 

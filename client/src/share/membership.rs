@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_forgotten_member_joins_again() {
+    fn fenced_member_rejoins() {
         let now = Instant::now();
         let mut membership = Membership { epoch: JOIN_EPOCH, beat_at: now };
         let second = Duration::from_secs(1);

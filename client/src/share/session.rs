@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_session_tells_only_what_has_changed() {
+    fn share_session_lists_only_changed_partitions() {
         let partitions =
             |indexes: &[i32]| BTreeSet::from_iter(indexes.iter().map(|index| (Uuid::nil(), *index)));
         let now = Instant::now();

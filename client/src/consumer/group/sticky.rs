@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_are_those_of_the_java_client() {
+    fn user_data_encoding_matches_the_java_client() {
         let partitions = [("a", 0), ("a", 2), ("bc", 1)].map(TopicPartition::from);
         let bytes = encode(&(partitions.clone().into(), 7));
         let java: &[u8] = &[

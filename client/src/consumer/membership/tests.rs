@@ -41,7 +41,7 @@ fn stable(assignor: Assignor, now: Instant) -> Membership {
 }
 
 #[test]
-fn a_member_lets_go_of_everything_before_it_joins_again() {
+fn eager_member_revokes_all_partitions_before_it_rejoins() {
     let now = Instant::now();
     let mut member = stable(Assignor::Range, now);
     let beat = now + Duration::from_secs(3);
@@ -55,7 +55,7 @@ fn a_member_lets_go_of_everything_before_it_joins_again() {
 }
 
 #[test]
-fn a_cooperative_member_gives_up_only_what_others_get() {
+fn cooperative_member_revokes_only_reassigned_partitions() {
     let now = Instant::now();
     let mut member = stable(Assignor::CooperativeSticky, now);
     member.beaten(ErrorCode::REBALANCE_IN_PROGRESS).unwrap();
@@ -69,7 +69,7 @@ fn a_cooperative_member_gives_up_only_what_others_get() {
 }
 
 #[test]
-fn a_member_that_nobody_polls_leaves_until_somebody_does() {
+fn member_leaves_after_max_poll_interval_and_rejoins_on_the_next_poll() {
     let now = Instant::now();
     let mut member = stable(Assignor::Range, now);
     let late = now + Duration::from_secs(300);
@@ -84,7 +84,7 @@ fn a_member_that_nobody_polls_leaves_until_somebody_does() {
 }
 
 #[test]
-fn a_member_that_the_group_forgot_has_lost_its_partitions() {
+fn unknown_member_id_or_illegal_generation_loses_the_partitions() {
     let now = Instant::now();
     for code in [ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::ILLEGAL_GENERATION] {
         let mut member = stable(Assignor::CooperativeSticky, now);
@@ -100,7 +100,7 @@ fn a_member_that_the_group_forgot_has_lost_its_partitions() {
 }
 
 #[test]
-fn the_leader_notices_new_partitions() {
+fn group_leader_rejoins_when_partitions_are_added() {
     let now = Instant::now();
     let mut member = stable(Assignor::CooperativeSticky, now);
     let mut later = now;
@@ -121,7 +121,7 @@ fn the_leader_notices_new_partitions() {
 }
 
 #[test]
-fn a_consumer_without_topics_leaves() {
+fn empty_subscription_leaves_the_group() {
     let now = Instant::now();
     let mut member = stable(Assignor::CooperativeSticky, now);
     member.subscribe(to(&[]));
@@ -133,7 +133,7 @@ fn a_consumer_without_topics_leaves() {
 }
 
 #[test]
-fn a_pattern_finds_new_topics() {
+fn pattern_subscription_discovers_new_topics() {
     let (now, age) = (Instant::now(), Duration::from_secs(600));
     let mut member = Membership::new(settings(Assignor::CooperativeSticky), now);
     member.subscribe(Subscription::Pattern(Pattern::new("orders-.*").unwrap()));
@@ -148,7 +148,7 @@ fn a_pattern_finds_new_topics() {
 }
 
 #[test]
-fn a_member_that_nobody_polls_does_not_look_for_topics() {
+fn member_past_max_poll_interval_does_not_refresh_its_pattern() {
     let now = Instant::now();
     let mut member = stable(Assignor::Range, now);
     member.subscribe(Subscription::Pattern(Pattern::new("orders").unwrap()));
@@ -161,7 +161,7 @@ fn a_member_that_nobody_polls_does_not_look_for_topics() {
 }
 
 #[test]
-fn the_leader_soon_finds_a_topic_that_any_member_waits_for() {
+fn group_leader_checks_for_missing_topics_at_every_heartbeat() {
     let now = Instant::now();
     let mut member = stable(Assignor::CooperativeSticky, now);
     let me = Member { id: "a".to_owned(), topics: member.topics().clone(), ..Member::default() };
@@ -182,7 +182,7 @@ fn the_leader_soon_finds_a_topic_that_any_member_waits_for() {
 }
 
 #[test]
-fn one_poll_is_enough_to_come_back() {
+fn single_poll_rejoins_after_max_poll_interval() {
     let now = Instant::now();
     let mut member = stable(Assignor::Range, now);
     let late = now + Duration::from_secs(300);

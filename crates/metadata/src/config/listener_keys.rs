@@ -11,36 +11,42 @@ pub struct ListenerKeys<'a> {
 }
 
 impl<'a> ListenerKeys<'a> {
-    /// The keys of the listener with this name, in any case.
+    /// Looks up the properties of the listener with this name. The name is case-insensitive.
     pub fn new(layers: Layers<'a>, name: &str, protocol: SecurityProtocol) -> Self {
         Self { layers, prefix: format!("listener.name.{}.", name.to_lowercase()), protocol }
     }
 
-    /// Whether the listener has TLS.
+    /// Whether the listener uses TLS.
     pub fn has_tls(&self) -> bool {
         matches!(self.protocol, SecurityProtocol::Ssl | SecurityProtocol::SaslSsl)
     }
 
-    /// Whether clients log in with SASL.
+    /// Whether clients authenticate with SASL.
     pub fn has_sasl(&self) -> bool {
         matches!(self.protocol, SecurityProtocol::SaslPlaintext | SecurityProtocol::SaslSsl)
     }
 
-    /// The full name of a key for this listener.
+    /// The name of a property with this listener's prefix.
     pub fn name_of(&self, key: &str) -> String {
         format!("{}{key}", self.prefix)
     }
 
-    /// The text that is set for this listener.
+    /// The value that is set with this listener's prefix. A dynamic value takes precedence over a static one.
     pub fn own(&self, key: &str) -> Option<&'a str> {
         let name = self.name_of(key);
         self.layers.broker.get(&name).or_else(|| self.layers.fixed.original(&name))
     }
 
-    /// The text that is set for this listener or for all. `ssl.client.auth` for all does not count where clients log in with
-    /// SASL: they have a name already.
+    /// The value that is set with this listener's prefix, or else the static value without a prefix.
     pub fn get(&self, key: &str) -> Option<&'a str> {
-        let is_own_only = key == "ssl.client.auth" && self.has_sasl();
-        self.own(key).or_else(|| self.layers.fixed.original(key).filter(|_| !is_own_only))
+        if let Some(value) = self.own(key) {
+            return Some(value);
+        }
+
+        // As in Kafka, SASL listeners ignore an unprefixed ssl.client.auth, because SASL already identifies the client.
+        if key == "ssl.client.auth" && self.has_sasl() {
+            return None;
+        }
+        self.layers.fixed.original(key)
     }
 }

@@ -1,8 +1,7 @@
-//! Tests what a client sends before anybody knows it, and the texts and files of operators that say who may come.
+//! Fuzzes unauthenticated input from clients, and the security files of operators: JAAS texts, certificates and keystores.
 //!
-//! Invariants: nobody logs in without the password, or with a token that nobody has signed. After a refusal, nothing more is
-//! served. No text and no store makes the process panic. PKCS12 stores that ask for many rounds of hashing are left out: only
-//! the operator has stores.
+//! Invariants: no client authenticates without the password or with an unsigned token, and no input causes a panic. PKCS12
+//! stores with a high iteration count are skipped, because they are slow to open and only the operator can supply one.
 
 use std::sync::{Arc, LazyLock};
 
@@ -22,7 +21,7 @@ use crate::source::Source;
 
 const PASSWORD: &str = "correct horse";
 
-/// The first byte chooses what the rest is.
+/// The first byte selects how the rest of the input is interpreted.
 pub(super) fn run(input: &[u8]) {
     let mut source = Source::new(input);
     match source.byte() % 4 {
@@ -60,7 +59,7 @@ static RULES: LazyLock<Arc<SaslRules>> = LazyLock::new(|| {
     Arc::new(SaslRules { offers: ways.map(|way| Offer { way, max_session_ms: Some(5000) }).into() })
 });
 
-/// Somebody who has signed no token of the corpus.
+/// A token issuer whose key has signed none of the tokens in the corpus.
 struct Issuer(Arc<KeySet>);
 
 impl KeySource for Issuer {
@@ -82,23 +81,29 @@ fn signed() -> BearerRules {
     }
 }
 
-/// Frames, each behind two bytes with its length.
+/// Runs a SASL exchange. The input is a sequence of frames, each with a two-byte length prefix.
 fn log_in(mut rest: &[u8]) {
-    let (mut login, mut session, mut now_ms) = (Some(Login::new(RULES.clone())), None::<Session>, 0);
+    let mut login = Some(Login::new(RULES.clone()));
+    let mut session = None::<Session>;
+    let mut now_ms = 0;
+
     while let Some((len, after)) = rest.split_first_chunk::<2>() {
         let (frame, after) = after.split_at(after.len().min(u16::from_be_bytes(*len).into()));
         rest = after;
         now_ms += 700;
+
+        // Once the client is authenticated, further frames are attempts to reauthenticate.
         if let (None, Some(open)) = (&login, &mut session) {
             login = Login::again(&RULES, open, now_ms);
         }
-        let Some(going) = &mut login else { continue };
-        match going.step(frame, &LoginContext { now_ms, nonce: "nonce", credentials: &*ANN }) {
-            Step::AskVersions => going.versions_answered(frame.len() % 2 == 0),
+        let Some(exchange) = &mut login else { continue };
+
+        match exchange.step(frame, &LoginContext { now_ms, nonce: "nonce", credentials: &*ANN }) {
+            Step::AskVersions => exchange.versions_answered(frame.len() % 2 == 0),
             Step::Answer(_) => {}
             Step::LoggedIn(_, logged_in) => {
-                let is_known = frame.windows(PASSWORD.len()).any(|bytes| bytes == PASSWORD.as_bytes());
-                assert!(is_known, "somebody logged in without the password");
+                let has_password = frame.windows(PASSWORD.len()).any(|bytes| bytes == PASSWORD.as_bytes());
+                assert!(has_password, "somebody logged in without the password");
                 assert_eq!(logged_in.principal.name, "ann");
                 (login, session) = (None, Some(logged_in));
             }
@@ -117,7 +122,7 @@ fn texts(bytes: &[u8]) {
     assert!(NAMES.name(&text).is_some(), "the last rule applies to every subject");
 }
 
-/// The rules are fixed, because the library for patterns takes many MiB for a short one. Clients choose only the subject.
+/// The rules are fixed, because even a short regular expression can take many MiB to compile. Clients control only the subject.
 static NAMES: LazyLock<PrincipalRules> = LazyLock::new(|| {
     PrincipalRules::parse(r"RULE:^CN=(\w+),OU=(?<unit>.*?),.*$/$1@${unit}/L,DEFAULT").expect("valid rules")
 });
@@ -134,7 +139,7 @@ fn files(bytes: &[u8]) {
     }
 }
 
-/// Whether a number of several bytes follows a string of bytes. In a store, these are a salt and its rounds.
+/// Whether a DER octet string is followed by a multi-byte integer. In a keystore, these are a salt and its iteration count.
 fn asks_for_many_rounds(store: &[u8]) -> bool {
     (0..store.len()).any(|at| {
         let (len, rest) = match store[at..] {
