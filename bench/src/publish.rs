@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_every_table() {
+    fn performance_page_has_every_generated_table() {
         let page = fs::read_to_string(setup::root().join(PAGE)).unwrap();
         for table in TABLES {
             assert!(replace_table(&page, table.heading, "").is_some(), "{}", table.heading);

@@ -20,7 +20,7 @@ const IN_FLIGHT: usize = 4;
 const REQUESTS: u64 = 30;
 
 #[test]
-fn the_floor_takes_and_gives_back_every_shape() {
+fn baseline_server_stores_and_returns_every_batch_shape() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
@@ -60,7 +60,7 @@ fn the_floor_takes_and_gives_back_every_shape() {
 }
 
 #[test]
-fn each_node_gets_the_partitions_that_it_leads() {
+fn load_generator_sends_each_partition_to_its_leader() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
     let nodes: Vec<_> = listeners.iter().map(|l| l.local_addr().expect("a bound socket has one")).collect();
@@ -95,7 +95,7 @@ fn each_node_gets_the_partitions_that_it_leads() {
 }
 
 #[test]
-fn an_acknowledged_batch_is_on_all_three_floors() {
+fn acknowledged_batch_is_on_all_three_baseline_servers() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
     let nodes: Vec<_> = listeners.iter().map(|l| l.local_addr().expect("a bound socket has one")).collect();
@@ -124,7 +124,7 @@ fn an_acknowledged_batch_is_on_all_three_floors() {
 }
 
 #[test]
-fn an_answer_with_an_error_ends_the_run() {
+fn bad_response_fails_the_run() {
     let data = tempfile::tempdir().expect("a temporary directory");
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("a bound socket has an address");
@@ -138,7 +138,7 @@ fn an_answer_with_an_error_ends_the_run() {
 }
 
 #[test]
-fn the_ladder_measures_every_operation_beside_every_thing() {
+fn ladder_measures_every_operation_with_every_kind_of_load() {
     Need::Linux.require();
     let mut stage = Stage::start(Duration::ZERO).expect("a cluster");
     for thing in THINGS {
@@ -151,7 +151,7 @@ fn the_ladder_measures_every_operation_beside_every_thing() {
 }
 
 #[test]
-fn the_ladder_marks_growth_that_has_no_reason() {
+fn ladder_flags_unexplained_cost_growth() {
     let line = |cell, last| ladder::line(cell, &[1.0, 1.0, last]);
     assert!(!line("commit-groups", 2.0).1);
     assert!(line("commit-groups", 2.1).1);

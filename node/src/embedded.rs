@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn two_clusters_share_the_process_of_a_test_and_leave_nothing() {
+    async fn two_clusters_run_in_one_process_and_clean_up_independently() {
         let (one, other) =
             tokio::join!(Cluster::builder().brokers(3).start(), Cluster::builder().zookeeper().start());
         let (one, other) = (one.unwrap(), other.unwrap());
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_wrong_description_is_an_error() {
+    async fn invalid_builder_options_are_an_error() {
         let refused = Cluster::builder().controllers(3).start().await.err().unwrap();
         assert!(refused.to_string().contains("--brokers 3"), "{refused}");
     }

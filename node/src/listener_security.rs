@@ -464,7 +464,7 @@ mod tests {
         "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler";
 
     #[test]
-    fn keys_about_tokens_can_name_the_mechanism() {
+    fn oauth_properties_can_have_a_mechanism_prefix() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), r#"{"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "AAAA"}]}"#).unwrap();
         let url = format!("file:{}", file.path().display());
@@ -487,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistaken_handler_does_not_let_everybody_in() {
+    fn misconfigured_oauth_callback_handler_fails_at_startup() {
         let offered = ("sasl.enabled.mechanisms", "OAUTHBEARER");
         let module = ("listener.name.clients.oauthbearer.sasl.jaas.config", BEARER);
         assert!(read(&[offered, module], "").is_ok());

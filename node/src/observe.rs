@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_is_an_address_or_off() {
+    fn metrics_listener_is_a_list_of_addresses_or_off() {
         let parse = |value: &str| parse_listeners(value).map_err(|e| e.to_string());
         let at = |host: &str, port| MetricsListener::Http { host: host.to_owned(), port };
         assert_eq!(parse("http://127.0.0.1:9644"), Ok(vec![at("127.0.0.1", 9644)]));

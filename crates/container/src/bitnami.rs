@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn listeners_with_sasl_get_the_users() {
+    fn users_are_added_to_sasl_listeners_only() {
         let two = users(&[("KAFKA_CLIENT_USERS", "a, b"), ("KAFKA_CLIENT_PASSWORDS", "1,\"2")]).unwrap();
         let mut properties = pairs(&[
             ("listeners", "CLIENT://:9092,CONTROLLER://:9093,INTERNAL://:9094"),
@@ -533,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_never_replaces_what_is_set() {
+    fn default_password_never_overrides_configured_credentials() {
         let one = users(&[("KAFKA_CLIENT_PASSWORDS", "secret")]).unwrap();
         assert_eq!(one.broker.unwrap().password, "secret");
         let own = ("KAFKA_CFG_LISTENER_NAME_CLIENT_PLAIN_SASL_JAAS_CONFIG", "…");
@@ -543,7 +543,7 @@ mod tests {
     }
 
     #[test]
-    fn without_the_default_login_brokers_have_that_of_the_first_client() {
+    fn brokers_use_the_first_client_login_if_the_default_is_disabled() {
         let mixed = [
             ("KAFKA_INTER_BROKER_LISTENER_NAME", "INTERNAL"),
             ("KAFKA_CLIENT_USERS", "alice"),
@@ -569,7 +569,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_without_a_password_does_not_exist() {
+    fn user_without_a_password_is_not_created() {
         for (names, passwords, expected) in [
             ("a,b", "1", "a=1"),
             ("a", "1 2", ""),
@@ -583,7 +583,7 @@ mod tests {
     }
 
     #[test]
-    fn key_stores_have_fixed_names() {
+    fn keystore_is_found_at_the_fixed_bitnami_path() {
         let read = |path: &str| match path {
             "/bitnami/kafka/config/certs/kafka.keystore.jks" => Err(io::ErrorKind::InvalidData.into()),
             "/run/password" => Ok("secret\n".to_owned()),

@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_volume_shows_the_folder() {
+    fn data_directory_follows_the_mounted_volume() {
         let declared =
             format!("29 22 8:1 /volumes/{}/_data {DEFAULT} rw - ext4 /dev/sda1 rw", "a7".repeat(32));
         let with_data = |at: &str, used: &str| {
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_has_the_folder_of_its_original_unless_another_has_data() {
+    fn image_variant_uses_its_default_directory_unless_another_has_data() {
         let mounts = format!("30 22 8:1 /v {DEFAULT} rw - ext4 /dev/sda1 rw\n");
         let folder = |tag: &str, used: &str| {
             let variables = [("MINIKAFKA_IMAGE", tag), ("HOSTNAME", "k"), ("KAFKA_NODE_ID", "1")];

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_plain_tag_guesses() {
+    fn only_the_default_image_infers_its_variant_from_variables() {
         let family = |names| Family::of(&variables(names));
         assert_eq!(family("PATH KAFKA_CFG_NODE_ID"), Family::Bitnami);
         assert_eq!(family("KAFKA_CREATE_TOPICS KAFKA_ZOOKEEPER_CONNECT"), Family::Wurstmeister);
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_drops_the_variables_of_others_unless_they_protect() {
+    fn image_variant_ignores_foreign_variables_except_security_settings() {
         let all = "CLUSTER_ID KAFKA_AUTHORIZER_CLASS_NAME KAFKA_CFG_NUM_PARTITIONS KAFKA_CFG_SSL_CLIENT_AUTH \
                    KAFKA_CREATE_TOPICS KAFKA_LISTENERS KAFKA_METRICS_LISTENER KAFKA_MIN_INSYNC_REPLICAS NODE_ID";
         let dropped = |tag: &str| {

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_edit_survives_each_start_and_an_old_value_does_not() {
+    fn restart_keeps_manual_edits_and_replaces_generated_values() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("server.properties");
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_controller_without_peers_begins_a_quorum() {
+    fn only_a_controller_without_peers_is_formatted_as_standalone() {
         let bitnami = Pairs::from([("MINIKAFKA_IMAGE".to_owned(), "bitnami".to_owned())]);
         let options = |peers| quorum_options(&bitnami, peers, |host| host == "own").join(" ");
         assert_eq!([options(""), options("own:9093")], ["--standalone"; 2]);
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_disk_counts_unless_the_user_insists() {
+    fn stored_cluster_id_wins_unless_the_cluster_id_variable_is_set() {
         let id = |variables: &[(&str, &str)], on_disk: Option<&str>| {
             let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
             cluster_id(&variables.iter().map(own).collect(), on_disk.map(str::to_owned))

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_for_tools_is_healthy() {
+    fn container_without_a_server_is_healthy() {
         for command in ["sleep infinity", "kafka-console-consumer --topic start", "minikafka kafka-topics"] {
             assert!(is_healthy(container(&[command])), "{command}");
         }
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_on_its_way_is_not_healthy() {
+    fn starting_node_is_not_healthy() {
         assert!(!is_healthy(container(&["bash -c sleep 5 && /etc/confluent/docker/run", "sleep 5"])));
         for command in ["/minikafka container run", "minikafka start --sources container /etc/k"] {
             let late = Container { age: Duration::MAX, listens: true, ..container(&[command]) };
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_the_socket_is_healthy_when_it_listens() {
+    fn server_without_a_health_socket_is_healthy_once_it_listens() {
         let servers =
             ["minikafka zookeeper", "zkServer.sh start-foreground", "bin/kafka-server-start.sh mine"];
         for command in servers {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn only_voters_without_an_address_are_unknown() {
+    fn only_unresolvable_voters_are_reported_as_unknown() {
         assert_eq!(unknown_voters(r#"{"waits_for":["127.0.0.1","::1"]}"#), [""; 0]);
         assert_eq!(unknown_voters(r#"{"waits_for":["127.0.0.1","no\u0000name"]}"#), ["no\0name"]);
         assert_eq!(unknown_voters(r#"{"reasons":["the broker is starting"]}"#), [""; 0]);

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_options_name_a_file_that_exists_or_none() {
+    fn jaas_option_points_to_an_existing_file_or_is_removed() {
         let settled = |name: &str, existing: &str| {
             let mut variables = Pairs::from([(name.to_owned(), format!("-Da=b {JAAS_OPTION}/own"))]);
             let missing = settle(&mut variables, |path| path == existing);
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_may_have_spaces() {
+    fn jaas_path_may_contain_spaces() {
         let mut variables = Pairs::from([("KAFKA_OPTS".to_owned(), format!("{JAAS_OPTION}'/my own' -Da=b"))]);
         assert_eq!(settle(&mut variables, |path| path == "/my own"), None);
         assert_eq!(variables["KAFKA_OPTS"], format!("-Da=b {JAAS_OPTION}/my own"));

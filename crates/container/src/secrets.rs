@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn files_become_paths_and_passwords() {
+    fn secret_file_variables_become_locations_and_passwords() {
         let read = |path: &str| match path {
             "/etc/kafka/secrets/creds" => Ok("pw\n".to_owned()),
             _ => Err(io::ErrorKind::NotFound.into()),

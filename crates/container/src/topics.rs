@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bad_entry_stops_nothing() {
+    fn invalid_topic_entry_does_not_prevent_the_others() {
         let read = |pairs: &[(&str, &str)]| {
             let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
             let (topics, wrong) = topics(&pairs.iter().map(own).collect());

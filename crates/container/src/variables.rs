@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_have_meanings() {
+    fn variable_names_are_classified_and_mapped_to_properties() {
         let key = |key: &str, rank| Some(Meaning::Key(key.to_owned(), rank));
         for (name, expected) in [
             ("KAFKA_LOG_DIRS", key("log.dirs", Rank::Kafka)),
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_set_variables() {
+    fn command_variables_set_their_target_variables() {
         let names = [
             "KAFKA_BROKER_ID",
             "BROKER_ID_COMMAND",

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn only_differences_from_the_baseline_count() {
+    fn only_differences_from_the_baseline_are_reported() {
         let usual = orders(3, 1);
         assert!(effects(&usual, orders(3, 1)).is_empty());
         assert_eq!(effects(&usual, orders(5, 3)), ["2 records are duplicated in \"orders\""]);
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_that_varies_or_is_unknown_proves_nothing() {
+    fn varying_or_unknown_record_count_is_not_reported() {
         assert_eq!(Effects::new([&[orders(8, 0)], &[orders(9, 0)]], &[orders(7, 0)]), Effects::default());
         assert_eq!(Effects::new([&[orders(8, 0)], &[orders(8, 0)]], &[]), Effects::default());
     }

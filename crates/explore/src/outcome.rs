@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_with_equal_names_pass_only_together() {
+    fn tests_with_the_same_name_pass_only_if_all_of_them_pass() {
         for other in [Event::Failed(String::new()), Event::Fired(String::new())] {
             assert!(
                 !Run::new(vec![log("t", other), log("t", Event::Passed)], None, String::new()).tests["t"]

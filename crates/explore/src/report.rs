@@ -274,7 +274,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_output_stay_text() {
+    fn reports_escape_control_characters_and_xml() {
         let text = "<b a=\"&\">\u{1b}[2J\0\u{ffff}\nFAILED forged";
         let report =
             Report { left_out: [(text.to_owned(), "why")].into(), ..Report::failed("it failed", text) };

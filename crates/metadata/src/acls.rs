@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_mean_what_kafka_means() {
+    fn acl_filters_match_as_in_kafka() {
         let acl = |name: &str, pattern: PatternType| AccessControlEntryRecord {
             resource_type: ResourceType::Topic.code(),
             resource_name: name.to_owned(),

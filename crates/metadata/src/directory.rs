@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reserved_range() {
+    fn first_hundred_directory_ids_are_reserved() {
         assert!(is_reserved(MIGRATING) && is_reserved(UNASSIGNED) && is_reserved(LOST));
         assert!(is_reserved(Uuid::from_u64_pair(0, 99)));
         assert!(!is_reserved(Uuid::from_u64_pair(0, 100)));
@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn online_rules() {
+    fn directory_is_online_if_listed_or_unassigned_or_none_are_listed() {
         let dir = Uuid::from_u64_pair(7, 7);
         assert!(is_online(dir, &[]) && is_online(dir, &[dir]) && is_online(UNASSIGNED, &[dir]));
         assert!(!is_online(LOST, &[dir]) && !is_online(dir, &[Uuid::from_u64_pair(8, 8)]));

@@ -20,7 +20,7 @@ const NO_RECOVERY_CHANGE: i8 = -1;
 /// Whether the leader was elected from outside the ISR and must still recover (KIP-704).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum LeaderRecoveryState {
-    /// The leader was elected from the ISR, or has recovered.
+    /// The election was clean, or the leader has finished recovering.
     #[default]
     Recovered,
     /// The leader was elected from outside the ISR. The ISR cannot grow until the leader has recovered.
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn every_change_bumps_the_partition_epoch_only() {
+    fn isr_change_bumps_only_the_partition_epoch() {
         let after = partition().merge(&PartitionChangeRecord { isr: Some(vec![1, 2]), ..change() }).unwrap();
         assert_eq!((after.leader_epoch, after.partition_epoch), (0, 1));
         assert_eq!(after.isr, [1, 2]);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_values_are_errors() {
+    fn invalid_recovery_state_or_directory_count_is_rejected() {
         let bad = PartitionChangeRecord { leader_recovery_state: 9, ..change() };
         assert_eq!(partition().merge(&bad), Err(PartitionError::UnknownRecoveryState(9)));
         let bad = PartitionChangeRecord { directories: Some(vec![directory::LOST]), ..change() };
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn record_round_trip() {
+    fn partition_round_trips_through_its_record() {
         let state = PartitionRegistration { elr: vec![3], isr: vec![1, 2], ..partition() };
         let record = state.to_record(Uuid::from_u64_pair(5, 5), 0, 2);
         assert_eq!(PartitionRegistration::from_record(&record), Ok(state));

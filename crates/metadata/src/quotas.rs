@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn throttle_times_are_those_of_apache_kafka() {
+    fn throttle_times_match_apache_kafka() {
         let mut steps = 0;
         for line in include_str!("../testdata/rates-4.1.2.jsonl").lines() {
             let series: Series = serde_json::from_str(line).unwrap();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn the_nearest_quota_counts() {
+    fn most_specific_quota_applies() {
         let mut quotas = Quotas::new();
         let mut set = |parts: &[(&str, Option<&str>)], limit: f64| {
             let parts = parts.iter().map(|(kind, name)| ((*kind).to_owned(), name.map(str::to_owned)));

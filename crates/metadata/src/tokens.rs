@@ -310,7 +310,7 @@ mod tests {
 
     /// Apache Kafka gave this token this secret.
     #[test]
-    fn secrets_are_those_of_kafka() {
+    fn token_hmac_matches_kafka() {
         let settings = settings();
         let hmac = settings.hmac("gBAU5rFiR8qiBXI43YdGJw");
         assert_eq!(
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_see_their_own_tokens_and_those_that_they_may_see() {
+    fn clients_see_their_own_tokens_and_those_that_acls_allow() {
         let (ann, dan) = (Principal::user("ann"), Principal::user("dan"));
         assert_eq!(seen(ann.clone(), &[], None), ["ann"]);
         assert_eq!(seen(ann.clone(), &[], Some(&["bob"])), [""; 0]);

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ipv4_goes_first_and_a_taken_port_is_an_error() {
+    fn ipv4_is_preferred_and_a_port_in_use_is_an_error() {
         let ours = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = ours.local_addr().unwrap().port();
         let addresses = ipv4_first(["[::1]:1", "127.0.0.1:1"].iter().map(|a| a.parse().unwrap()));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_canonical_name_is_the_one_that_leads_back() {
+    fn canonical_name_must_resolve_back_to_the_address() {
         const FULL: &str = "kafka-0.kafka.default.svc.cluster.local";
         let address: IpAddr = "10.1.2.3".parse().unwrap();
         let known = |name: &str| if ["kafka-0", FULL].contains(&name) { vec![address] } else { Vec::new() };

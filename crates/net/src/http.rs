@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_form_is_sent_and_answered() {
+    async fn post_returns_the_body_or_an_error_classified_by_status() {
         let chunks = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n";
         let (body, request) = answer(chunks).await;
         assert_eq!(body.unwrap(), "{}");
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn redirects_in_a_circle_end() {
+    async fn redirect_loop_fails() {
         let (listener, url) = server().await;
         tokio::spawn(redirect(listener, vec![(301, "/".to_owned()); MAX_REDIRECTS + 1]));
         let endpoint = Endpoint::new(&url, &TlsSettings::default(), Duration::from_secs(30)).unwrap();
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn only_urls_of_the_web_are_taken() {
+    fn only_http_urls_are_accepted() {
         let new = |url| Endpoint::new(url, &TlsSettings::default(), Duration::ZERO);
         assert_eq!(format!("{:?}", new("http://[::1]/x").unwrap()), "::1:80");
         assert!(new("ftp://a/x").is_err() && new("a").is_err() && new("").is_err());
@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_ends_in_three_ways() {
+    async fn body_ends_at_eof_or_content_length_or_the_last_chunk() {
         let body = async |rest: &str| answer(format!("HTTP/1.1 200 OK\r\n{rest}").leak()).await.0.ok();
         assert_eq!(body("\r\nabc").await.unwrap(), "abc");
         assert_eq!(body("content-length: 2\r\n\r\nabc").await.unwrap(), "ab");

@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_counts_from_the_first_fault() {
+    fn node_timeouts_start_at_the_first_injected_fault() {
         let (sender, receiver) = watch::channel(Shared::default());
         let leniency = Leniency(Some(receiver));
         for (now_ms, for_slow_nodes, excused) in

@@ -349,7 +349,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_count_files_and_bytes() {
+    fn frame_size_includes_file_ranges_and_bytes() {
         let mut outbox = Outbox::new();
         let mark = outbox.begin_frame();
         outbox.buffer().extend_from_slice(b"head");

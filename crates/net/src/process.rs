@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_task_freezes_goes_on_and_dies() {
+    fn busy_task_can_be_frozen_thawed_and_killed() {
         let (process, turns) =
             (Process::new(Node { id: 1, ..Node::default() }), Arc::new(AtomicUsize::new(0)));
         let (counted, (begun, has_begun)) = (turns.clone(), mpsc::channel());

@@ -123,7 +123,7 @@ mod tests {
     const MAX_ATTEMPTS: usize = RETRY_BACKOFFS_MS.len() + 1;
 
     #[tokio::test]
-    async fn who_answers_is_told_from_who_hangs_and_who_is_gone() {
+    async fn probe_distinguishes_responding_hung_and_stopped_peers() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let hung = look_at("127.0.0.1", port, Duration::from_millis(50)).await;
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_closes_every_connection_is_neither() {
+    async fn peer_that_closes_every_connection_has_unknown_status() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         let closing = tokio::spawn(async move {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_name_without_an_address_says_nothing() {
+    async fn unresolvable_host_has_unknown_status() {
         assert_eq!(look_at("no such host", 1, PROBE_TIMEOUT).await, Reach::Unknown);
     }
 }

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_come_out_as_they_went_in() {
+    fn frames_are_reassembled_from_partial_reads() {
         let mut buffer = ReadBuffer::default();
         let mut sent = Vec::new();
         for size in [0usize, 1, 100, 70_000, 300_000, 3] {
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_out_of_range_are_refused_before_memory_is_taken() {
+    fn invalid_frame_sizes_are_rejected_before_allocating() {
         for size in [-1i32, i32::MIN, 1025, i32::MAX] {
             let mut buffer = ReadBuffer::default();
             fill(&mut buffer, &size.to_be_bytes());
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn the_beginning_of_a_frame_keeps_no_large_buffer() {
+    fn partial_frame_does_not_retain_a_large_buffer() {
         let mut buffer = ReadBuffer::default();
         fill(&mut buffer, &[&100_000_000i32.to_be_bytes()[..], b"abcd"].concat());
         assert!(buffer.memory() >= BUFFER_BYTES);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_frame_grows_with_its_bytes_and_stops_at_its_size() {
+    fn buffer_grows_with_the_received_bytes_up_to_the_frame_size() {
         let mut buffer = ReadBuffer::default();
         let size = 3_000_000usize;
         fill(&mut buffer, &(size as i32).to_be_bytes());

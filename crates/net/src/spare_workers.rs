@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_that_has_blocked_for_long_is_no_worker() {
+    fn thread_stops_being_a_worker_after_block_in_place() {
         let data = runtime(1);
         let task = data.spawn(async {
             assert!(is_worker());
@@ -216,7 +216,7 @@ mod tests {
 
     /// A task that has yielded waits in a place that belongs to its worker.
     #[test]
-    fn a_worker_that_rests_keeps_no_task() {
+    fn parked_spare_worker_does_not_strand_tasks() {
         let (data, control) = (runtime(2 * processors()), runtime(1));
         let turns: Arc<Vec<AtomicUsize>> =
             Arc::new((0..8 * processors()).map(|_| AtomicUsize::new(0)).collect());

@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_addresses_and_local_names_open_the_page() {
+    fn dashboard_accepts_only_ip_addresses_and_local_names_as_host() {
         for own in [
             "localhost:9092",
             "127.0.0.1:9092",
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_query_names_a_topic_and_maybe_places() {
+    fn records_query_has_a_topic_and_optional_offsets() {
         let from = Some(BTreeMap::from([(0, 12), (3, 0)]));
         assert_eq!(
             RecordsQuery::parse("topic=t&from=0:12,3:0"),

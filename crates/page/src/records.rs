@@ -175,19 +175,19 @@ mod tests {
     }
 
     #[test]
-    fn a_first_look_reads_enough_of_each_partition() {
+    fn first_request_starts_at_the_latest_records_of_each_partition() {
         assert_eq!(begin(&[100], &[]), [50]);
         assert_eq!(begin(&[10; 30], &[]), [0; 30]);
     }
 
     #[test]
-    fn many_headers_are_counted() {
+    fn headers_beyond_the_limit_are_shown_as_a_count() {
         let shown = few((0..50_000).map(|_| ("name".to_owned(), None)));
         assert_eq!(shown[MAX_HEADERS..], [("…".to_owned(), Some("49980 more".to_owned()))]);
     }
 
     #[test]
-    fn a_visitor_stays_with_the_newest_records() {
+    fn polling_resumes_at_its_offsets_unless_they_are_far_behind_or_invalid() {
         assert_eq!(begin(&[400, 7], &[3, 7]), [3, 7]);
         assert_eq!(begin(&[300_000, 7], &[3, 7]), [299_950, 7]);
         assert_eq!(begin(&[5, 1], &[5]), [5, 0], "a new partition");

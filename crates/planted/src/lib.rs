@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_bug_at_a_time() {
+    fn only_the_planted_bug_is_active() {
         assert!(!is(Bug::StaleIsrAnswer));
         plant(Some(Bug::StaleIsrAnswer));
         assert!(is(Bug::StaleIsrAnswer) && !is(Bug::AckAtAppend));

@@ -223,7 +223,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_code_from_minus_one_to_136_has_its_number() {
+    fn error_codes_are_contiguous_from_minus_one_to_136() {
         let codes: Vec<i16> = ErrorCode::ALL.iter().map(|code| code.code()).collect();
         assert_eq!(codes, (-1..=136).collect::<Vec<i16>>());
         assert_eq!(ErrorCode::NOT_COORDINATOR.name(), "NOT_COORDINATOR");

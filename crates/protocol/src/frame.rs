@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_are_checked_before_anything_else() {
+    fn negative_and_oversized_frame_sizes_are_rejected() {
         assert_eq!(frame_size(&[0, 0, 0], 100), Ok(None));
         assert_eq!(frame_size(&[0, 0, 0, 100], 100), Ok(Some(100)));
         assert_eq!(frame_size(&[0, 0, 0, 101], 100), Err(BadSize(101)));

@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_form_is_kafkas() {
+    fn ids_use_kafkas_base64_format() {
         let id = parse_base64_id("Z29sZGVuLW1pbmlrYWZrYQ").unwrap();
         assert_eq!(id.as_bytes(), b"golden-minikafka");
         assert_eq!(base64_id(id), "Z29sZGVuLW1pbmlrYWZrYQ");

@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_form() {
+    fn principal_is_parsed_and_printed_as_type_and_name() {
         let distinguished = Principal::parse("User:CN=a:b,O=c").unwrap();
         assert_eq!((&*distinguished.kind, &*distinguished.name), ("User", "CN=a:b,O=c"));
         assert_eq!(distinguished.to_string(), "User:CN=a:b,O=c");
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn envelope_form() {
+    fn principal_round_trips_through_an_envelope() {
         let bytes = Principal::anonymous().to_envelope();
         assert_eq!(bytes, &b"\0\0\x05User\x0aANONYMOUS\0\0"[..]);
         assert_eq!(Principal::from_envelope(&bytes), Ok(Principal::anonymous()));

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn odd_client_ids_are_taken() {
+    fn client_id_may_be_invalid_utf8_or_have_a_negative_length() {
         let frame = [0, 3, 0, 0, 0, 0, 0, 1, 0, 2, 0xc3, 0x28];
         assert_eq!(RequestHeader::parse(&frame).unwrap().client_id.as_deref(), Some("\u{fffd}("));
         let frame = [0, 3, 0, 0, 0, 0, 0, 1, 0x80, 0];
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_of_both_directions_read_back() {
+    fn response_headers_round_trip() {
         for (key, version) in [(ApiKey::METADATA, 8), (ApiKey::METADATA, 9), (ApiKey::API_VERSIONS, 4)] {
             let mut frame = BytesMut::new();
             put_response_header(key, version, 4711, &mut frame);

@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_of_another_leader_is_no_throttle_time() {
+    fn throttle_time_is_found_in_a_produce_response_with_node_endpoints() {
         use crate::messages::produce_response as produced;
         let leader = produced::LeaderIdAndEpoch::default().with_leader_id(BrokerId(2));
         let partition = produced::PartitionProduceResponse::default()
@@ -63,14 +63,14 @@ mod tests {
     }
 
     #[test]
-    fn members_of_streams_groups_and_owners_of_tokens_are_told() {
+    fn throttle_time_is_found_in_streams_and_delegation_token_responses() {
         assert_eq!(position(ApiKey::STREAMS_GROUP_HEARTBEAT, 0, &[0; 20]), Some(0));
         assert_eq!(position(ApiKey::RENEW_DELEGATION_TOKEN, 1, &[0; 14]), Some(10));
         assert_eq!(position(ApiKey::RENEW_DELEGATION_TOKEN, 2, &[0; 15]), Some(10));
     }
 
     #[test]
-    fn the_field_is_there_in_every_version() {
+    fn throttle_time_is_written_in_every_version() {
         let mut checked = 0;
         macro_rules! check {
             ($($key:ident => $request:ident,)+) => {

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_api_stands_where_its_key_says() {
+    fn api_table_is_indexed_by_api_key() {
         assert!(APIS.iter().zip(0..).all(|(api, key)| api.key == key));
     }
 }

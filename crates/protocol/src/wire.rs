@@ -436,7 +436,7 @@ mod tests {
     const FLEXIBLE: Form = Form { version: 0, flexible: true };
 
     #[test]
-    fn lengths_are_bounded_by_what_is_left() {
+    fn lengths_are_bounded_by_the_remaining_bytes() {
         let lie = [0x7f, 0xff, 0xff, 0xff, 1, 2];
         assert_eq!(Vec::<i8>::take(CLASSIC, &mut Reader::new(&lie)), Err(DecodeError::Length(0x7fff_ffff)));
         let lie = [0xff, 0xff, 0xff, 0xff, 0x0f];

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_names_are_no_names() {
+    fn truncated_names_are_rejected() {
         let name = [0x30, 0x0e, 0x31, 0x0c, 0x30, 0x0a, 6, 3, 0x55, 4, 3, 0x13, 3, b'a', b'b', b'c'];
         assert_eq!(written(&name).as_deref(), Some("CN=abc"));
         for end in 0..name.len() {

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_a_file_is_named_with_its_line() {
+    fn syntax_errors_report_their_line() {
         for (entry, cause) in [
             ("# a.B required;", "not with #"),
             ("a.B required a='b';", "double quotes"),
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn secrets_are_not_shown() {
+    fn debug_output_and_errors_hide_passwords() {
         let entry = parse_entry("a.B required password=\"swordfish\";").unwrap();
         assert!(!format!("{entry:?}").contains("swordfish"));
         for wrong in

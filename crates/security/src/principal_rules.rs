@@ -220,13 +220,13 @@ mod tests {
     }
 
     #[test]
-    fn an_expensive_pattern_ends_without_a_name() {
+    fn catastrophic_backtracking_gives_no_principal() {
         let rules = PrincipalRules::parse("RULE:^(?=(a+)+$)b$/$1/").unwrap();
         assert_eq!(rules.name(&format!("{}!", "a".repeat(40))), None);
     }
 
     #[test]
-    fn patterns_mean_what_they_mean_in_java() {
+    fn patterns_follow_javas_regex_semantics() {
         let name = |rules: &str, subject: &str| PrincipalRules::parse(rules).unwrap().name(subject);
         for rules in [r"RULE:^CN=(\w+)$/$1/L", r"RULE:CN=(\p{Alpha}+)/$1/L", "RULE:(?i)cn=kafka/kafka/"] {
             assert_eq!(name(rules, "CN=Kafka").as_deref(), Some("kafka"), "{rules}");

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn stores_of_keytool_are_read() {
+    fn keystores_from_keytool_are_read() {
         let server =
             key_of_store(SERVER, Passwords { store: Some("store-pw"), key: Some("key-pw") }).unwrap();
         assert_eq!(named(&server.chain), ["CN=localhost,OU=Golden,O=minikafka"]);
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_passwords_and_damage_are_told() {
+    fn wrong_passwords_and_truncated_stores_are_errors() {
         let read = |store, key| key_of_store(SERVER, Passwords { store, key }).map(drop);
         assert_eq!(read(Some("no"), Some("key-pw")), Err(StoreError::Password));
         assert_eq!(read(Some("store-pw"), Some("no")), Err(StoreError::Password));

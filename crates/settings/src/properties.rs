@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_become_keys() {
+    fn environment_variables_map_to_property_names() {
         for (variable, key) in [
             ("KAFKA_LISTENERS", Some("listeners")),
             ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", Some("listener.security.protocol.map")),
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_layer_wins() {
+    fn overrides_win_over_the_environment_and_the_environment_over_the_file() {
         let mut file = tempfile::NamedTempFile::new().unwrap();
         write!(
             file,
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_override_is_named_without_its_value() {
+    fn error_for_an_invalid_override_hides_its_value() {
         let error = parse_override("ssl.key.password:swordfish").unwrap_err().to_string();
         assert!(error.contains("ssl.key.password") && !error.contains("swordfish"), "{error}");
     }

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_placeholder_does_not_become_a_password() {
+    fn unresolvable_placeholder_is_an_error() {
         let listed = BTreeMap::from([("env", Some(Provider::Environment))]);
         assert!(names_another("a ${envv:S}", &listed) && !names_another("${env:S} ${unit} a:b}", &listed));
         assert_eq!(

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn an_encoding_that_cannot_be_read_is_named() {
+    fn decoding_error_names_the_encoding() {
         let error = |bytes| Text::decode(bytes).err().unwrap().to_string();
         assert!(error(b"\xff\xfe\0\0a\0\0\0").contains("UTF-32"));
         assert!(error(b"\xff\xfea\0\n\0b").starts_with("line 2: the file starts as UTF-16"));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_in_three_ways() {
+    fn lines_end_with_lf_cr_or_crlf() {
         let all: Vec<_> = lines("a\r\nb\r\rc\n\nd\n").collect();
         assert_eq!(all, [(1, "a"), (2, "b"), (3, ""), (4, "c"), (5, ""), (6, "d")]);
     }

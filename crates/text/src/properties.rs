@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_key_and_accents_survive_each_editor() {
+    fn first_key_and_accents_survive_every_encoding_and_line_ending() {
         let expected = Pairs::from([("a".into(), "-1".into()), ("b".into(), "données,x".into())]);
         for end in ["\n", "\r\n", "\r"] {
             for bytes in as_saved(&"a=-1\nb=données,\\\n  x\n".replace('\n', end)) {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read() {
+    fn properties_round_trip() {
         let pairs =
             [("a", "  x y "), ("b:=#! c", "\\d\\\n\te\r"), ("é", "ÿ€𝄞"), ("empty", ""), ("f", "a=b:c#d")];
         let pairs: Pairs = pairs.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_escape_is_named_with_its_line() {
+    fn malformed_escape_reports_its_line() {
         assert!(
             read(b"a=1\r\nlog.dirs=C:\\users")
                 .unwrap_err()
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_probable_mistake_is_named_without_its_value() {
+    fn probable_mistake_causes_a_warning_that_hides_the_value() {
         let cases: [(&[u8], &str); 16] = [
             (b"a=swordfish # the big disk", "comment"),
             (b"a=swordfish // the big disk", "comment"),
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_meant_gets_no_warning() {
+    fn correct_syntax_causes_no_warning() {
         let text = r#"
             # a "comment" # with ~
             a=x#y

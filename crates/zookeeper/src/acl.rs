@@ -197,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_contain_their_addresses() {
+    fn ip_acl_matches_the_addresses_in_its_cidr_range() {
         let of = |network: &str, client: &str| Id::new("ip", network).allows(&Id::new("ip", client));
         assert!(of("10.1.0.0/16", "10.1.2.3") && !of("10.1.0.0/16", "10.2.2.3"));
         assert!(of("10.1.2.3", "10.1.2.3") && !of("10.1.2.3", "10.1.2.4"));

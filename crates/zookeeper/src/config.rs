@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_line_of_the_server_can_have_the_port_for_clients() {
+    fn server_line_can_set_the_client_port() {
         let listens = |keys: &[(&str, &str)]| config(keys).map(|config| (config.host, config.port));
         let line = |text| listens(&[("server.1", text)]);
         assert_eq!(line("localhost:2888:3888"), Ok((String::new(), 2181)));
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_for_few_does_not_open_for_all() {
+    fn unsupported_security_settings_are_rejected() {
         for (key, value) in [
             ("sessionRequireClientSASLAuth", "true"),
             ("requireClientAuthScheme", "sasl"),

@@ -180,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_events_that_wait_for_a_client_are_bounded_by_their_size() {
+    fn queued_watch_events_are_limited_by_total_size() {
         let (queue, _ends) = Queue::new(mpsc::channel(1).0);
         let frame = Bytes::from(vec![0; (1 << 20) - EVENT_OVERHEAD]);
         assert_eq!((0..100).take_while(|_| queue.push(Delivery::Event(frame.clone()))).count(), 64);

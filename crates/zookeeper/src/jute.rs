@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn the_checksum_of_a_known_text() {
+    fn adler32_matches_known_values() {
         assert_eq!(adler32(b"Wikipedia"), 0x11E6_0398);
         assert_eq!(adler32(&[0xff; 1 << 20]), 0x8e88_ef11);
     }

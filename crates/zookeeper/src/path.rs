@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn valid_paths() {
+    fn paths_are_validated() {
         for path in ["/", "/a", "/a/b.c/..d", "/é"] {
             assert!(is_valid(path), "{path}");
         }
@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn the_way_to_the_root() {
+    fn upwards_lists_a_path_and_its_ancestors() {
         assert_eq!(upwards("/a/b").collect::<Vec<_>>(), ["/a/b", "/a", "/"]);
         assert_eq!(upwards("/").collect::<Vec<_>>(), ["/"]);
         assert_eq!((parent("/a"), parent("a"), name("/a/b")), (Some("/"), None, "b"));

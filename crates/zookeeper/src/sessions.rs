@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_stood_still_expires_nobody() {
+    fn server_pause_does_not_expire_sessions() {
         let mut deadlines = Deadlines::default();
         deadlines.set(1, 1000, 0);
         assert!(deadlines.expired(60_000).is_empty());
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_password_of_a_real_server() {
+    fn session_password_matches_apache_zookeeper() {
         let expected =
             [0xca, 0x21, 0x64, 0xfa, 0x8f, 0x10, 0xcb, 0xb1, 0xb8, 0x52, 0x2b, 0x12, 0xf0, 0xd0, 0x05, 0x10];
         assert_eq!(password(0x0100_002b_b548_0000), expected);

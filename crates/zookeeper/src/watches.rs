@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_serves_once() {
+    fn watch_fires_only_once() {
         let mut watches = Watches::default();
         watches.add(A, "/n", WatchKind::Data);
         watches.add(A, "/n", WatchKind::Children);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recursive_watch_hears_of_all_below_it() {
+    fn recursive_watch_fires_for_all_descendants() {
         let mut watches = Watches::default();
         watches.add(A, "/", WatchKind::Recursive);
         watches.add(B, "/n", WatchKind::Recursive);

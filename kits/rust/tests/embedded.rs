@@ -43,7 +43,7 @@ fn run<T>(work: impl Future<Output = T>) -> T {
 }
 
 #[test]
-fn clusters_that_are_dropped_amid_faults_leave_nothing() {
+fn clusters_dropped_with_active_faults_leak_nothing() {
     // The client of ZooKeeper starts one thread for the whole process.
     drop(run(Cluster::builder().zookeeper().start()).unwrap());
     let before = held();

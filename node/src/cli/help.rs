@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn help_names_keys_that_act() {
+    fn help_lists_only_properties_that_have_an_effect() {
         let help = help();
         assert!(help.contains("\n  num.partitions=1\n      Default number of partitions"));
         assert!(!help.contains("num.io.threads"));

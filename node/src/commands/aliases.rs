@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_name_chooses_the_command() {
+    fn program_name_selects_the_command() {
         let words = |line: &str| match resolve(line.split(' ').map(OsString::from).collect()) {
             Called::Minikafka(words) => {
                 words.iter().map(|word| word.to_string_lossy()).collect::<Vec<_>>().join(" ")

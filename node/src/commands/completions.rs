@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_and_tools_complete_themselves() {
+    fn commands_tools_and_options_are_completed() {
         assert_eq!(words("minikafka zoo"), ["zookeeper"]);
         assert_eq!(words("minikafka kafka-top"), ["kafka-topics"]);
         assert_eq!(words("minikafka dev --bro"), ["--brokers"]);
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn each_shell_has_its_form() {
+    fn completions_use_the_format_of_each_shell() {
         let form = |shell, line| inserted(shell, line, "localhost:9092").unwrap();
         assert_eq!(form(Shell::Bash, "localhost:9"), "9092");
         assert_eq!(form(Shell::Zsh, ""), r"localhost\:9092:An address.");
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_never_becomes_a_command() {
+    fn completions_escape_or_omit_shell_metacharacters() {
         let bash = |line, word| inserted(Shell::Bash, line, word);
         assert_eq!(bash("--group a", "a$(b c);*").as_deref(), Some(r"a\$\(b\ c\)\;\*"));
         assert_eq!(bash("--group \"a", "a b").as_deref(), Some("a b"));

@@ -705,7 +705,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_are_told_where_the_node_listens() {
+    fn advertised_listeners_default_to_the_listeners() {
         let member = Member {
             number: 1,
             first_id: 1,
@@ -752,7 +752,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_id_must_fit_the_data_and_the_properties() {
+    fn first_broker_id_must_agree_with_the_data_and_properties() {
         let plan = |first_broker_id| Plan { first_broker_id, ..Plan::default() };
         assert_eq!(first_id(&plan(None), None, 3), Ok(1));
         assert_eq!(first_id(&plan(None), Some(0), 3), Ok(0));
@@ -768,7 +768,7 @@ mod tests {
     }
 
     #[test]
-    fn several_brokers_share_no_address_and_no_directory() {
+    fn several_brokers_cannot_share_an_address_or_directory() {
         let with = |port, key: &str, value: &str| {
             conflict(3, port, &BTreeMap::from([(key.to_owned(), value.to_owned())])).unwrap_or_default()
         };

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn old_keys_have_successors() {
+    fn warning_for_removed_properties_names_their_replacements() {
         let keys = ["port", "host.name", "x"].map(|key| (key.to_owned(), "1".to_owned()));
         let warning = without_effect(&StaticConfig::new(BTreeMap::from(keys)).unwrap()).unwrap();
         assert!(
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn asks_for_what_there_is() {
+    fn unsupported_plugin_classes_and_missing_roles_are_rejected() {
         assert_eq!(message(&[("some.key", "x")], &[]), "good");
         let zookeeper = [("zookeeper.connect", "z:1"), ("listeners", "PLAINTEXT://:1")];
         assert_eq!(message(&zookeeper, &["process.roles", "controller.listener.names"]), "good");

@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_protection_that_kafka_ignores_too_causes_a_warning() {
+    fn security_setting_that_kafka_also_ignores_causes_a_warning() {
         for (line, remedy) in [
             ("listener.name.TLS.ssl.client.auth=required", "listener.name.tls.ssl.client.auth."),
             (
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_protection_that_only_kafka_enforces_fails_at_startup() {
+    fn security_setting_that_only_kafka_enforces_fails_at_startup() {
         for (line, remedy) in [
             ("security.providers=a.Fips", "no Java classes"),
             ("zookeeper.protocol=SASL_SSL", "not supported yet. Set KAFKA_ZOOKEEPER_PROTOCOL=PLAINTEXT"),
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn what_takes_no_protection_away_may_stay() {
+    fn harmless_ignored_settings_are_accepted() {
         for lines in [
             "listener.name.sasl_ssl.ssl.client.auth=required listener.name.others.ssl.client.auth=required",
             "listener.name.gone.ssl.client.auth=none listener.name.gone.ssl.truststore.location=x",
@@ -294,13 +294,13 @@ mod tests {
     }
 
     #[test]
-    fn another_provider_of_tls_matters_only_with_tls() {
+    fn custom_ssl_provider_is_accepted_without_tls_listeners() {
         assert_eq!(check(&config("ssl.provider=SunJSSE")), Ok(Vec::new()));
         assert_eq!(check(&config("listeners=PLAINTEXT://:1 ssl.provider=BCJSSE")), Ok(Vec::new()));
     }
 
     #[test]
-    fn the_key_of_one_listener_is_no_misspelt_key_of_another() {
+    fn property_of_one_listener_is_not_mistaken_for_a_typo_of_another() {
         let lines = "listeners=PLAINTEXT://:1,SASL://:2,SASL_PLAIN://:3 \
                      listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL:SASL_PLAINTEXT,SASL_PLAIN:SASL_PLAINTEXT";
         let with =

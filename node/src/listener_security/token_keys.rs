@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_renewed_and_the_start_needs_them() {
+    fn jwks_is_required_at_startup_and_refreshed() {
         let keys = open(&server(&["", KEYS, MORE_KEYS]), 20).unwrap();
         let begun = std::time::Instant::now();
         while keys.keys().len() < 2 {
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_a_server_withdraws_end() {
+    fn keys_removed_from_the_jwks_endpoint_are_dropped() {
         let keys = open(&server(&[KEYS, r#"{"keys": []}"#]), 20).unwrap();
         let begun = std::time::Instant::now();
         while !keys.keys().is_empty() {
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_keys_that_a_file_has_now_count() {
+    fn keys_removed_from_the_jwks_file_are_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let path = format!("{}/keys", dir.path().display());
         fs::write(&path, KEYS).unwrap();

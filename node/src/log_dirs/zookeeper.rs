@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_finds_its_id_again() {
+    fn broker_id_is_stored_and_checked_at_the_next_startup() {
         let parent = tempfile::tempdir().unwrap();
         let (a, b) = (parent.path().join("a"), parent.path().join("b"));
         let first = config(&[&a]);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_of_kraft_mode_stays_as_it_is() {
+    fn kraft_directory_is_rejected_and_left_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let text = "version=1\ncluster.id=cluster\nnode.id=1\n";
         fs::write(dir.path().join("meta.properties"), text).unwrap();

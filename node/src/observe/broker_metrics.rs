@@ -417,7 +417,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn families_by_topic_are_bounded() {
+    fn per_topic_and_per_partition_series_are_limited() {
         let topics = (0..TOPICS_MAX + 7).map(|n| (Arc::from(format!("t{n:05}")), FlowCounts::default()));
         let partition = |n: usize| PartitionSnapshot {
             topic: "t".into(),

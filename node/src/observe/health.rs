@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_runtime_that_is_stuck_is_told() {
+    async fn liveness_check_reports_a_stuck_runtime() {
         let one = || tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
         let (data, control) = (one(), one());
         let observed = Observed::new(Probe::new(true), true, data.handle().clone(), control.handle().clone());

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn families_as_the_format_wants_them() {
+    fn metrics_follow_the_prometheus_text_format() {
         let mut text = Text::default();
         text.gauge("up", "Back\\slash\nand newline.", 1);
         let mut family = text.family("a_total", Kind::Counter, "A.");

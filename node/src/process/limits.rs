@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_machine_has_memory_and_files() {
+    fn detected_memory_and_file_limits_are_plausible() {
         let capacity = capacity();
         assert!(capacity.request_bytes >= 32 << 20);
         assert!(capacity.files >= 100);

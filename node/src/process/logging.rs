@@ -134,14 +134,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_text_begins_a_new_line() {
+    fn control_characters_in_log_lines_are_escaped() {
         let mut line = String::new();
         OneLine(&mut line).write_str("é: a\r\n[2026-01-01] INFO b\u{1b}[0m").unwrap();
         assert_eq!(line, "é: a\\r\\n[2026-01-01] INFO b\\u{1b}[0m");
     }
 
     #[test]
-    fn dates() {
+    fn timestamps_are_formatted_correctly_across_leap_years() {
         for (seconds, expected) in [
             (0, "[1970-01-01 00:00:00,007]"),
             (951_782_399, "[2000-02-28 23:59:59,007]"),

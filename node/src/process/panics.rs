@@ -42,11 +42,15 @@ mod tests {
         let program = std::env::current_exe().unwrap();
         let test = format!("process::panics::tests::{test}");
         let ended = Command::new(program).args(["--exact", &test, "--ignored", "--nocapture"]).output();
-        ended.unwrap().status.code()
+        let ended = ended.unwrap();
+
+        // A name that matches no test also exits with 0.
+        assert!(String::from_utf8_lossy(&ended.stdout).contains("running 1 test"), "{ended:?}");
+        ended.status.code()
     }
 
     #[test]
-    fn a_task_that_panics_ends_the_process() {
+    fn panic_ends_the_process_unless_it_is_in_a_connection() {
         assert_eq!(status_of("a_task_fails"), Some(STATUS));
         assert_eq!(status_of("a_connection_fails"), Some(0));
     }

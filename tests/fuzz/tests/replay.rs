@@ -15,7 +15,7 @@ use minikafka_fuzz::{Mutator, TARGETS, Target, check};
 const MUTANTS: usize = 400;
 
 #[test]
-fn seeds_and_mutants_break_nothing() {
+fn corpus_and_its_mutations_pass_every_target() {
     let number = |name| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = number("MINIKAFKA_FUZZ_SEED").unwrap_or(1);
     let time = number("MINIKAFKA_FUZZ_SECONDS").map(Duration::from_secs);

@@ -154,7 +154,7 @@ mod tests {
     /// These seeds once broke an invariant. They test the same situations only until a change of the code
     /// leads to other random choices.
     #[test]
-    fn seeds_that_were_broken_keep_every_invariant() {
+    fn regression_seeds_keep_every_invariant() {
         // The situations are a late registration of a dead process, a commit between two changes of the ISR that one
         // event applies, a broker that shuts down while it is alone in an ISR without a leader, and a follower with a
         // batch that was never committed, where its leader has deleted another batch. The next ones are replicas
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_runs_the_same_twice() {
+    fn same_seed_gives_the_same_run() {
         for kind in Kind::ALL {
             assert_eq!(run(kind, 7, None, false), run(kind, 7, None, false));
         }

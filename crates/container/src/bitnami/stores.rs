@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variables_choose_the_stores() {
+    fn tls_variables_select_the_keystore_and_truststore() {
         let all = [KEY[0], KEY[1], "certs/kafka.keystore.jks", "certs/kafka.truststore.pem", "/own/ca.pem"];
         let jks = with(&all, &[]).unwrap();
         assert!(jks["KAFKA_SSL_TRUSTSTORE_LOCATION"].ends_with("kafka.truststore.jks"));

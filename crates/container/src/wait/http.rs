@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_has_defaults() {
+    fn url_defaults_to_http_port_80_and_the_root_path() {
         let parts = |text| Url::parse(text).map(|url| format!("{} {} {}", url.host, url.port, url.path));
         assert_eq!(parts("registry:8081").unwrap(), "registry 8081 /");
         assert_eq!(parts("http://[::1]/a?b=c:d").unwrap(), "[::1] 80 /a?b=c:d");

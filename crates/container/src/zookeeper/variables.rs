@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn the_variables_tell_zookeeper_from_a_broker() {
+    fn variables_distinguish_a_zookeeper_container_from_a_broker() {
         let is_zookeeper = |text| is_for_zookeeper(&variables(text), &[]);
         assert!(is_zookeeper("ZOOKEEPER_CLIENT_PORT=2181|KAFKA_JMX_PORT=1|KAFKA_ZOOKEEPER_CONNECT="));
         assert!(is_zookeeper("ALLOW_ANONYMOUS_LOGIN=yes|KAFKA_HOME=/opt/kafka|KAFKA_PORT=tcp://a:1"));
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn each_variable_works_or_is_named() {
+    fn each_variable_takes_effect_or_is_reported() {
         let text = "ZOOKEEPER_CLIENT_PORT=1|ZOOKEEPER_SERVER_ID=1|ZOOKEEPER_SERVERS=z:2888:3888|ZOOKEEPER_DATA_DIR=/x|\
                     KAFKA_OPTS=-Xmx1g -Dzookeeper.4lw.commands.whitelist=ruok";
         let Translation { properties, without_effect } = translated(text, &[], &[]).unwrap();
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ensemble_and_a_protection_end_the_start() {
+    fn ensemble_and_authentication_settings_fail_at_startup() {
         for text in [
             "ZOOKEEPER_SERVERS=a:2888:3888;b:2888:3888",
             "ZOO_SERVERS=0.0.0.0:2888:3888,b:2888:3888::2",
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn all_data_is_in_volumes() {
+    fn data_directories_are_placed_in_mounted_volumes() {
         let folders = |mounts: &[&str], used: &[&str]| {
             let mounts = [mounts, &["/", "/var/lib/kafka/data"]].concat();
             let properties = translated("ZOO_TICK_TIME=1", &mounts, used).unwrap().properties;

@@ -41,7 +41,7 @@ fn explore(flags: &[&str], mut suite: impl FnMut(&Plan) -> Vec<Vec<Entry>>) -> (
 }
 
 #[test]
-fn more_tests_need_no_more_runs() {
+fn number_of_runs_does_not_grow_with_the_number_of_tests() {
     for tests in [1, 20, 200] {
         let names = || (0..tests).map(|number| number.to_string());
         assert_eq!(
@@ -104,18 +104,19 @@ fn a_broken_shared_application_is_blamed_on_the_fault_that_broke_it() {
 }
 
 #[test]
-fn a_late_commit_does_not_excuse_a_producer() {
-    explore(&[], |plan| {
+fn recovery_from_a_produce_fault_does_not_depend_on_offset_commits() {
+    let (runs, _) = explore(&[], |plan| {
         assert!(plan.values().all(|injection| injection.baseline.committed == 0));
         let (mut log, mut seen) = (log(plan, "a", true), orders(1, 0));
         seen.committed.insert("billing".to_owned(), 1);
         log[1].1 = Event::Observed(seen);
         vec![log]
     });
+    assert!(runs > 0, "no fault was injected");
 }
 
 #[test]
-fn a_record_of_a_whole_command_is_rejected_only_on_request() {
+fn whole_command_gets_rejected_after_commit_only_when_requested() {
     let rejects = |flags: &[&str], name: &str| {
         let mut log = log(&Plan::new(), name, true);
         log[1].1 = Event::Observed(observation(&[commit("in", 1), produce("out")]));
@@ -133,7 +134,7 @@ fn writes_to_an_input_topic_get_no_faults() {
 }
 
 #[test]
-fn a_fault_that_never_fires_is_not_tried() {
+fn fault_that_never_fires_is_reported_as_not_tried() {
     let (_, found) = explore(&["--faults", "leader-move"], |_| vec![log(&Plan::new(), "a", true)]);
     assert_eq!(found, ["a LeaderMove NotTried"]);
 }

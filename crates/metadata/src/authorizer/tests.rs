@@ -60,7 +60,7 @@ fn decides_like_apache_kafka() {
 }
 
 #[test]
-fn names_the_rule_like_apache_kafka() {
+fn audit_line_names_the_deciding_rule_like_apache_kafka() {
     let acls = [
         acl(["TOPIC", "LITERAL", "t", "User:bob", "*", "WRITE", "ALLOW"]),
         acl(["TOPIC", "PREFIXED", "t", "User:bob", "*", "WRITE", "DENY"]),
@@ -84,7 +84,7 @@ fn names_the_rule_like_apache_kafka() {
 }
 
 #[test]
-fn a_node_without_acls_yet_allows_only_super_users() {
+fn only_super_users_are_allowed_until_the_acls_are_loaded() {
     let settings = AuthorizerSettings {
         super_users: vec![Principal::user("root")],
         allow_everyone_if_no_acl_found: true,
@@ -101,7 +101,7 @@ fn a_node_without_acls_yet_allows_only_super_users() {
 #[test]
 #[ignore = "a measurement"]
 #[expect(clippy::disallowed_methods, reason = "it measures")]
-fn time_of_a_decision() {
+fn measure_decision_time() {
     let acls: Vec<_> = (0..10_000)
         .map(|i| {
             let (pattern, name, user) = match i % 4 {
@@ -131,7 +131,7 @@ fn time_of_a_decision() {
 }
 
 #[test]
-fn a_changed_authorizer_decides_like_a_new_one() {
+fn incrementally_updated_authorizer_decides_like_a_rebuilt_one() {
     let settings =
         Arc::new(AuthorizerSettings { super_users: Vec::new(), allow_everyone_if_no_acl_found: true });
     let (mut acls, mut authorizer) = (Acls::new(), Authorizer::new(settings.clone(), []));
@@ -162,7 +162,7 @@ fn a_changed_authorizer_decides_like_a_new_one() {
 }
 
 #[test]
-fn one_more_acl_leaves_the_others_where_they_are() {
+fn adding_an_acl_does_not_copy_the_existing_entries() {
     let settings =
         Arc::new(AuthorizerSettings { super_users: Vec::new(), allow_everyone_if_no_acl_found: false });
     let numbered = |n| {
@@ -182,7 +182,7 @@ fn one_more_acl_leaves_the_others_where_they_are() {
 }
 
 #[test]
-fn ranges_are_read_as_apache_kafka_reads_them() {
+fn cidr_ranges_are_parsed_as_in_apache_kafka() {
     for (text, range) in [
         ("127.000.000.010/8", Some("127.0.0.10/8")),
         ("[::1]/128", Some("::1/128")),

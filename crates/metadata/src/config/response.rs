@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zookeeper_has_no_place_for_newer_resources() {
+    fn zookeeper_mode_rejects_group_and_client_metrics_resources() {
         let properties = [("zookeeper.connect".to_owned(), "a:1".to_owned())];
         let zookeeper = StaticConfig::new(properties.into()).unwrap();
         let resource = |kind| {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn one_result_per_resource() {
+    fn each_resource_gets_its_own_result() {
         let text = |text: &str| StrBytes::from_string(text.to_owned());
         let resource = |kind: i8, name: &str| {
             DescribeConfigsResource::default().with_resource_type(kind).with_resource_name(text(name))

@@ -90,7 +90,7 @@ fn assert_same(entries: &[ConfigEntry], golden: &Json) {
 }
 
 #[test]
-fn describes_as_kafka_does() {
+fn described_configs_match_those_of_kafka() {
     let fixed = golden_fixed();
     let dynamic = map(&[("log.cleaner.threads", "2")]);
     let cluster = map(&[("message.max.bytes", "1000000"), ("min.insync.replicas", "1")]);
@@ -139,7 +139,7 @@ fn describes_topics_as_kafka_3_9_does_in_zookeeper_mode() {
 
 /// Topics of Apache Kafka 3.9 may have keys and values that Apache Kafka 4 refuses.
 #[test]
-fn zookeeper_mode_has_the_topic_keys_of_3_9() {
+fn zookeeper_mode_accepts_the_topic_properties_of_kafka_3_9() {
     let (kraft, zookeeper) = (StaticConfig::default(), with_zookeeper(&[]));
     for (name, value) in [
         ("message.format.version", "2.8-IV1"),
@@ -174,7 +174,7 @@ fn zookeeper_mode_has_the_topic_keys_of_3_9() {
 }
 
 #[test]
-fn keys_of_3_9_change_only_at_the_start() {
+fn static_properties_of_kafka_3_9_cannot_be_changed_dynamically() {
     let change = |name, fixed: &StaticConfig| {
         alter::broker_change(-1, "", &map(&[(name, "1")]), &Layers::of(fixed)).map_err(|why| why.to_string())
     };
@@ -192,7 +192,7 @@ fn keys_of_3_9_change_only_at_the_start() {
 }
 
 #[test]
-fn topics_of_3_9_keep_their_segments_and_times() {
+fn zookeeper_mode_applies_the_segment_and_timestamp_limits_of_kafka_3_9() {
     let topic = |own: &[(&str, &str)], fixed: &StaticConfig| TopicConfig::of(&map(own), &Layers::of(fixed));
     let times = |own: &[(&str, &str)], fixed: &StaticConfig| {
         let config = topic(own, fixed);
@@ -214,7 +214,7 @@ fn topics_of_3_9_keep_their_segments_and_times() {
 }
 
 #[test]
-fn describes_only_what_is_asked_for() {
+fn describes_only_the_requested_properties() {
     let fixed = StaticConfig::default();
     let entries = describe::topic(&NoOverrides, &Layers::of(&fixed), Some(&["retention.ms", "nothing"]));
     assert_eq!(entries.len(), 1);
@@ -223,7 +223,7 @@ fn describes_only_what_is_asked_for() {
 }
 
 #[test]
-fn tables_are_consistent() {
+fn property_definitions_have_valid_defaults_and_fallbacks() {
     let of_zookeeper = zookeeper_keys().chain(changed_zookeeper_keys()).chain(zookeeper_topic_keys());
     let resources = topic_keys().chain(group_keys()).chain(client_metrics_keys());
     for key in broker_keys().chain(resources).chain(of_zookeeper) {
@@ -248,7 +248,7 @@ fn tables_are_consistent() {
 }
 
 #[test]
-fn layers_win_in_order() {
+fn precedence_is_topic_then_broker_then_cluster_then_static() {
     let fixed =
         StaticConfig::new(map(&[("log.retention.hours", "2"), ("log.roll.jitter.hours", "1")])).unwrap();
     let none = NoOverrides;
@@ -271,7 +271,7 @@ fn layers_win_in_order() {
 }
 
 #[test]
-fn refuses_values_in_kafkas_words() {
+fn invalid_values_get_kafkas_error_messages() {
     let message = |key: &'static ConfigDef, text| parse(key, text).unwrap_err().to_string();
     let broker = |name| broker_key(name).unwrap();
     let topic = |name| topic_key(name).unwrap();
@@ -321,7 +321,7 @@ fn refuses_values_in_kafkas_words() {
 }
 
 #[test]
-fn incremental_changes() {
+fn alterations_produce_only_effective_changes_and_reject_invalid_operations() {
     let current = map(&[("cleanup.policy", "delete"), ("retention.ms", "5")]);
     let set = |name, operation, value| Alteration { name, operation, value };
     let changes = alter::incremental(
@@ -356,7 +356,7 @@ fn incremental_changes() {
 }
 
 #[test]
-fn validates_resources() {
+fn topic_group_and_broker_changes_are_validated() {
     let fixed = golden_fixed();
     let layers = Layers::of(&fixed);
     let topic = |pairs| alter::validate(ResourceType::Topic, "t", &map(pairs), &layers);
@@ -429,7 +429,7 @@ fn validates_resources() {
 
 /// Values that five test libraries send. Some of them leave a comma at the end.
 #[test]
-fn listeners_as_people_write_them() {
+fn listener_lists_may_have_spaces_and_trailing_commas() {
     let config = |advertised: &str| {
         let properties = map(&[
             ("process.roles", "broker,controller"),
@@ -456,7 +456,7 @@ fn listeners_as_people_write_them() {
 }
 
 #[test]
-fn node_rules() {
+fn kraft_node_configuration_is_validated() {
     let good = [
         ("process.roles", "broker,controller"),
         ("node.id", "1"),
@@ -534,7 +534,7 @@ fn node_rules() {
 }
 
 #[test]
-fn zookeeper_mode_rules() {
+fn zookeeper_mode_configuration_is_validated() {
     let node = |change: &[(&str, &str)]| {
         let mut properties = map(&[("zookeeper.connect", "a:1,b/kafka"), ("log.dirs", "/data")]);
         properties.extend(map(change));
@@ -623,7 +623,7 @@ fn zookeeper_mode_rules() {
 }
 
 #[test]
-fn addresses_of_zookeeper_as_people_write_them() {
+fn zookeeper_connect_is_normalized_and_validated() {
     let connect = |text: &str| {
         let properties = map(&[("zookeeper.connect", text)]);
         match StaticConfig::new(properties).and_then(NodeConfig::new).map(|config| config.mode) {

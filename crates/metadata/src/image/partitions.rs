@@ -161,7 +161,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_sorted_map(ids in prop::collection::vec(prop_oneof![-600..1_200, 0..9, any::<i32>()], 0..200), from in -700..1_300) {
+        fn partitions_behave_like_a_btree_map(ids in prop::collection::vec(prop_oneof![-600..1_200, 0..9, any::<i32>()], 0..200), from in -700..1_300) {
             let (mut partitions, mut model) = (Partitions::default(), BTreeMap::new());
             for (id, leader) in ids.into_iter().zip(0..) {
                 let state = Arc::new(PartitionRegistration { leader, ..Default::default() });

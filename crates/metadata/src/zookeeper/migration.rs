@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_cluster_has_no_leaders() {
+    fn migrated_partitions_have_no_leader() {
         let migrated = to_kraft(&tree()).unwrap();
         let image = &migrated.image;
         let partition = |id| {
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_keep_only_what_they_can_have_in_kraft_mode() {
+    fn topic_properties_that_kraft_lacks_are_converted_or_dropped() {
         let mut tree = tree();
         let keys = [
             ("message.format.version", "2.8"),
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn values_are_those_that_kraft_mode_allows() {
+    fn values_that_kraft_rejects_are_raised_or_dropped() {
         let mut tree = tree();
         let mut put = |path: &str, keys: &[(&str, &str)]| {
             let keys = keys.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_lost_in_silence() {
+    fn unreadable_znode_fails_the_migration() {
         let mut tree = tree();
         tree.put("/brokers/topics/bad", Znode { data: Bytes::from_static(b"{"), ..Znode::default() });
         assert_eq!(to_kraft(&tree).unwrap_err()[0].0, "/brokers/topics/bad");

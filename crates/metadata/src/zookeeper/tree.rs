@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_multi_changes_nothing() {
+    fn failed_multi_changes_nothing() {
         let mut tree = Tree::default();
         tree.apply(&[create("/a"), create("/a/b"), create("/a-c")]).unwrap();
         assert_eq!(tree.children("/a"), ["b"]);

@@ -63,7 +63,7 @@ fn image_of_snapshot(file: &Path) -> MetadataImage {
 }
 
 #[test]
-fn kafkas_snapshots_say_the_same_as_its_log() {
+fn kafkas_snapshots_and_logs_load_to_the_same_image() {
     let mut compared = 0;
     for name in LOGS {
         let folder = folder(name);
@@ -100,7 +100,7 @@ fn our_snapshots_of_kafkas_logs_load_to_the_same_image() {
 }
 
 #[test]
-fn the_clean_node_has_what_its_dump_shows() {
+fn log_of_a_cleanly_stopped_kafka_node_loads_as_its_dump_shows() {
     let image = image_of_log(&folder("4.1.2-kraft-clean"), i64::MAX);
     assert_eq!(image.features.metadata_version().0, 27);
     let names: Vec<&str> = image.topics.iter().map(|topic| topic.name.as_str()).collect();

@@ -42,7 +42,7 @@ fn equal_partitions_share_their_state() {
 }
 
 #[test]
-fn the_sums_follow_every_change() {
+fn partition_counts_follow_every_change() {
     let mut delta = MetadataDelta::new(MetadataImage::empty());
     let moved = PartitionChangeRecord {
         replicas: Some(vec![1, 2, 7]),
@@ -65,7 +65,7 @@ fn the_sums_follow_every_change() {
 }
 
 #[test]
-fn a_wrong_record_in_a_batch_is_named_by_its_offset() {
+fn replay_error_reports_the_offset_of_the_invalid_record() {
     let mut records = topic(1, 3);
     records.extend([change(1, 0, 1), change(1, 9, 1), change(1, 1, 1)].map(Record::from));
     let error = Loader::new(MetadataImage::empty()).replay_batch(100, 1, 0, &records).unwrap_err();

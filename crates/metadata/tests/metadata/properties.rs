@@ -132,7 +132,7 @@ fn start() -> MetadataImage {
 
 proptest! {
     #[test]
-    fn snapshot_and_back(records in records(), split in 0..80usize) {
+    fn snapshots_round_trip_and_deltas_report_every_change(records in records(), split in 0..80usize) {
         let mut first = MetadataDelta::new(start());
         // Records that contradict the image are refused and change nothing.
         let (early, late) = records.split_at(split.min(records.len()));

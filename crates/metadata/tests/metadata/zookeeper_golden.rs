@@ -62,7 +62,7 @@ fn every_znode_is_written_as_kafka_wrote_it() {
 }
 
 #[test]
-fn every_path_with_a_name_is_built_as_it_is_read() {
+fn znode_paths_round_trip() {
     for (path, data) in written() {
         let built = match ZnodeKind::of(&path) {
             ZnodeKind::Broker(id) => BrokerZnode::path(id),
@@ -200,7 +200,7 @@ fn image_of(tree: &Tree) -> MetadataImage {
 }
 
 #[test]
-fn control_requests_tell_a_broker_what_the_znodes_say() {
+fn kafkas_control_requests_give_the_same_image_as_its_znodes() {
     let mut view = MetadataImage::empty();
     for (step, tree) in trees() {
         for request in requests(&step) {
@@ -259,7 +259,7 @@ fn only_stops(request: &ControlRequest) -> bool {
 }
 
 #[test]
-fn a_change_is_sent_as_kafka_sent_it() {
+fn control_requests_match_those_that_kafka_sent() {
     // The steps in which Kafka made a single decision.
     let steps = [
         "04-start-3",

@@ -451,7 +451,7 @@ fn action() -> impl Strategy<Value = Action> {
 }
 
 #[test]
-fn a_reassignment_can_be_interrupted_everywhere() {
+fn reassignment_survives_an_interruption_at_any_write() {
     let [create, reassign] = [0, 2].map(|kind| Action { kind, a: 0, b: 2, c: 0 });
     for cut in 0..8 {
         let mut world = World::new();

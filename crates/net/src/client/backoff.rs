@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pauses_grow() {
+    fn backoff_doubles_up_to_its_maximum() {
         let mut backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
         let pauses: Vec<_> = (0..99).map(|_| backoff.pause_without_jitter().as_millis()).collect();
         assert_eq!([1, 2, 3, 9, 99].map(|failures| pauses[failures - 1]), [100, 200, 400, 1000, 1000]);

@@ -294,7 +294,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tokens_are_renewed_before_their_end() {
+    fn tokens_are_renewed_before_they_expire() {
         let renewal = Renewal { factor: 0.8, least_ms: 60_000, buffer_ms: 300_000 };
         assert_eq!(renewal.of(1000, 3_601_000), 2_881_000);
         assert_eq!(renewal.of(0, 600_000), 300_000, "the buffer counts");
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_needs_a_name_and_a_secret() {
+    fn token_endpoint_requires_a_client_id_and_secret() {
         let url = "http://127.0.0.1:1/token";
         assert!(issuer("", "").unwrap().is_none());
         assert!(issuer(url, "clientId=a").unwrap_err().contains("clientSecret"));
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn the_name_and_the_secret_are_encoded_on_request() {
+    fn client_id_and_secret_are_url_encoded_if_configured() {
         let entry =
             security::jaas::parse_entry(r#"a.B required clientId="id:1" clientSecret="a+b é";"#).unwrap();
         let login = |wanted: &str| {
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_can_have_the_token() {
+    async fn token_can_be_read_from_a_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "a.b.c\n").unwrap();
         let issuer = issuer(&format!("file://{}", file.path().display()), "").unwrap().unwrap();
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_old_token_serves_while_the_server_hangs() {
+    async fn old_token_is_used_while_the_token_endpoint_hangs() {
         let (issuer, _server) = silent().await;
         *issuer.supply.current.lock() =
             Some(Token { text: "old".to_owned(), renewed_ms: 0, ends_ms: i64::MAX });
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_token_that_comes_too_late_serves_the_next_connection() {
+    async fn late_token_is_used_for_the_next_connection() {
         let (issuer, server) = silent().await;
         assert!(timeout(Duration::ZERO, issuer.login()).await.is_err(), "a connection gives up");
         let (mut socket, _) = server.accept().await.unwrap();

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_named_late_and_rarely() {
+    fn unreachable_address_is_logged_after_a_delay_and_then_once_a_minute() {
         let (mut outages, start) = (Outages(BTreeMap::new()), Instant::now());
         assert_eq!(warned(&mut outages, start, 0, 0..5), [0; 0]);
         assert!(!outages.reached("host:1"), "a peer that starts a little later is not named");
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn single_failures_far_apart_are_no_outage() {
+    fn isolated_failures_are_not_logged_as_an_outage() {
         let (mut outages, start) = (Outages(BTreeMap::new()), Instant::now());
         assert_eq!(warned(&mut outages, start, 0, (0..300).step_by(20)), [0; 0]);
     }

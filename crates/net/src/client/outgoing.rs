@@ -119,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_follow_each_other() {
+    fn request_pieces_are_sent_in_order() {
         let mut request = Outgoing::new(0, 9, "me");
         request.out().put_slice(b"before");
         request.push(Bytes::from_static(b"records"));

@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn each_wait_has_its_limit() {
+    fn stalled_transfers_and_memory_waits_time_out() {
         assert_eq!(end_ms(Missing::Bytes, 0, |_| None), Some(30_000));
         assert_eq!(end_ms(Missing::Bytes, 1, |_| None), None, "a slow peer that goes on may stay");
         assert_eq!(end_ms(Missing::Memory, 1, |_| None), Some(30_000));
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_holder_under_pressure_keeps_to_its_schedule() {
+    fn deadline_under_memory_pressure_depends_on_progress() {
         let stalled = |missing, pressure, done| end_ms(missing, 1, |_| Some(Held { pressure, done }));
         assert_eq!(stalled(Missing::Bytes, Pressure::Some, 0.0), None);
         assert_eq!(stalled(Missing::Bytes, Pressure::High, 0.0), Some(200));

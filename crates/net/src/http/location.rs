@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn no_redirect_gives_up_tls() {
+    fn redirect_from_https_to_http_is_rejected() {
         let [plain, secure] = ["http://a:1/", "https://a:1/"].map(|url| Location::parse(url).unwrap());
         assert!(secure.redirected("http://a:1/").unwrap_err().contains("from https: to http:"));
         assert!(secure.redirected("file:/keys").unwrap_err().contains("not an http: or https: URL"));

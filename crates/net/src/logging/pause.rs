@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_is_held_back_does_not_make_the_pause_longer() {
+    fn suppressed_log_lines_do_not_extend_the_pause() {
         let (pause, start) = (LogPause::new(), Instant::now());
         let written = (0..25).filter(|second| pause.is_over(start + Duration::from_secs(*second)));
         assert_eq!(written.collect::<Vec<_>>(), [0, 10, 20]);

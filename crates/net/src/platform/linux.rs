@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_gateway_is_that_of_the_default_route() {
+    fn gateway_comes_from_the_default_route() {
         let routes = format!(
             "Iface\tDestination\tGateway \tFlags\neth0\t0000FEA9\t00000000\t0001\neth0\t00000000\t{:08X}\t0003\n",
             u32::from_ne_bytes([172, 17, 0, 1])

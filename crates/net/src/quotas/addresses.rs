@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_its_own_limit_or_that_of_all_others() {
+    fn address_uses_its_own_rate_limit_or_the_default() {
         let mut rates = AddressRates::new(Window::default());
         let [strict, other] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from);
         assert!((0..1000).all(|_| rates.record(strict, 0) == 0), "there is no limit yet");

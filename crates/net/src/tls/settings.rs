@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn spaces_after_values_do_not_count_and_a_password_may_be_empty() {
+    fn trailing_spaces_are_ignored_and_a_password_may_be_empty() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/stores/client.p12 ");
         let with =
             |password: &str| read(&[("ssl.keystore.location", path), ("ssl.keystore.password", password)]);
@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pem_file_without_its_type_names_the_key_to_set() {
+    fn error_for_a_pem_file_suggests_setting_the_store_type() {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/testdata/origins/bag-attributes.pem");
         let trust = client(&read(&[("ssl.truststore.location", path)])).unwrap_err();
         assert!(trust.contains(path) && trust.contains("Set ssl.truststore.type=PEM"), "{trust}");
@@ -459,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn the_refusal_of_a_key_names_those_that_work() {
+    fn unsupported_key_error_lists_the_supported_key_types() {
         let key = rustls::pki_types::PrivatePkcs8KeyDer::from(vec![0x30, 0]).into();
         let refused = certified(KeyEntry { key, chain: Vec::new() }, &read(&[]).provider().unwrap());
         assert!(refused.err().unwrap().contains("P-384 or P-521"));

@@ -188,7 +188,7 @@ fn quotas(connections: usize) -> QuotaSettings {
 const PLENTY: usize = 256 << 20;
 
 #[tokio::test]
-async fn a_connection_too_many_waits_for_another_to_end() {
+async fn connection_over_the_limit_waits_for_another_to_close() {
     let server = serve(1, ConnectionLimits::default(), quotas(2), PLENTY).await;
     let first = server.served(0).await;
     let _second = server.served(0).await;
@@ -204,7 +204,7 @@ async fn a_connection_too_many_waits_for_another_to_end() {
 }
 
 #[tokio::test]
-async fn a_smaller_number_closes_who_was_idle_longest() {
+async fn lowering_the_limit_closes_the_longest_idle_connection() {
     let server = serve(1, ConnectionLimits::default(), quotas(10), PLENTY).await;
     let mut first = server.served(0).await;
     let mut second = server.served(0).await;
@@ -216,7 +216,7 @@ async fn a_smaller_number_closes_who_was_idle_longest() {
 }
 
 #[tokio::test]
-async fn the_exempt_listener_takes_the_place_of_another() {
+async fn connection_to_the_exempt_listener_evicts_the_oldest_other_one() {
     let settings = QuotaSettings { exempt: Some("B".to_owned()), ..quotas(2) };
     let server = serve(2, ConnectionLimits::default(), settings, PLENTY).await;
     let mut oldest = server.served(0).await;
@@ -229,7 +229,7 @@ async fn the_exempt_listener_takes_the_place_of_another() {
 }
 
 #[tokio::test]
-async fn a_listener_has_a_number_of_its_own() {
+async fn per_listener_connection_limit_is_enforced() {
     let own = ListenerQuota { connections: 1, creation_rate: u32::MAX };
     let settings = QuotaSettings {
         exempt: Some("B".to_owned()),
@@ -245,7 +245,7 @@ async fn a_listener_has_a_number_of_its_own() {
 }
 
 #[tokio::test]
-async fn an_address_has_a_number_of_connections() {
+async fn per_ip_connection_limit_is_enforced() {
     let localhost = "127.0.0.1".parse().unwrap();
     let settings = |per_ip, of_localhost: Option<usize>| QuotaSettings {
         per_ip,
@@ -264,7 +264,7 @@ async fn an_address_has_a_number_of_connections() {
 }
 
 #[tokio::test]
-async fn connections_come_at_most_at_the_rate() {
+async fn connection_creation_rate_is_enforced() {
     let settings = QuotaSettings { creation_rate: 10, ..QuotaSettings::default() };
     let server = serve(1, ConnectionLimits::default(), settings, PLENTY).await;
     let start = Instant::now();
@@ -280,7 +280,7 @@ fn impatient(frame: Duration) -> ConnectionLimits {
 }
 
 #[tokio::test]
-async fn a_request_that_does_not_come_to_its_end_closes_the_connection() {
+async fn incomplete_request_times_out_and_closes_the_connection() {
     let server = serve(1, impatient(Duration::from_millis(300)), quotas(10), PLENTY).await;
     let mut whole = server.served(0).await;
     let mut slow = server.connect(0).await;
@@ -297,7 +297,7 @@ async fn a_request_that_does_not_come_to_its_end_closes_the_connection() {
 }
 
 #[tokio::test]
-async fn requests_wait_for_memory_and_end_one_by_one() {
+async fn requests_that_wait_for_memory_are_all_served() {
     // There are twelve requests of 2 MiB, but memory for only one and a half.
     let server = serve(1, ConnectionLimits::default(), quotas(100), 3 << 20).await;
     let server = Arc::new(server);
@@ -309,7 +309,7 @@ async fn requests_wait_for_memory_and_end_one_by_one() {
 }
 
 #[tokio::test]
-async fn large_requests_that_never_end_keep_no_small_one_out() {
+async fn incomplete_large_requests_do_not_block_small_ones() {
     let server = serve(1, impatient(Duration::from_secs(2)), quotas(100), 4 << 20).await;
     let mut large = Vec::new();
     for _ in 0..8 {
@@ -331,7 +331,7 @@ async fn large_requests_that_never_end_keep_no_small_one_out() {
 }
 
 #[tokio::test]
-async fn answers_that_nobody_takes_are_given_up_when_the_memory_is_full() {
+async fn connection_with_unread_responses_is_closed_when_memory_is_full() {
     let server = serve(1, ConnectionLimits::default(), quotas(10), 1 << 20).await;
     let (mut first, mut second) = (server.connect(0).await, server.connect(0).await);
     first.write_all(&frame(b"l")).await.unwrap();
@@ -366,7 +366,7 @@ async fn slow_large_frames_do_not_delay_smaller_ones() {
 }
 
 #[tokio::test]
-async fn slow_frames_make_room_for_others_of_their_size() {
+async fn stalled_frames_are_evicted_for_others_of_the_same_size() {
     let server = serve(1, impatient(Duration::from_secs(10)), quotas(100), 8 << 20).await;
     let mut huge = stalled(&server, 20 << 20).await;
     server.wait_for_memory(|used| used >= 20 << 20).await;
@@ -380,7 +380,7 @@ async fn slow_frames_make_room_for_others_of_their_size() {
 }
 
 #[tokio::test]
-async fn requests_that_wait_for_ever_make_room_for_others() {
+async fn blocked_requests_are_evicted_only_when_others_need_their_memory() {
     let large = |letter| frame(&vec![letter; 6 << 20]);
     for requests in [[frame(b"w"), large(b'x')], [frame(b"w"), large(b'w')]] {
         let server = serve(1, impatient(Duration::from_secs(2)), quotas(100), 4 << 20).await;
@@ -418,7 +418,7 @@ async fn answer_of_fetch(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn parked_fetches_are_answered_early_when_they_keep_too_much() {
+async fn parked_fetches_complete_early_when_they_hold_too_much_memory() {
     let server = serve(1, ConnectionLimits::default(), quotas(100), 4 << 20).await;
     let mut small = server.connect(0).await;
     small.write_all(&frame(&[b'f'; 6_000])).await.unwrap();
@@ -434,7 +434,7 @@ async fn parked_fetches_are_answered_early_when_they_keep_too_much() {
 }
 
 #[tokio::test]
-async fn a_parked_request_hears_that_its_peer_has_left() {
+async fn parked_request_is_notified_when_its_peer_disconnects() {
     let server = serve(1, ConnectionLimits::default(), quotas(100), PLENTY).await;
     let mut fetching = server.connect(0).await;
     fetching.write_all(&frame(b"f")).await.unwrap();
@@ -453,7 +453,7 @@ async fn a_parked_request_hears_that_its_peer_has_left() {
 }
 
 #[tokio::test]
-async fn a_connection_that_reads_nothing_ends_after_its_peer_and_the_idle_time() {
+async fn blocked_connection_closes_one_idle_timeout_after_its_peer_disconnects() {
     let limits = ConnectionLimits { idle: Duration::from_secs(2), ..impatient(Duration::from_millis(300)) };
     let server = serve(1, limits.clone(), quotas(100), PLENTY).await;
     let start = Instant::now();

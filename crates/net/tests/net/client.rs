@@ -107,7 +107,7 @@ fn api_versions(header: &RequestHeader, kind: Peer, out: &mut BytesMut) {
 }
 
 #[tokio::test]
-async fn answers_come_to_those_who_asked() {
+async fn concurrent_callers_each_get_their_own_response() {
     let port = peer(Peer::Echo).await;
     let connection = Connection::open("localhost", port, limits()).await.unwrap();
     assert_eq!(connection.versions().best(KEY, 0..=5), Some(1));
@@ -132,14 +132,14 @@ async fn answers_come_to_those_who_asked() {
 }
 
 #[tokio::test]
-async fn an_old_peer_is_asked_again() {
+async fn api_versions_is_retried_for_an_old_peer() {
     let port = peer(Peer::Old).await;
     let connection = Connection::open("127.0.0.1", port, limits()).await.unwrap();
     assert_eq!(connection.versions().best(KEY, 0..=5), Some(1));
 }
 
 #[tokio::test]
-async fn a_peer_that_cannot_be_trusted_is_left() {
+async fn invalid_or_missing_response_closes_the_connection() {
     for kind in [Peer::Confused, Peer::Huge, Peer::Ends] {
         let port = peer(kind).await;
         let connection = Connection::open("127.0.0.1", port, limits()).await.unwrap();
@@ -152,7 +152,7 @@ async fn a_peer_that_cannot_be_trusted_is_left() {
 }
 
 #[tokio::test]
-async fn silence_ends_the_connection() {
+async fn request_timeout_closes_the_connection() {
     let port = peer(Peer::Silent).await;
     let limits =
         ClientLimits { request_timeout: Duration::from_millis(200), ..ClientLimits::clone(&limits()) };
@@ -164,7 +164,7 @@ async fn silence_ends_the_connection() {
 
 /// Otherwise the system would go on to send it, and it could arrive after a newer request.
 #[tokio::test]
-async fn a_request_that_was_given_up_does_not_arrive_later() {
+async fn timed_out_request_is_not_delivered_later() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     let peer = tokio::spawn(async move {
@@ -191,7 +191,7 @@ async fn a_request_that_was_given_up_does_not_arrive_later() {
 }
 
 #[tokio::test]
-async fn nobody_there() {
+async fn connecting_to_a_closed_port_or_unknown_host_fails() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
     drop(listener);
@@ -201,7 +201,7 @@ async fn nobody_there() {
 }
 
 #[test]
-fn pauses_grow_to_their_bound() {
+fn backoff_grows_to_its_maximum_with_jitter_and_can_be_reset() {
     let millis = Duration::from_millis;
     let mut backoff = Backoff::new(millis(50), millis(400));
     let middle = u32::MAX / 2;

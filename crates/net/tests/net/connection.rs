@@ -173,7 +173,7 @@ async fn read_frame(stream: &mut TcpStream) -> Option<Vec<u8>> {
 }
 
 #[tokio::test]
-async fn answers_keep_the_order_of_requests() {
+async fn responses_keep_the_order_of_requests() {
     let (mut stream, tasks) = start(ConnectionLimits::default()).await;
     let requests: Vec<Vec<u8>> = (0..200u8).map(|i| vec![if i % 3 == 0 { b'w' } else { b'e' }, i]).collect();
     let all: Vec<u8> = requests.iter().flat_map(|r| [frame(r), frame(b"n")].concat()).collect();
@@ -187,7 +187,7 @@ async fn answers_keep_the_order_of_requests() {
 }
 
 #[tokio::test]
-async fn answers_that_become_ready_together_leave_in_one_write() {
+async fn responses_that_become_ready_together_share_one_write() {
     let (mut stream, tasks, service, _) = start_seen(ConnectionLimits::default()).await;
     let requests: [&[u8]; 5] = [b"p1", b"p2", b"e3", b"p4", b"g"];
     stream.write_all(&requests.map(frame).concat()).await.unwrap();
@@ -200,7 +200,7 @@ async fn answers_that_become_ready_together_leave_in_one_write() {
 }
 
 #[tokio::test]
-async fn what_came_before_a_request_that_fails_later_is_answered() {
+async fn earlier_responses_are_sent_when_a_parked_request_fails() {
     let (mut stream, _tasks) = start(ConnectionLimits::default()).await;
     let requests: [&[u8]; 4] = [b"p1", b"q2", b"p3", b"g"];
     stream.write_all(&requests.map(frame).concat()).await.unwrap();
@@ -209,7 +209,7 @@ async fn what_came_before_a_request_that_fails_later_is_answered() {
 }
 
 #[tokio::test]
-async fn files_are_sent_between_the_bytes_around_them() {
+async fn file_ranges_and_bytes_are_sent_in_order() {
     let (mut stream, tasks) = start(ConnectionLimits::default()).await;
     stream.write_all(&[frame(b"e1"), frame(b"f"), frame(b"w2")].concat()).await.unwrap();
     assert_eq!(read_frame(&mut stream).await.unwrap(), b"e1");
@@ -221,7 +221,7 @@ async fn files_are_sent_between_the_bytes_around_them() {
 }
 
 #[tokio::test]
-async fn what_came_before_a_bad_request_is_answered() {
+async fn earlier_responses_are_sent_before_a_bad_request_closes_the_connection() {
     let limits = ConnectionLimits { request_bytes: 1000, ..ConnectionLimits::default() };
     let (mut stream, _tasks) = start(limits.clone()).await;
     stream.write_all(&[frame(b"e1"), frame(b"x"), frame(b"e2")].concat()).await.unwrap();
@@ -251,7 +251,7 @@ async fn idle_connections_are_closed() {
 }
 
 #[tokio::test]
-async fn a_connection_may_be_idle_for_ever() {
+async fn unlimited_idle_timeout_is_accepted() {
     let limits = ConnectionLimits { idle: Duration::MAX, ..ConnectionLimits::default() };
     let (mut stream, _tasks) = start(limits).await;
     stream.write_all(&frame(b"e1")).await.unwrap();
@@ -259,7 +259,7 @@ async fn a_connection_may_be_idle_for_ever() {
 }
 
 #[tokio::test]
-async fn a_peer_that_is_done_sending_still_gets_its_answers() {
+async fn half_closed_peer_still_gets_its_responses() {
     let (mut stream, _tasks) = start(ConnectionLimits::default()).await;
     stream.write_all(&[frame(b"s1"), frame(b"e2")].concat()).await.unwrap();
     stream.shutdown().await.unwrap();
@@ -284,7 +284,7 @@ async fn nothing_overtakes_an_exclusive_request() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_too_early_is_handled_later_and_holds_the_others() {
+async fn deferred_request_blocks_later_ones_until_it_is_handled() {
     let (mut stream, _tasks, service, _) = start_seen(ConnectionLimits::default()).await;
     stream.write_all(&[frame(b"w0"), frame(b"l1"), frame(b"e2"), frame(b"l3")].concat()).await.unwrap();
     assert_eq!(read_frame(&mut stream).await.unwrap(), b"w0");
@@ -296,7 +296,7 @@ async fn a_request_that_is_too_early_is_handled_later_and_holds_the_others() {
 }
 
 #[tokio::test]
-async fn a_peer_that_takes_no_answers_is_given_up() {
+async fn peer_that_reads_no_responses_is_disconnected() {
     let limits = ConnectionLimits { idle: Duration::from_millis(200), ..ConnectionLimits::default() };
     let (mut stream, tasks, _, bounds) = start_seen(limits).await;
     stream.write_all(&frame(b"f").repeat(10)).await.unwrap();
@@ -314,7 +314,7 @@ async fn a_peer_that_takes_no_answers_is_given_up() {
 }
 
 #[tokio::test]
-async fn a_stop_does_not_wait_for_a_peer_that_takes_nothing() {
+async fn shutdown_does_not_wait_for_a_peer_that_is_not_reading() {
     let (mut stream, tasks) = start(ConnectionLimits::default()).await;
     stream.write_all(&frame(b"f").repeat(10)).await.unwrap();
     wait_for_first_byte(&stream).await;

@@ -159,7 +159,7 @@ async fn ask(connection: &Connection, server: &Server) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn answers_are_the_same_in_tls() {
+async fn mutual_tls_serves_only_clients_with_a_certificate() {
     let plain = serve(Protection::default()).await;
     assert_eq!(ask(&open(plain.port, &[]).await.unwrap(), &plain).await, "User:ANONYMOUS");
 
@@ -177,7 +177,7 @@ async fn answers_are_the_same_in_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_log_in_again_before_their_session_ends() {
+async fn clients_reauthenticate_before_their_session_expires() {
     let protection = Protection { tls: Some(Arc::new(tls("none"))), sasl: Some(sasl(Some(1500))) };
     let server = serve(protection).await;
     let login = |password: &str| format!("{PLAIN} required username=\"ann\" password=\"{password}\";");
@@ -272,7 +272,7 @@ async fn serve_with_large_curve() -> Server {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_cipher_carries_files_while_the_keys_change() {
+async fn files_are_sent_across_key_updates_with_every_cipher_suite() {
     let server = serve_with_large_curve().await;
     let fitting = aws_lc_rs::ALL_CIPHER_SUITES.iter().filter(|suite| !format!("{suite:?}").contains("_RSA_"));
     fitting.for_each(|suite| ask_with_new_keys(&server, *suite));

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn the_records_are_those_that_apache_kafka_reads() {
+    fn legacy_records_are_read_as_in_apache_kafka() {
         let (mut offsets, mut scratch) = (Vec::new(), Vec::new());
         for batch in all() {
             verify_crc(batch.bytes).unwrap();
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrapper_unpacks_only_up_to_the_limit() {
+    fn wrapper_message_is_decompressed_only_up_to_the_limit() {
         let wrapper = all().find(|batch| batch.header().unwrap().is_wrapper()).unwrap();
         let error = wrapper.open_records(50, &mut Vec::new()).unwrap_err();
         assert_eq!(error, DecompressError::TooLarge(50).into());

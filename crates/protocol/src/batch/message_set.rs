@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn the_messages_of_apache_kafka_go_up_and_down() {
+    fn kafkas_messages_survive_up_and_down_conversion() {
         for message in batches(LOG).map(Result::unwrap).take(16) {
             let header = message.exact_header().unwrap();
             let mut up = to_batch(message.bytes, 1 << 20).unwrap().unwrap();
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_gets_no_new_checksum() {
+    fn conversion_rejects_corrupt_input() {
         let mut damaged = batch(3, Codec::None, 1, b"value");
         *damaged.last_mut().unwrap() ^= 1;
         assert_eq!(to_messages(&damaged, 1, 3, 999).unwrap_err().code(), ErrorCode::CORRUPT_MESSAGE);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_bounded_in_both_directions() {
+    fn up_and_down_conversion_limit_their_output_size() {
         let large = batch(0, Codec::Lz4, 6, &vec![0; PIECE_BYTES / 4]);
         let log = [large, batch(6, Codec::None, 1, b"next")].concat();
         let set = to_messages(&log, 1, 0, usize::MAX).unwrap().bytes;

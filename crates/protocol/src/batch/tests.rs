@@ -44,7 +44,7 @@ fn rebuild(batch: &RawBatch<'_>, codec: Codec) -> BytesMut {
 }
 
 #[test]
-fn golden_logs_are_read_and_built_again() {
+fn golden_logs_round_trip() {
     for (name, log) in GOLDEN {
         let mut walk = batches(log);
         let mut next_offset = 0;
@@ -82,7 +82,7 @@ fn golden_codecs_hold_the_same_records() {
 const BODY: usize = AT_ATTRIBUTES + 2;
 
 #[test]
-fn whole_batches_and_what_is_cut_off() {
+fn iteration_skips_a_truncated_tail_and_rejects_invalid_headers() {
     let one = BatchBuilder::new(0).push_pair(5, None, Some(b"v")).clone().build();
     let mut bytes = one.to_vec();
     bytes.extend_from_slice(&one);
@@ -109,7 +109,7 @@ fn whole_batches_and_what_is_cut_off() {
 }
 
 #[test]
-fn patches() {
+fn patching_header_fields_keeps_the_crc_valid() {
     let mut batch = BatchBuilder::new(0).push_pair(5, None, Some(b"v")).clone().build();
     patch_base_offset(&mut batch, 1 << 40);
     patch_leader_epoch(&mut batch, 7);
@@ -145,7 +145,7 @@ fn both_ways(count: i32, body: &[u8]) -> (Result<usize, RecordFormatError>, bool
 }
 
 #[test]
-fn record_errors() {
+fn both_readers_reject_malformed_records() {
     // size, attributes, timestamp, offset, key null, value null, no headers
     let good = [12u8, 0, 0, 0, 1, 1, 0];
     assert_eq!(both_ways(1, &good), (Ok(1), true));
@@ -196,7 +196,7 @@ fn any_codec() -> impl Strategy<Value = Codec> {
 
 proptest! {
     #[test]
-    fn round_trip(codec in any_codec(), records in vec(any_record(), 1..30)) {
+    fn batches_round_trip_with_every_codec(codec in any_codec(), records in vec(any_record(), 1..30)) {
         let bytes = build(codec, &records);
         verify_crc(&bytes).unwrap();
         let batch = RawBatch { position: 0, bytes: &bytes };
@@ -281,7 +281,7 @@ proptest! {
 
 /// Some records span two pieces, and some are larger than a piece.
 #[test]
-fn streams_go_across_pieces() {
+fn streaming_reader_handles_records_that_span_chunks() {
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(0).codec(codec, None);
         for i in 0..700usize {
@@ -309,7 +309,7 @@ fn streams_go_across_pieces() {
 
 /// Zstandard can reach a ratio that readers refuse. The builder must avoid it.
 #[test]
-fn what_is_built_can_be_opened() {
+fn built_batch_stays_within_the_readers_compression_ratio_limit() {
     let mut builder = BatchBuilder::new(0).codec(Codec::Zstd, None);
     let value = vec![0; 1 << 20];
     for _ in 0..40 {

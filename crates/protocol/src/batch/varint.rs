@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trip_and_size() {
+    fn varints_round_trip_with_the_predicted_size() {
         for value in [0, -1, 1, 63, -64, 64, 8191, i32::MAX, i32::MIN] {
             let mut bytes = Vec::new();
             put_varint(value, &mut bytes);

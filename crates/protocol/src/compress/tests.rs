@@ -35,7 +35,7 @@ fn frame_lz4(block_size: lz4_flex::frame::BlockSize, checks: bool, linked: bool,
 }
 
 #[test]
-fn round_trip_with_levels() {
+fn every_codec_round_trips_at_any_level() {
     let input = sample();
     for codec in Codec::ALL {
         for level in [None, Some(-1), Some(1), Some(9), Some(1000), Some(-1_000_000)] {
@@ -61,7 +61,7 @@ fn the_limit_holds_and_the_decompressor_can_be_used_again() {
 }
 
 #[test]
-fn cut_off_data_is_an_error() {
+fn truncated_data_is_an_error() {
     let input = sample();
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
         let packed = compress(codec, None, &input);
@@ -72,7 +72,7 @@ fn cut_off_data_is_an_error() {
 }
 
 #[test]
-fn frames_of_other_writers() {
+fn lz4_frames_and_raw_snappy_from_other_encoders_are_decoded() {
     let input = sample();
     for size in [lz4_flex::frame::BlockSize::Max64KB, lz4_flex::frame::BlockSize::Max4MB] {
         for checks in [false, true] {
@@ -93,7 +93,7 @@ fn frames_of_other_writers() {
 }
 
 #[test]
-fn concatenated_frames() {
+fn concatenated_frames_are_decoded() {
     let (a, b) = (b"first ".repeat(50), b"second".repeat(9));
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Zstd] {
         let mut packed = compress(codec, None, &a);
@@ -106,7 +106,7 @@ fn concatenated_frames() {
 }
 
 #[test]
-fn gzip_headers_and_trailers() {
+fn gzip_skips_optional_headers_and_checks_the_trailer() {
     let mut named = flate2::GzBuilder::new()
         .filename("name")
         .comment("comment")
@@ -121,7 +121,7 @@ fn gzip_headers_and_trailers() {
 }
 
 #[test]
-fn zstd_without_content_size_and_with_a_large_window() {
+fn zstd_decodes_frames_without_a_content_size_and_with_a_large_window() {
     let input = sample();
     for level in [1, 22] {
         let mut encoder = zstd::stream::Encoder::new(Vec::new(), level).unwrap();
@@ -133,7 +133,7 @@ fn zstd_without_content_size_and_with_a_large_window() {
 }
 
 #[test]
-fn a_length_that_was_read_allocates_nothing() {
+fn snappy_block_with_a_false_length_is_rejected() {
     // A raw snappy block that claims a size of 4 GiB - 1.
     let block = [0xff, 0xff, 0xff, 0xff, 0x0f, 0];
     assert!(matches!(decompress(Codec::Snappy, &block, usize::MAX), Err(DecompressError::Corrupt { .. })));

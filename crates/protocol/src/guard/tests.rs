@@ -273,7 +273,7 @@ fn without_unknown_tags_no_request_is_refused_for_its_memory() {
 }
 
 #[test]
-fn the_bound_is_near_what_decoding_really_takes() {
+fn memory_estimate_is_within_twice_the_actual_allocation() {
     let count = 10_000;
     let mut body = BytesMut::new();
     body.put_u8(1);
@@ -316,7 +316,7 @@ fn recorded_requests_pass() {
 }
 
 #[test]
-fn lying_counts_are_refused() {
+fn counts_larger_than_the_body_are_rejected() {
     let lies: [(i16, i16, &[u8]); 5] = [
         (ApiKey::METADATA, 0, &[0x7f, 0xff, 0xff, 0xff]),
         (ApiKey::METADATA, 0, &[0x03, 0x37, 0xf9, 0x80]),
@@ -394,7 +394,7 @@ fn a_response_may_be_larger_than_a_request() {
 }
 
 #[test]
-fn a_tree_of_tags_in_every_element_is_refused() {
+fn unknown_tags_in_every_element_are_rejected_as_amplification() {
     let element = [1, 1, 200, 1, 0];
     let mut body = BytesMut::new();
     let count = 10_000;
@@ -516,7 +516,7 @@ proptest! {
     }
 
     #[test]
-    fn mutated_requests_never_do_harm(seed in any::<u64>(), at in any::<usize>(), byte in any::<u8>()) {
+    fn mutated_requests_never_panic_or_exceed_the_memory_bound(seed in any::<u64>(), at in any::<usize>(), byte in any::<u8>()) {
         for (request, version) in every_request() {
             let body = random_request(request, version, seed, true, true);
             assert_safe(request.key, version, &body);
@@ -533,7 +533,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_never_does_harm(noise in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn random_bytes_never_panic_or_exceed_the_memory_bound(noise in proptest::collection::vec(any::<u8>(), 0..200)) {
         let body = Bytes::from(noise);
         for (request, version) in every_request() {
             assert_safe(request.key, version, &body);

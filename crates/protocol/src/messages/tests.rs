@@ -46,7 +46,7 @@ fn a_field_that_the_struct_omits_is_written_with_its_default() {
 }
 
 #[test]
-fn a_fetch_of_version_2_has_the_mode_and_says_whether_it_renews() {
+fn share_fetch_v2_has_the_acquire_mode_and_renew_flag() {
     let topic = share_fetch::FetchTopic { topic_id: Uuid::from_u128(7), partitions: Vec::new() };
     let request = ShareFetchRequest {
         group_id: Some("g".to_owned()),
@@ -67,7 +67,7 @@ fn a_fetch_of_version_2_has_the_mode_and_says_whether_it_renews() {
 }
 
 #[test]
-fn new_fields_stand_where_kafka_4_2_has_them() {
+fn new_share_fields_are_encoded_as_in_kafka_4_2() {
     let request = ShareAcknowledgeRequest { is_renew_ack: true, ..ShareAcknowledgeRequest::default() };
     assert_eq!(encoded(&request, 2), [0, 0, 0, 0, 0, 0, 1, 1, 0]);
     let response =
@@ -95,7 +95,7 @@ fn new_fields_stand_where_kafka_4_2_has_them() {
 }
 
 #[test]
-fn version_2_has_the_transaction_version() {
+fn write_txn_markers_v2_has_the_transaction_version() {
     let topic = WritableTxnMarkerTopic { name: "t".to_owned(), partition_indexes: vec![3] };
     let marker = WritableTxnMarker {
         producer_id: 7,
@@ -119,7 +119,7 @@ fn version_2_has_the_transaction_version() {
 }
 
 #[test]
-fn what_the_guard_takes_for_null_is_not_decoded() {
+fn decoder_and_guard_agree_on_null_structs() {
     for first in [0xff, 0, 2] {
         let bytes = [first, 0, 0, 0, 0, 1, 0];
         let mut input = Reader::new(&bytes);

@@ -37,7 +37,7 @@ fn brokers_serve_clients_from_version_0_on() {
 }
 
 #[test]
-fn fields_are_added_and_left_out() {
+fn translation_adds_missing_fields_and_drops_removed_ones() {
     let head = b"\0\x01g\0\0\0\x07\0\x01m\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\x03";
     let body = [&head[..], &42i64.to_be_bytes(), &99i64.to_be_bytes(), b"\0\x02hi"].concat();
     let (_, request) = translated::<OffsetCommitRequest>(1, &body).unwrap();
@@ -56,7 +56,7 @@ fn fields_are_added_and_left_out() {
 }
 
 #[test]
-fn topic_names_become_ids_and_come_back() {
+fn topic_names_are_translated_to_ids_and_back() {
     let body = [&[0; 12][..], b"\x03\x02t\x01\0\x02u\x01\0\0"].concat();
     let (translation, request) = translated::<AlterPartitionRequest>(0, &body).unwrap();
     assert_eq!(request.topics[0].topic_id, KNOWN);

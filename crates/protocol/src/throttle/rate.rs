@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_allowance_of_all_samples_but_one_comes_at_once() {
+    fn initial_burst_may_use_the_quota_of_all_samples_but_one() {
         for (window, at_once) in [(Window::default(), 100), (Window::new(3, 2), 40)] {
             let mut rate = Rate::new(window);
             assert!((0..at_once).all(|_| rate.record(5_000, 1.0, 10.0) == 0));
@@ -128,13 +128,13 @@ mod tests {
     }
 
     #[test]
-    fn an_even_stream_below_the_limit_never_waits() {
+    fn steady_rate_below_the_limit_is_never_throttled() {
         let mut rate = Rate::new(Window::default());
         assert!((0..2_000).all(|at| rate.record(at * 120, 1.0, 10.0) == 0));
     }
 
     #[test]
-    fn extreme_windows_give_a_time() {
+    fn extreme_window_sizes_do_not_overflow() {
         assert_eq!(Rate::new(Window::new(1, 1)).record(0, 20.0, 10.0), 1999);
         assert_eq!(Rate::new(Window::new(i32::MAX, i32::MAX)).record(u64::MAX, 20.0, 10.0), 0);
     }

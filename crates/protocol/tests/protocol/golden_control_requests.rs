@@ -33,7 +33,7 @@ fn compare<Q: Request>(version: i16, request: &Bytes, response: &Bytes) {
 }
 
 #[test]
-fn recorded_control_requests_come_back() {
+fn recorded_control_requests_round_trip() {
     let mut compared = [0; 8];
     for line in include_str!("../../testdata/control_requests.jsonl").lines() {
         let line: Value = serde_json::from_str(line).unwrap();

@@ -78,7 +78,7 @@ fn assert_shows(debug: &str, json: &Value) {
 }
 
 #[test]
-fn metadata_records_read_and_write_as_kafkas() {
+fn kafkas_metadata_records_round_trip() {
     for line in lines(include_str!("../../testdata/metadata_records.jsonl")) {
         let bytes = unhex(&line["value"]);
         let (record, version) = Record::decode(&bytes).unwrap();
@@ -93,7 +93,7 @@ fn metadata_records_read_and_write_as_kafkas() {
 }
 
 #[test]
-fn offsets_records_read_and_write_as_kafkas() {
+fn kafkas_offsets_records_round_trip() {
     for line in lines(include_str!("../../testdata/offsets_records.jsonl")) {
         let key = unhex(&line["key"]);
         let value = (!line["value"].is_null()).then(|| unhex(&line["value"]));
@@ -119,7 +119,7 @@ fn offsets_records_read_and_write_as_kafkas() {
 }
 
 #[test]
-fn control_records_read_and_write_as_kafkas() {
+fn kafkas_control_records_round_trip() {
     for line in lines(include_str!("../../testdata/control_records.jsonl")) {
         let (key, value) = (unhex(&line["key"]), unhex(&line["value"]));
         let record = ControlRecord::decode(&key, &value).unwrap();
@@ -162,7 +162,7 @@ fn unknown_frames_and_records_are_refused() {
 }
 
 #[test]
-fn offsets_with_a_retention_of_their_own_lose_only_the_leader_epoch() {
+fn offset_with_an_expiry_is_written_as_version_1_without_the_leader_epoch() {
     let value = OffsetCommitValue { offset: 7, leader_epoch: 3, expire_timestamp: 9, ..Default::default() };
     let record = OffsetsRecord::OffsetCommit(OffsetCommitKey::default(), Some(value.clone()));
     assert_eq!(record.value_version(), 1);
@@ -175,7 +175,7 @@ fn offsets_with_a_retention_of_their_own_lose_only_the_leader_epoch() {
 }
 
 #[test]
-fn classic_members_of_a_group_of_kip_848_read_back() {
+fn classic_members_of_a_consumer_group_round_trip() {
     let protocol =
         ClassicProtocol { name: "range".to_owned(), metadata: Bytes::from_static(b"subscription") };
     let classic = ClassicMemberMetadata { session_timeout_ms: 45000, supported_protocols: vec![protocol] };
@@ -195,7 +195,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn broken_records_are_errors_and_no_panic(at in any::<usize>(), byte in any::<u8>()) {
+    fn corrupt_records_never_panic(at in any::<usize>(), byte in any::<u8>()) {
         let metadata = lines(include_str!("../../testdata/metadata_records.jsonl"));
         let offsets = lines(include_str!("../../testdata/offsets_records.jsonl"));
         for mut line in metadata.chain(offsets).filter(|line| !line["value"].is_null()) {

@@ -73,7 +73,7 @@ fn with_old(listener: Listener, version: i16, theirs: &Bytes) -> BytesMut {
 }
 
 #[test]
-fn answers_are_byte_for_byte_kafkas() {
+fn api_versions_responses_match_kafkas_byte_for_byte() {
     for line in include_str!("../../testdata/api_versions.jsonl").lines() {
         let line: Value = serde_json::from_str(line).unwrap();
         let listener = if line["listener"] == "broker" { Listener::Broker } else { Listener::Controller };
@@ -105,7 +105,7 @@ fn versions_in_zookeeper_mode_are_those_of_kafka_3_9() {
 }
 
 #[test]
-fn only_what_is_served_is_named() {
+fn only_served_apis_are_advertised() {
     let mut out = BytesMut::new();
     let served = [ApiKey::METADATA, ApiKey::API_VERSIONS, ApiKey::VOTE];
     put_api_versions(
@@ -130,7 +130,7 @@ fn software_names_are_checked() {
 }
 
 #[test]
-fn metadata_versions_select_what_kafkas_select() {
+fn metadata_versions_select_the_same_formats_as_in_kafka() {
     for line in include_str!("../../testdata/features.jsonl").lines() {
         let line: Value = serde_json::from_str(line).unwrap();
         let number = |name: &str| line[name].as_i64().map(|number| i16::try_from(number).unwrap());
@@ -165,10 +165,11 @@ fn metadata_versions_select_what_kafkas_select() {
 }
 
 #[test]
-fn default_levels_are_kafkas() {
+fn default_feature_levels_match_kafka() {
     for line in include_str!("../../testdata/features.jsonl").lines() {
         let line: Value = serde_json::from_str(line).unwrap();
-        let Some(feature) = line["feature"].as_str().and_then(feature) else { continue };
+        let Some(name) = line["feature"].as_str() else { continue };
+        let feature = feature(name).unwrap_or_else(|| panic!("{name} is unknown"));
         let levels = line["levels"].as_array().unwrap();
         assert_eq!(i64::from(feature.max), line["latest_production"]);
         for level in MetadataVersion::MINIMUM.0..=34 {

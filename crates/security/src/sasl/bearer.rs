@@ -201,7 +201,7 @@ mod tests {
 
     /// What Apache Kafka 4.1 makes of these tokens.
     #[test]
-    fn signed_tokens_are_judged_as_in_kafka() {
+    fn signed_tokens_are_validated_as_in_kafka() {
         let mut keys = Arc::default();
         for line in include_str!("../../testdata/jwt.jsonl").lines() {
             let case: Value = serde_json::from_str(line).unwrap();
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_need_a_user_a_time_and_a_scope() {
+    fn tokens_need_a_subject_a_valid_lifetime_and_the_required_scope() {
         let good = json!({ "sub": "ann", "exp": 101, "scope": ["a", "b"] });
         assert_eq!(answer("", &good), Ok(Some("ann".to_owned())));
         assert_eq!(answer("unsecuredValidatorRequiredScope=\"a b\"", &good), Ok(Some("ann".to_owned())));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_hears_why_a_token_is_refused() {
+    fn rejected_token_has_a_reason_for_the_log() {
         let rules = BearerRules::of(&crate::jaas::parse_entry("a.B required;").unwrap()).unwrap();
         let reason = |token: &str| read(&rules, token, 100_000).unwrap_err();
         assert_eq!(reason("opaque"), "it is not a JSON Web Token");

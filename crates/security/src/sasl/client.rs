@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn options_are_checked_and_never_shown() {
+    fn login_options_are_validated_and_hidden_from_debug_output() {
         let good = login("PLAIN", "username=\"a\" password=\"swordfish\"").unwrap();
         assert_eq!(good.begin("", 0).1, b"\0a\0swordfish");
         assert!(!format!("{good:?}").contains("swordfish"));

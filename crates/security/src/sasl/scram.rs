@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_messages_have_a_strict_form() {
+    fn client_first_message_is_parsed_strictly() {
         let user = |message| First::parse(message).map(|first| first.user);
         assert_eq!(user("n,,n=a=2Cb=3Dc,r=x").as_deref(), Some("a,b=c"));
         assert_eq!(user("n,a=x,m=y,n=x,r=z,foo=bar").as_deref(), Some("x"));
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_first_message_is_not_kept() {
+    fn oversized_client_first_message_is_rejected() {
         let mechanism = ScramMechanism::Sha256;
         let begins = |nonce_bytes: usize| {
             let credential = mechanism.credential("a".to_owned(), vec![1_u8].into(), &[2; 32], ITERATIONS.0);

@@ -18,7 +18,7 @@ fn assert_is_the_key(read: Result<KeyEntry, StoreError>, name: &str) {
 }
 
 #[test]
-fn a_store_of_each_tool_gives_its_key_and_its_certificate() {
+fn keystores_from_openssl_java_and_bouncy_castle_are_read() {
     let names = "openssl-3.p12 openssl-1.p12 no-mac.p12 not-encrypted.p12 java-8.p12 key-password.p12 with-secret.p12 \
                  bouncy-castle.p12 store.jceks";
     for name in names.split_whitespace() {
@@ -29,7 +29,7 @@ fn a_store_of_each_tool_gives_its_key_and_its_certificate() {
 }
 
 #[test]
-fn a_store_in_pieces_is_checked_too() {
+fn wrong_passwords_and_truncation_are_detected_in_ber_and_jceks_stores() {
     for name in ["key-password.p12", "bouncy-castle.p12", "not-encrypted.p12", "store.jceks"] {
         assert_eq!(certificates_of_store(&file(name), Some("no")), Err(StoreError::Password), "{name}");
     }
@@ -69,7 +69,7 @@ fn each_form_of_pem_gives_the_key() {
 }
 
 #[test]
-fn a_file_of_another_kind_is_named_with_the_remedy() {
+fn error_for_a_wrong_file_format_suggests_a_fix() {
     let as_store = |name| certificates_of_store(&file(name), BOTH.store).unwrap_err().to_string();
     let as_pem = |name| certificates_of_pem(&file(name)).unwrap_err().to_string();
     let as_key = |name| key_of_pem(&file(name), &file("certificate.pem"), BOTH.key).unwrap_err().to_string();

@@ -319,7 +319,7 @@ mod tests {
     use crate::cluster::Setup;
 
     #[tokio::test]
-    async fn ages_are_saved_restored_and_reset() {
+    async fn clock_advances_are_saved_restored_and_reset() {
         let (visits, _) = tokio::sync::mpsc::channel(1);
         let cluster = Cluster::new(Setup::default(), tokio::runtime::Handle::current(), visits);
         let first = cluster.saved_clock();

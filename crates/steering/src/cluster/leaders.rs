@@ -552,7 +552,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_excludes_only_the_calls_for_its_own_topic() {
+    fn leader_move_blocks_only_calls_for_its_own_topic() {
         let locks = MoveLocks::default();
         let (written, moved) = (Uuid::from_u128(1), Uuid::from_u128(2));
         let prevent = |topic: Uuid| locks.prevent(BTreeSet::from([topic])).now_or_never();

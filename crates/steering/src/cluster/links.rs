@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn one_way_cuts_the_requests_and_the_responses_of_one_node() {
+    fn one_way_fault_drops_the_requests_and_responses_that_one_node_sends() {
         let link = LinkView { to: BTreeMap::from([(3, LinkState::Drop)]), ..LinkView::default() };
         assert_eq!(cut_by(link), [(2, Way::Requests(30)), (3, Way::Responses(20))]);
     }

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_field_and_the_nearest_name() {
+    fn parse_error_names_the_field_and_suggests_the_nearest_name() {
         let refused = parse_body::<Wish>(br#"{"then":{"leadr":1}}"#).unwrap_err();
         assert_eq!(refused.to_string(), "then.leadr: leadr is not a valid field; nearest: leader");
         assert_eq!(parse_query::<Wish>("leader=x").unwrap_err().field.as_deref(), Some("leader"));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deep_body_is_refused() {
+    fn deeply_nested_body_is_rejected() {
         let deep = r#"{"then":"#.repeat(100_000);
         assert!(parse_body::<Wish>(deep.as_bytes()).unwrap_err().detail.contains("recursion limit"));
     }

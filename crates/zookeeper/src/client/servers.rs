@@ -267,7 +267,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_without_a_port_gets_that_of_zookeeper() {
+    fn port_defaults_to_2181() {
         let servers = Servers::new("a , b:1,,[::1],[::1]:2,c:,[d]:3,[::1]:", Duration::from_secs(18));
         let names: Vec<&str> = servers.all.iter().map(|server| server.name.as_str()).collect();
         assert_eq!(names, ["a:2181", "b:1", "[::1]:2181", "[::1]:2", "c:2181", "d:3", "[::1]:2181"]);

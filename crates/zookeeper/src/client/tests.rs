@@ -119,7 +119,7 @@ async fn with_frozen_server(timeout_ms: i32) -> (Client, TcpStream) {
 }
 
 #[tokio::test]
-async fn a_frozen_server_costs_the_connection_and_then_the_session() {
+async fn frozen_server_causes_connection_loss_and_then_session_expiry() {
     let (client, _stream) = with_frozen_server(1_000).await;
     assert_eq!(client.sync().await, Err(Error::ConnectionLoss));
     assert_eq!(client.sync().await, Err(Error::SessionExpired));

@@ -39,7 +39,7 @@ fn opened(dir: &Path) -> Result<Database, String> {
 }
 
 #[test]
-fn the_folder_of_a_real_server() {
+fn data_directory_of_apache_zookeeper_is_loaded() {
     let dir = TempDir::new().unwrap();
     let archive = flate2::read::GzDecoder::new(&include_bytes!("../../testdata/3.9.6-data.tar.gz")[..]);
     tar::Archive::new(archive).unpack(dir.path()).unwrap();
@@ -78,7 +78,7 @@ fn the_folder_of_a_real_server() {
 }
 
 #[test]
-fn an_interrupted_write_is_cut_off() {
+fn torn_write_is_truncated() {
     let dir = TempDir::new().unwrap();
     let before = write_two(dir.path());
     let log = dir.path().join("version-2/log.1");
@@ -119,7 +119,7 @@ fn a_copy_whose_snapshot_is_ahead_of_its_log_starts() {
 }
 
 #[test]
-fn other_damage_stops_the_start() {
+fn damage_to_required_files_fails_at_startup() {
     let dir = TempDir::new().unwrap();
     write_two(dir.path());
     let all = write_two(dir.path());
@@ -143,7 +143,7 @@ fn other_damage_stops_the_start() {
 }
 
 #[test]
-fn old_files_go_when_they_are_superfluous() {
+fn old_snapshots_and_logs_are_purged() {
     let dir = TempDir::new().unwrap();
     let settings = DataSettings { snap_count: 2, retained: Some(3), ..settings(dir.path()) };
     let (mut data, mut database) = DataDir::open(settings.clone()).unwrap();
@@ -165,7 +165,7 @@ fn old_files_go_when_they_are_superfluous() {
 }
 
 #[test]
-fn a_snapshot_keeps_everything() {
+fn snapshot_round_trips_and_detects_corruption() {
     let mut database = Database::default();
     let at = crate::tree::Moment { zxid: 7, time: 8 };
     let acl: std::sync::Arc<[Acl]> = [Acl { permissions: acl::READ, id: acl::digest(b"a:b") }].into();

@@ -94,7 +94,7 @@ fn apply_all(database: &mut Database, writes: &[Write], header: Header) -> Resul
 
 proptest! {
     #[test]
-    fn the_tree_is_the_sum_of_its_writes(
+    fn tree_matches_the_model_and_the_replayed_log(
         multis in prop::collection::vec(prop::collection::vec(a_write(), 1..5), 1..40),
     ) {
         let mut database = Database::default();

@@ -218,17 +218,17 @@ fn replay(recording: &str, settings: Settings) {
 }
 
 #[test]
-fn every_opcode() {
+fn every_opcode_behaves_as_in_apache_zookeeper() {
     replay(include_str!("../../testdata/3.9.6-session.jsonl"), settings(60_000));
 }
 
 #[test]
-fn sessions_that_expire() {
+fn sessions_expire_as_in_apache_zookeeper() {
     replay(include_str!("../../testdata/3.9.6-expiry.jsonl"), settings(10_000));
 }
 
 #[test]
-fn containers_and_times_to_live() {
+fn container_and_ttl_znodes_behave_as_in_apache_zookeeper() {
     let rules = Rules { extended_types: true, skip_acl: false };
     replay(
         include_str!("../../testdata/3.9.6-ttl.jsonl"),
@@ -238,7 +238,7 @@ fn containers_and_times_to_live() {
 
 /// A client can send anything. The server answers or closes, and goes on.
 #[test]
-fn damaged_requests() {
+fn corrupt_requests_never_panic() {
     let mut replay = Replay::new(settings(60_000));
     let lines = include_str!("../../testdata/3.9.6-session.jsonl").lines();
     let requests =

@@ -64,7 +64,7 @@ fn create(path: &str, data: &[u8]) -> Writer {
 }
 
 #[tokio::test]
-async fn bad_lengths_end_the_connection() {
+async fn invalid_frame_lengths_close_the_connection() {
     let service = started(&[]).await;
     for length in [-1, i32::MIN, 0x10_0000, i32::MAX] {
         assert_eq!(response(&service, &length.to_be_bytes()).await, b"", "{length}");
@@ -74,7 +74,7 @@ async fn bad_lengths_end_the_connection() {
 }
 
 #[tokio::test]
-async fn four_letter_words() {
+async fn four_letter_words_are_served_if_whitelisted() {
     let service = started(&[]).await;
     assert_eq!(response(&service, b"ruok").await, b"imok");
     assert_eq!(response(&service, b"srvr\n").await.split(|b| *b == b'\n').count(), 10);
@@ -140,7 +140,7 @@ async fn a_client_gets_all_events_of_one_request() {
 
 /// When a client gets a response, the change is in the log. Snapshots and the deletion of old files lose nothing.
 #[tokio::test]
-async fn what_is_answered_is_on_the_disk() {
+async fn acknowledged_writes_are_on_disk() {
     let dir = tempfile::TempDir::new().unwrap();
     let path = dir.path().to_str().unwrap();
     let keys = [("dataDir", path), ("snapCount", "7"), ("autopurge.purgeInterval", "1")];

@@ -15,7 +15,7 @@ async fn one_broker() -> Result<Cluster> {
 }
 
 #[tokio::test]
-async fn a_client_gets_in_with_sasl_ssl_and_no_secret_is_shown() -> Result<()> {
+async fn client_connects_with_sasl_ssl_and_reports_hide_passwords() -> Result<()> {
     let kafka = Cluster::builder().security_protocol(SecurityProtocol::SaslSsl).start().await?;
     kafka.topic("orders").await?;
     round_trip(kafka.settings()).await;
@@ -40,7 +40,7 @@ async fn a_cluster_starts_from_a_saved_snapshot() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_older_release_has_older_apis() -> Result<()> {
+async fn apis_option_limits_the_api_versions_to_an_older_release() -> Result<()> {
     let wrong = Cluster::builder().apis("1.0").start().await.unwrap_err();
     assert!(wrong.kind() == ErrorKind::Start && wrong.to_string().contains("2.8"), "{wrong}");
     let kafka = Cluster::builder().brokers(1).apis("2.8").start().await?;
@@ -51,7 +51,7 @@ async fn an_older_release_has_older_apis() -> Result<()> {
 }
 
 #[tokio::test]
-async fn records_leaves_out_open_and_aborted_ones() -> Result<()> {
+async fn records_call_omits_open_and_aborted_transactions() -> Result<()> {
     let kafka = one_broker().await?;
     let producer = client_of(kafka.settings()).transactional_id("tx-1").build().unwrap().producer().unwrap();
     producer.init_transactions().await.unwrap();
@@ -67,7 +67,7 @@ async fn records_leaves_out_open_and_aborted_ones() -> Result<()> {
 }
 
 #[tokio::test]
-async fn records_never_returns_a_part() -> Result<()> {
+async fn records_call_fails_instead_of_returning_a_partial_result() -> Result<()> {
     let kafka = Cluster::builder().brokers(2).property("message.max.bytes", 2_000_000).start().await?;
     kafka.topic("large").await?;
     kafka.produce("large", [vec![b'x'; 1_048_577]]).await?;
@@ -92,7 +92,7 @@ async fn a_rule_keeps_its_hits_and_its_id_after_a_reset() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_end_of_an_attached_handle_deletes_only_its_rules() -> Result<()> {
+async fn dropping_an_attached_handle_deletes_only_its_own_rules() -> Result<()> {
     let kafka = one_broker().await?;
     let own = kafka.when("Produce").optional().hold().await?;
     let attached = Cluster::attach(&format!("{}/", kafka.url())).await?;

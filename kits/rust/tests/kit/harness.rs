@@ -41,7 +41,7 @@ async fn with_an_unfired_rule() -> Result<Cluster> {
 }
 
 #[tokio::test]
-async fn a_panic_shows_the_report_and_is_the_only_one() -> Result<()> {
+async fn panic_shows_the_report_without_a_second_panic_for_unfired_rules() -> Result<()> {
     if is_child() {
         let kafka = with_an_unfired_rule().await?;
         let client = crate::client_of(kafka.settings()).client_id("red\u{1b}[31m").build().unwrap();
@@ -94,7 +94,7 @@ async fn with_minikafka_url_a_test_resets_that_cluster_and_takes_no_options() ->
 }
 
 #[tokio::test]
-async fn the_variables_of_the_application_have_no_effect() -> Result<()> {
+async fn kafka_and_proxy_environment_variables_are_ignored() -> Result<()> {
     if is_child() {
         let kafka = Cluster::builder().brokers(1).start().await?;
         assert_eq!(kafka.topic("orders").await?.partitions.len(), 1);
@@ -133,7 +133,7 @@ async fn a_killed_test_leaves_no_folder() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_exploration_learns_the_name_and_the_result() -> Result<()> {
+async fn explore_receives_the_test_name_and_result() -> Result<()> {
     if is_child() {
         let _kafka = Cluster::builder().brokers(1).start().await?;
         panic!("the test's own reason");
@@ -143,7 +143,7 @@ async fn an_exploration_learns_the_name_and_the_result() -> Result<()> {
     run_child(101, &[("MINIKAFKA_EXPLORE", run.path().to_str().unwrap())]);
     let files = fs::read_dir(run.path()).unwrap();
     let logged: String = files.map(|file| fs::read_to_string(file.unwrap().path()).unwrap()).collect();
-    let failure = r#"["kit::harness::an_exploration_learns_the_name_and_the_result",{"Failed":""}]"#;
+    let failure = r#"["kit::harness::explore_receives_the_test_name_and_result",{"Failed":""}]"#;
     assert!(logged.contains(failure), "{logged}");
     Ok(())
 }

@@ -13,12 +13,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 #[tokio::test]
-async fn one_half_on_one_thread() {
+async fn even_shared_cases_pass_on_a_single_threaded_runtime() {
     run_half(0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_other_half_on_several() {
+async fn odd_shared_cases_pass_on_a_multi_threaded_runtime() {
     run_half(1).await;
 }
 

@@ -45,7 +45,7 @@ fn environment(file: &str, service: &str) -> Pairs {
 }
 
 #[test]
-fn the_compose_files_that_people_use() {
+fn common_compose_files_give_valid_configurations() {
     type Expected = &'static [(&'static str, &'static str)];
     let files: [(&str, &str, Expected, &[&str]); 11] = [
         ("01-apache-single.yml", "broker", &[("log.dirs", "/tmp/kraft-combined-logs")], &[]),
@@ -104,7 +104,7 @@ fn starts(mut properties: Pairs, what: &str) {
 }
 
 #[test]
-fn listeners_with_sasl_are_taken() {
+fn compose_files_with_sasl_give_valid_configurations() {
     starts(in_container(&environment("10-apache-sasl.yml", "broker")).properties, "SASL");
     let bitnami = in_container(&environment("13-bitnami-sasl.yml", "kafka"));
     assert!(bitnami.without_effect.is_empty(), "{:?}", bitnami.without_effect);
@@ -116,7 +116,7 @@ fn listeners_with_sasl_are_taken() {
 }
 
 #[test]
-fn without_a_cluster_the_node_is_one() {
+fn node_without_cluster_variables_runs_standalone() {
     let translated = in_container(&pairs(&[
         ("PATH", "/bin"),
         ("KAFKA_AUTO_CREATE_TOPICS_ENABLE", "false"),
@@ -146,7 +146,7 @@ fn without_a_cluster_the_node_is_one() {
 }
 
 #[test]
-fn a_cluster_keeps_three_replicas() {
+fn multi_node_cluster_keeps_the_default_offsets_replication_factor() {
     let variables = environment("02-apache-cluster.yml", "kafka-1");
     assert!(!in_container(&variables).properties.contains_key("offsets.topic.replication.factor"));
 }
@@ -157,7 +157,7 @@ fn of_line(line: &str) -> Translation {
 }
 
 #[test]
-fn a_tag_has_its_defaults_and_the_plain_one_names_it() {
+fn image_variants_apply_their_defaults_and_the_default_image_suggests_a_variant() {
     let file = "KAFKA_ZOOKEEPER_CONNECT=z:1 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://k:9092";
     let with = |more: &str| of_line(&format!("{file} {more}"));
     let factor = |more| with(more).properties.remove("offsets.topic.replication.factor");
@@ -174,7 +174,7 @@ fn a_tag_has_its_defaults_and_the_plain_one_names_it() {
 }
 
 #[test]
-fn bitnamis_variables_work_or_are_named() {
+fn bitnami_variables_take_effect_or_are_reported() {
     let cluster = of_line(
         "MINIKAFKA_IMAGE=bitnami KAFKA_CFG_NODE_ID=0 KAFKA_CFG_CONTROLLER_QUORUM_VOTERS=0@a:9093,1@b:9093 \
          KAFKA_EXTRA_FLAGS=--override=num.partitions=7 KAFKA_DATA_DIR=/other KAFKA_ENABLE_KRAFT=no",
@@ -199,7 +199,7 @@ fn bitnamis_variables_work_or_are_named() {
 }
 
 #[test]
-fn kubernetes_sets_variables_that_mean_nothing() {
+fn kubernetes_service_variables_are_ignored() {
     let translated = in_container(&pairs(&[
         ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
         ("KAFKA_PORT_9092_TCP_ADDR", "10.0.0.1"),
@@ -213,7 +213,7 @@ fn kubernetes_sets_variables_that_mean_nothing() {
 }
 
 #[test]
-fn a_file_is_the_base_of_the_variables() {
+fn variables_override_a_mounted_properties_file() {
     let file = pairs(&[("process.roles", "broker"), ("num.partitions", "3"), ("log.dirs", "/x")]);
     let container_files = ContainerFiles { file: Some(file), ..ContainerFiles::default() };
     let variables = pairs(&[("KAFKA_NUM_PARTITIONS", "5"), ("KAFKA_CFG_NUM_PARTITIONS", "4")]);
@@ -223,7 +223,7 @@ fn a_file_is_the_base_of_the_variables() {
 }
 
 #[test]
-fn the_smallest_files_work() {
+fn minimal_variables_give_valid_configurations() {
     let old = pairs(&[("KAFKA_ZOOKEEPER_CONNECT", "z:2181"), ("KAFKA_ADVERTISED_HOST_NAME", "localhost")]);
     assert_eq!(in_container(&old).properties["offsets.topic.replication.factor"], "1");
     starts(
@@ -323,7 +323,7 @@ fn mechanisms_beside(text: &str, more: &[(&str, &str)]) -> Result<[String; 2], S
 }
 
 #[test]
-fn bitnamis_mechanisms_are_those_of_the_jaas_file() {
+fn bitnami_sasl_mechanisms_default_to_those_in_the_jaas_file() {
     let (scram, all) = ("SCRAM-SHA-256,SCRAM-SHA-512", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
     for (text, expected) in [
         ("KafkaServer { PLAIN };", ["PLAIN", "PLAIN"]),
@@ -341,7 +341,7 @@ fn bitnamis_mechanisms_are_those_of_the_jaas_file() {
 }
 
 #[test]
-fn mounted_certificates_count_only_with_tls() {
+fn mounted_certificates_are_ignored_without_tls() {
     let with = |lines: &str| {
         let variables: Vec<_> = lines.split_whitespace().filter_map(|line| line.split_once('=')).collect();
         let read = |path: &str| match path.ends_with(".jks") {
@@ -384,7 +384,7 @@ fn a_value_is_read_as_in_a_properties_file() {
 }
 
 #[test]
-fn early_wurstmeister_names_its_listeners() {
+fn old_wurstmeister_protocol_name_variables_define_the_listeners() {
     let mut variables = pairs(&[
         ("MINIKAFKA_IMAGE", "wurstmeister"),
         ("KAFKA_ZOOKEEPER_CONNECT", "z:2181"),

@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_an_address_or_a_name() {
+    fn host_must_be_an_ip_address_or_host_name() {
         for (given, host) in
             [("127.0.0.1", "127.0.0.1"), ("::1", "::1"), ("[::1]", "::1"), ("a-1.b_c", "a-1.b_c")]
         {
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_stays_a_name() {
+    fn host_name_is_not_replaced_by_its_address() {
         assert_eq!(checked("localhost").unwrap(), "localhost");
         assert_eq!(checked("[127.0.0.1]").unwrap(), "127.0.0.1");
     }

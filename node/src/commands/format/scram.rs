@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_example_of_rfc_7677() {
+    fn credential_matches_the_example_of_rfc_7677() {
         let salt = "W22ZaJ0SNY7soEsUEjb6gQ==";
         let record =
             credential(&format!("SCRAM-SHA-256=[name=user,password=pencil,salt=\"{salt}\",iterations=4096]"))
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kafka_formatted() {
+    fn credential_matches_one_that_kafka_formatted() {
         let text = "SCRAM-SHA-256=[name=ann,password=secret,salt=Zml4ZWQtc2FsdC0xNmJ5dGU=,iterations=4096]";
         let record = credential(text).unwrap();
         assert_eq!(
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_in_kafkas_words() {
+    fn invalid_arguments_get_kafkas_error_messages() {
         for (text, why) in [
             ("x", "Failed to find equals sign in SCRAM argument"),
             (

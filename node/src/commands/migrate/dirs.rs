@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wrong_cluster_is_named() {
+    fn cluster_id_mismatch_is_reported() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("meta.properties"), "version=0\nbroker.id=1\ncluster.id=own\n").unwrap();
         let path = dir.path().display().to_string();

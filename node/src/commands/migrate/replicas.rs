@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forgotten_directory_is_noticed() {
+    fn replicas_in_an_omitted_log_directory_are_reported_missing() {
         let parent = tempfile::tempdir().unwrap();
         let [a, b] = ["a", "b"].map(|name| LogDir::open(&parent.path().join(name)).unwrap());
         fs::create_dir(a.path().join("t-0")).unwrap();
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn topics_without_an_id_get_one_until_the_way_back() {
+    fn migration_writes_missing_topic_ids_and_undo_removes_them() {
         let parent = tempfile::tempdir().unwrap();
         let dir = LogDir::open(parent.path()).unwrap();
         let ids = || {

@@ -124,14 +124,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_target_of_a_module_that_has_moved_still_counts() {
+    fn old_logger_name_of_a_moved_module_still_works() {
         let (levels, _) = parse("minikafka_broker::follower=debug");
         assert!(levels.would_enable("minikafka_broker::tasks::replica_fetcher::task", &Level::DEBUG));
         assert!(!levels.would_enable("minikafka_broker::tasks::cleaner", &Level::DEBUG));
     }
 
     #[test]
-    fn no_text_turns_off_errors() {
+    fn no_log_level_disables_errors() {
         for (text, expected, ignored) in [
             ("", Level::INFO, ""),
             (" Warning ", Level::WARN, ""),

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_groups_for_memory_limit_it() {
+    fn cgroup_without_the_memory_controller_sets_no_limit() {
         assert_eq!(group_limit("3:cpu,cpuacct:/x"), None);
     }
 }

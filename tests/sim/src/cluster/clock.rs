@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_deadline_is_reached_when_the_world_time_for_it_comes() {
+    fn world_time_is_the_earliest_at_which_a_skewed_clock_reaches_a_deadline() {
         for rate in [900, 999, 1000, 1001, 1100] {
             let clock = Clock::new(77, rate);
             for steady in 1000..1100 {

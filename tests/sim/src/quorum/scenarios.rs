@@ -22,7 +22,7 @@ fn commit(cluster: &mut Cluster, leader: i32) {
 }
 
 #[test]
-fn first_election_of_one_to_five_voters() {
+fn one_to_five_voters_elect_a_leader_and_commit() {
     for voters in 1..=5 {
         for observers in 0..=3 {
             for dynamic in [false, true] {
@@ -41,7 +41,7 @@ fn first_election_of_one_to_five_voters() {
 }
 
 #[test]
-fn leader_after_leader_crashes() {
+fn five_voters_survive_two_leader_crashes() {
     let mut cluster = Cluster::new(11, 5, 1, false);
     for _ in 0..2 {
         let leader = elect(&mut cluster);
@@ -53,7 +53,7 @@ fn leader_after_leader_crashes() {
 }
 
 #[test]
-fn all_nodes_are_killed() {
+fn quorum_recovers_after_all_nodes_crash() {
     let mut cluster = Cluster::new(12, 3, 2, false);
     let leader = elect(&mut cluster);
     commit(&mut cluster, leader);
@@ -66,7 +66,7 @@ fn all_nodes_are_killed() {
 }
 
 #[test]
-fn a_leader_cut_off_resigns_and_the_others_go_on() {
+fn isolated_leader_resigns_and_is_replaced() {
     let mut cluster = Cluster::new(13, 3, 0, false);
     let old = elect(&mut cluster);
     commit(&mut cluster, old);
@@ -88,7 +88,7 @@ fn a_leader_cut_off_resigns_and_the_others_go_on() {
 }
 
 #[test]
-fn a_node_cut_off_does_not_disturb_the_leader() {
+fn isolated_follower_does_not_disrupt_the_leader() {
     let mut cluster = Cluster::new(14, 3, 0, false);
     let leader = elect(&mut cluster);
     let epoch = cluster.node(leader).unwrap().epoch();
@@ -124,7 +124,7 @@ fn a_new_replica_starts_from_a_snapshot() {
 }
 
 #[test]
-fn an_orderly_shutdown_hands_over() {
+fn graceful_shutdown_hands_over_leadership() {
     let mut cluster = Cluster::new(16, 3, 0, false);
     let leader = elect(&mut cluster);
     commit(&mut cluster, leader);
@@ -157,7 +157,7 @@ fn static_voters_become_dynamic() {
 }
 
 #[test]
-fn a_sole_voter_leads_on_when_a_second_joins() {
+fn sole_voter_stays_leader_when_a_second_joins() {
     let mut cluster = Cluster::new(18, 1, 1, true);
     let leader = elect(&mut cluster);
     // After this time, the leader has led alone for longer than it waits for other voters.
@@ -226,7 +226,7 @@ fn the_first_election_waits_for_no_timeout() {
 }
 
 #[test]
-fn a_replaced_disk_elects_nobody_who_lags() {
+fn voter_with_a_replaced_disk_does_not_elect_a_lagging_voter() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(100 + seed, 3, 0, false);
         let leader = elect(&mut cluster);
@@ -259,7 +259,7 @@ fn a_replaced_disk_elects_nobody_who_lags() {
 }
 
 #[test]
-fn a_replaced_disk_counts_only_when_it_has_everything() {
+fn voter_with_a_replaced_disk_votes_only_after_catching_up() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(200 + seed, 3, 0, false);
         let leader = elect(&mut cluster);
@@ -293,7 +293,7 @@ fn a_replaced_disk_counts_only_when_it_has_everything() {
 }
 
 #[test]
-fn the_only_log_that_is_left_wins() {
+fn quorum_recovers_from_the_only_surviving_log() {
     for voters in 2..=5 {
         for seed in 0..20 {
             let mut cluster = Cluster::new(300 + seed, voters, 0, false);

@@ -103,7 +103,7 @@ mod tests {
 
     /// Anybody can write these with a tool.
     #[test]
-    fn topics_that_no_broker_can_have_are_refused() {
+    fn invalid_topic_names_and_assignments_are_rejected() {
         let read = |name: &str, partitions: &str| {
             let data = format!(r#"{{"version":3,"partitions":{partitions}}}"#);
             let znode = Znode { data: data.into(), ..Znode::default() };

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_come_back() {
+    fn admin_znodes_round_trip() {
         let text = r#"{"version":1,"partitions":[{"topic":"T","partition":1,"replicas":[8,9]}]}"#;
         assert_eq!(ReassignPartitionsZnode::decode(text.as_bytes()).unwrap().encode(), text);
         assert!(ReassignPartitionsZnode::decode(br#"{"version":1,"partitions":[],"more":1}"#).is_err());

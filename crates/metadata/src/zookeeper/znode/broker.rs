@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_registrations_have_fewer_keys() {
+    fn registration_versions_1_and_2_are_decoded() {
         let first = br#"{"version":1,"host":"b","port":9092,"jmx_port":9999,"timestamp":"2"}"#;
         let listener = |name: &str, port, security_protocol| Endpoint {
             name: name.to_owned(),
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kafka_refuses_is_refused() {
+    fn registrations_that_kafka_rejects_are_rejected() {
         for data in [
             r#"{"version":5,"jmx_port":"-1","endpoints":[]}"#,
             r#"{"version":0,"jmx_port":-1,"endpoints":[]}"#,
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_addresses_and_features_come_back() {
+    fn ipv6_addresses_and_features_round_trip() {
         let end = Endpoint { name: "IN".into(), host: "::1".into(), port: 9, security_protocol: 3 };
         let features = vec![FeatureRange { name: "f".into(), min: 1, max: 3 }];
         let broker =

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn old_notifications_name_the_type_apart() {
+    fn version_1_notifications_have_separate_entity_type_and_name() {
         let change = ConfigChange::decode(br#"{"version":1,"entity_type":"topics","entity_name":"T"}"#);
         assert_eq!(change.unwrap().entity_path, "topics/T");
         assert!(ConfigChange::decode(br#"{"version":2,"entity_type":"topics","entity_name":"T"}"#).is_err());

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn principals_are_encoded() {
+    fn principals_are_url_encoded() {
         let token = DelegationTokenRecord {
             owner: "User:ann".into(),
             requester: "User:bob".into(),

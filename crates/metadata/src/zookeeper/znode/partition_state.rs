@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recovering_leader_is_named() {
+    fn leader_recovery_state_round_trips() {
         let text = r#"{"controller_epoch":2,"leader":1,"version":1,"leader_recovery_state":1,"leader_epoch":5,"isr":[1]}"#;
         let state = PartitionStateZnode::decode(text.as_bytes()).unwrap();
         assert_eq!(state.leader_recovery_state, LeaderRecoveryState::Recovering);

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_have_javas_text() {
+    fn quotas_are_formatted_as_in_java() {
         assert_eq!(quota_text("producer_byte_rate", 77_000_000.0), "77000000");
         for (value, text) in [(50.0, "50.0"), (0.5, "0.5"), (1e7, "1.0E7"), (12_345_678.0, "1.2345678E7")] {
             assert_eq!(quota_text("request_percentage", value), text);
@@ -46,7 +46,7 @@ mod tests {
 
     /// Apache Kafka does not start if it cannot read a quota.
     #[test]
-    fn java_can_read_every_number() {
+    fn extreme_quotas_are_written_in_a_form_that_java_parses() {
         for (key, value, text) in [
             ("request_percentage", f64::INFINITY, "Infinity"),
             ("request_percentage", f64::NAN, "NaN"),

@@ -98,7 +98,7 @@ impl World {
 }
 
 #[test]
-fn no_history_breaks_the_bounds_or_forgets_a_request() {
+fn random_operations_never_exceed_the_limits_or_lose_a_wakeup() {
     for seed in 0..40 {
         let mut world = World::new(seed, 60, 1 + seed % 4);
         for _ in 0..1_000 {
@@ -145,7 +145,7 @@ fn a_greedy_client_leaves_room_for_other_clients_and_for_its_own_smaller_request
 }
 
 #[test]
-fn only_a_client_with_more_than_its_share_is_pressed_and_its_larger_requests_first() {
+fn pressure_applies_to_clients_above_their_share_and_to_large_requests_first() {
     let mut world = World::new(0, 4, 2);
     let mut pressures = |held: [usize; 4]| {
         for (connection, bytes) in world.connections.iter_mut().zip(held) {
@@ -167,7 +167,7 @@ fn only_a_client_with_more_than_its_share_is_pressed_and_its_larger_requests_fir
 }
 
 #[test]
-fn unread_responses_of_one_client_stop_only_that_client() {
+fn unread_responses_block_only_their_own_client() {
     let mut world = World::new(0, 200, 1);
     let admitted = (0..200).take_while(|at| {
         let is_given = world.ask(*at, 100);
@@ -179,7 +179,7 @@ fn unread_responses_of_one_client_stop_only_that_client() {
 }
 
 #[test]
-fn clients_take_turns_beyond_the_limit() {
+fn clients_take_turns_to_exceed_the_memory_limit() {
     let mut world = World::new(0, 5, 2);
     let given = [0, 2, 4, 1].map(|at| world.ask(at, 100 << 20));
     assert_eq!(given, [true, false, false, false]);

@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_keys_for_signatures_count() {
+    fn only_signing_keys_are_used() {
         let counts = |name: &str, value: Value| {
             let mut key = json!({ "kty": "RSA", "n": "AQAB", "e": "AQAB" });
             key[name] = value;
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn each_curve_has_its_algorithm() {
+    fn each_curve_verifies_only_with_its_own_algorithm() {
         let curves = [
             ("P-256", "ES256", &ECDSA_P256_SHA256_FIXED_SIGNING),
             ("P-384", "ES384", &ECDSA_P384_SHA384_FIXED_SIGNING),
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_may_begin_with_a_zero() {
+    fn key_parameters_may_have_extra_or_missing_leading_zeros() {
         let key = Key::parse(&json!({ "kty": "RSA", "n": "AP8A", "e": "AAEAAQ" })).unwrap();
         let Material::Rsa { n, e } = key.material else { panic!("another kind of key") };
         assert_eq!((n, e), (vec![255, 0], vec![1, 0, 1]));

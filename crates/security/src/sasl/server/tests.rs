@@ -127,7 +127,7 @@ fn replay(case: &Value) {
 }
 
 #[test]
-fn exchanges_are_those_of_kafka() {
+fn exchanges_match_those_recorded_from_kafka() {
     let mut replayed = 0;
     for line in include_str!("../../../testdata/sasl.jsonl").lines() {
         let case: Value = serde_json::from_str(line).unwrap();
@@ -145,7 +145,7 @@ fn exchanges_are_those_of_kafka() {
 }
 
 #[test]
-fn a_stranger_cannot_fill_the_log() {
+fn long_mechanism_name_is_truncated_in_the_log() {
     // SaslHandshake version 1 without a client id, and the length of the name.
     let frame = [bytes("0011000100000001ffff7000"), vec![b'x'; 0x7000]].concat();
     let at = LoginContext { now_ms: 0, nonce: "n", credentials: &Users { salt: Vec::new() } };
@@ -154,7 +154,7 @@ fn a_stranger_cannot_fill_the_log() {
 }
 
 #[test]
-fn the_newest_proof_says_whether_a_session_is_that_of_a_token() {
+fn reauthenticating_with_a_token_marks_the_session_as_token_authenticated() {
     let (rules, mechanism) = (rules(), Mechanism::Scram(ScramMechanism::Sha512));
     let mut first =
         Login::new(rules.clone()).session(mechanism, Some(3000), Proof::of("ann"), 0).ok().unwrap();

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_gives_back_its_snapshot() {
+    fn snapshot_round_trips_through_an_archive() {
         let read = Snapshot::unpack(&archive_with("orders")[..]).unwrap();
         let log = &read.logs[&TopicPartition::new("orders", 0)];
         assert_eq!((log.start, log.end, log.cleaned, log.bytes()), (1, 3, 2, 7));
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn only_plain_files_of_a_snapshot_are_taken() {
+    fn only_regular_files_with_snapshot_paths_are_accepted() {
         for path in
             ["../x", "/etc/x", "orders-0/../../x", "../orders-0/00000000000000000000.log", "orders-0/x"]
         {
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_foreign_or_cut_archive_is_refused() {
+    fn foreign_or_truncated_archive_is_rejected() {
         let whole = archive_with("orders");
         for foreign in [&b""[..], &[7; 4096], &whole[1024..]] {
             assert!(refusal(foreign).contains("not a minikafka snapshot"));
