@@ -1,13 +1,15 @@
-//! The decision core: what the controller does about an event, as a pure function.
+//! All controller decisions, as a pure function from an image and an event to records.
 //!
 //! ```text
-//!   image (tip) + liveness + rules + event ──decide──▶ records + answer
+//!   image (tip) + liveness + rules + event ──decide──▶ records + response
 //! ```
 //!
-//! `decide` cannot fail, wait, see the time or do IO. It never changes the image: the caller replays the records.
-//! Records come in an order in which every prefix is legal: a topic before its configs, and those before its
-//! partitions. A change of many partitions takes several steps ([`Decision::rest`]). Each step starts from the image
-//! alone, so the change continues after any event in between, even under another controller.
+//! `decide` never fails, waits, reads the clock or does IO. It does not change the image either: the caller replays the
+//! records. They are ordered so that the metadata is valid after any prefix. For example, a topic comes before its
+//! configs, and those come before its partitions.
+//!
+//! A change to many partitions takes several steps ([`Decision::rest`]). Each step works from the image alone, so the
+//! change can continue after other events, and even under another controller.
 
 mod acls;
 mod activation;
@@ -48,7 +50,7 @@ use crate::entropy::Entropy;
 use crate::event::{Decision, Event, Request};
 use crate::liveness::Liveness;
 
-/// What a decision may look at.
+/// The state that a decision is based on.
 #[derive(Clone, Copy, Debug)]
 pub struct View<'a> {
     /// The newest image, uncommitted records included.
@@ -57,14 +59,14 @@ pub struct View<'a> {
     pub liveness: &'a Liveness,
     /// Settings of this controller and its mode.
     pub rules: &'a Rules,
-    /// Now, in ms of any steady clock.
+    /// The current time in ms.
     pub now_ms: i64,
-    /// The topic and the partition at which the last step of a large change has stopped. The next one begins after it.
+    /// The topic id and partition where the previous step of a large change stopped. The next step resumes after it.
     pub resume_at: Option<(uuid::Uuid, i32)>,
 }
 
 impl View<'_> {
-    /// The registration of `broker`, if `epoch` is its epoch.
+    /// The registration of `broker`, or STALE_BROKER_EPOCH if it is not registered with `epoch`.
     fn broker_with_epoch(&self, broker: i32, epoch: i64) -> Result<&BrokerRegistration, ApiError> {
         let stale = |message: String| ApiError::new(ErrorCode::STALE_BROKER_EPOCH, message);
         match self.image.cluster.broker(broker) {

@@ -19,11 +19,13 @@ use crate::entropy::Entropy;
 use crate::error_response::refuse;
 use crate::event::{Decision, Request};
 
-/// Creates the ACLs that do not exist yet. An ACL that exists is no error.
+/// Creates the ACLs that do not exist yet. Creating an existing ACL succeeds without a record.
 pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAclsRequest) -> Decision {
     if !view.rules.has_authorizer {
         return Decision::reply(cannot_create(request));
     }
+
+    // Collect the existing ACLs that could be duplicates: those with a resource name and a principal from the request.
     let names: BTreeSet<_> =
         request.creations.iter().map(|creation| creation.resource_name.as_str()).collect();
     let principals: BTreeSet<_> =
@@ -31,8 +33,8 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
     let similar = view.image.acls.values();
     let similar =
         similar.filter(|acl| names.contains(&*acl.resource_name) && principals.contains(&*acl.principal));
-    let without_id = |acl: &AccessControlEntryRecord| (words(acl), texts(acl));
-    let mut known: HashSet<_> = similar.map(|acl| without_id(acl)).collect();
+    let mut known: HashSet<_> = similar.map(|acl| identity(acl)).collect();
+
     let mut records = Vec::new();
     let results = request.creations.iter().map(|creation| {
         let result = match view.rules.acl_names_are_znodes && !is_znode_name(&creation.resource_name) {
@@ -43,24 +45,26 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateAcls
             false => acl(creation).and_then(|acl| check_host(view, &acl.host).map(|()| acl)),
         };
         if let Ok(acl) = &result
-            && known.insert(without_id(acl))
+            && known.insert(identity(acl))
         {
             let id = entropy.id();
             records.push(Record::AccessControlEntry(AccessControlEntryRecord { id, ..acl.clone() }));
         }
+
         let (code, message) = code_and_message(&result);
         AclCreationResult::default()
             .with_error_code(code)
             .with_error_message(message.or_else(|| Some(StrBytes::default())))
     });
     let response = CreateAclsResponse::default().with_results(results.collect());
+
     if records.len() > view.rules.atomic_records {
         return Decision::reply(refuse(0, &Request::CreateAcls(request.clone()), &too_many(view, "create")));
     }
     Decision::atomic(records, response)
 }
 
-/// A host with a slash is a range of addresses (KIP-1276). In ZooKeeper mode, Apache Kafka stores any text.
+/// Validates the host, which may be a CIDR range (KIP-1276). In ZooKeeper mode, Apache Kafka accepts any string.
 fn check_host(view: View<'_>, host: &str) -> Result<(), ApiError> {
     if host.is_empty() && view.rules.has_features {
         Err(ApiError::new(ErrorCode::INVALID_REQUEST, "The host is empty. Use * for all hosts."))
@@ -77,24 +81,27 @@ fn check_host(view: View<'_>, host: &str) -> Result<(), ApiError> {
     }
 }
 
-fn words(acl: &AccessControlEntryRecord) -> [i8; 4] {
-    [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type]
+/// All fields of an ACL except its id. Two ACLs with the same identity are duplicates.
+fn identity(acl: &AccessControlEntryRecord) -> ([i8; 4], [String; 3]) {
+    let codes = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
+    let strings = [acl.resource_name.clone(), acl.principal.clone(), acl.host.clone()];
+    (codes, strings)
 }
 
-fn texts(acl: &AccessControlEntryRecord) -> [String; 3] {
-    [acl.resource_name.clone(), acl.principal.clone(), acl.host.clone()]
-}
-
-/// The record of a new ACL, still without an id.
+/// Validates a new ACL and returns its record, without an id yet.
 fn acl(creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
     let invalid = |message: String| Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
-    let (name, principal) = (creation.resource_name.as_str(), creation.principal.as_str());
+    let name = creation.resource_name.as_str();
+    let principal = creation.principal.as_str();
+
     if creation.resource_type == ResourceType::Cluster.code() && name != CLUSTER {
         return invalid(format!("The only valid name for the CLUSTER resource is {CLUSTER}"));
     }
     if name.is_empty() {
         return invalid("Invalid empty resource name".to_owned());
     }
+
+    // ANY and MATCH are valid only in filters.
     let unknown = |code| if code == protocol::acl::ANY { "ANY" } else { "UNKNOWN" };
     if ResourceType::from_code(creation.resource_type).is_none() {
         return invalid(format!("Invalid resourceType {}", unknown(creation.resource_type)));
@@ -110,12 +117,14 @@ fn acl(creation: &AclCreation) -> Result<AccessControlEntryRecord, ApiError> {
     if Permission::from_code(creation.permission_type).is_none() {
         return invalid(format!("Invalid permissionType {}", unknown(creation.permission_type)));
     }
+
     if !principal.contains(':') {
         return invalid(format!(
             "Could not parse principal from `{principal}` (no colon is present separating the principal type from the \
              principal name)"
         ));
     }
+
     Ok(AccessControlEntryRecord {
         id: Uuid::nil(),
         resource_type: creation.resource_type,
@@ -133,6 +142,8 @@ pub(super) fn delete(view: View<'_>, request: &DeleteAclsRequest) -> Decision {
     if !view.rules.has_authorizer {
         return Decision::reply(cannot_delete(request));
     }
+
+    // An ACL that matches several filters is listed for each of them, but removed only once.
     let mut removed = BTreeSet::new();
     let results = request.filters.iter().map(|filter| {
         let filter = AclFilter {
@@ -149,6 +160,7 @@ pub(super) fn delete(view: View<'_>, request: &DeleteAclsRequest) -> Decision {
                 .with_error_code(ErrorCode::INVALID_REQUEST.code())
                 .with_error_message(Some(StrBytes::from_static_str(message)));
         }
+
         let matching = view.image.acls.values().filter(|acl| filter.matches(acl)).map(|acl| {
             removed.insert(acl.id);
             DeleteAclsMatchingAcl::default()
@@ -163,6 +175,7 @@ pub(super) fn delete(view: View<'_>, request: &DeleteAclsRequest) -> Decision {
         DeleteAclsFilterResult::default().with_matching_acls(matching.collect())
     });
     let response = DeleteAclsResponse::default().with_filter_results(results.collect());
+
     if removed.len() > view.rules.atomic_records {
         return Decision::reply(refuse(0, &Request::DeleteAcls(request.clone()), &too_many(view, "remove")));
     }
@@ -255,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_authorizer_acls_are_refused() {
+    fn acls_are_rejected_without_an_authorizer() {
         let (liveness, rules, image) = (Liveness::default(), Rules::default(), MetadataImage::empty());
         let request = CreateAclsRequest::default().with_creations(vec![creation("t")]);
         let decision = create(view(&image, &rules, &liveness), &mut Entropy::from_seed([7; 32]), &request);

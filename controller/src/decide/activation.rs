@@ -1,4 +1,4 @@
-//! What a controller writes when it becomes active.
+//! The records that a controller writes when it becomes active.
 
 use protocol::features::{ELR_VERSION, METADATA_VERSION, MetadataVersion};
 use protocol::records::{
@@ -8,18 +8,21 @@ use protocol::records::{
 use super::{View, features};
 use crate::event::{Decision, Event};
 
-/// For an empty log, writes the bootstrap records, in one transaction if the metadata version has transactions. If the
-/// log ends inside a transaction, aborts that transaction.
+/// Aborts a metadata transaction that the previous controller left open, or writes the bootstrap records to an empty
+/// log.
 pub(super) fn activate(view: View<'_>, bootstrap: &[Record], in_transaction: bool) -> Decision {
     if in_transaction {
         let reason = Some("failover".to_owned());
         let records = vec![Record::AbortTransaction(AbortTransactionRecord { reason })];
         return Decision { records, ..Decision::default() };
     }
+
     if view.image.features.finalized_metadata_version.is_some() || !view.image.topics.is_empty() {
-        // The last controller may have died between two steps of a large change.
+        // The log is not empty. The previous controller may have died between two steps of a large change.
         return Decision::step(Vec::new(), Event::ElectionDue);
     }
+
+    // Complete the bootstrap records with a metadata version, and with the cluster-wide minimum ISR that ELR needs.
     let mut records = bootstrap.to_vec();
     let level = |name: &str| {
         bootstrap.iter().find_map(|record| match record {
@@ -35,6 +38,7 @@ pub(super) fn activate(view: View<'_>, bootstrap: &[Record], in_transaction: boo
     if level(ELR_VERSION).unwrap_or(0) > 0 {
         records.extend(features::elr_min_isr_record(view));
     }
+
     if version.is_metadata_transaction_supported() {
         let name = Some("Bootstrap records".to_owned());
         records.insert(0, Record::BeginTransaction(BeginTransactionRecord { name }));

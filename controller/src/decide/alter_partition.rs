@@ -1,8 +1,9 @@
 //! AlterPartition: a leader proposes a new ISR.
 //!
-//! With the partition epoch -1, which no leader sends, a broker reports a leader epoch that the metadata must exceed, because
-//! it was restored from a backup. The report also moves the producer ids to the range of that restore ([`metadata::restore`]),
-//! even if it names no existing partition. Repeating it changes nothing. Apache Kafka refuses such a request.
+//! minikafka also uses this request after the metadata was restored from a backup. A broker sends partition epoch -1,
+//! which no leader ever sends, to report a leader epoch that the metadata must exceed. The report also moves the next
+//! producer id to the range of that restore ([`metadata::restore`]), even if the partition does not exist. Repeating a
+//! report has no effect. Apache Kafka rejects such requests.
 
 use metadata::partition::{LeaderRecoveryState, NO_LEADER, NO_LEADER_CHANGE, PartitionRegistration};
 use metadata::restore::Restore;
@@ -23,6 +24,7 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
     if let Err(error) = view.broker_with_epoch(broker, request.broker_epoch) {
         return Decision::reply(AlterPartitionResponse::default().with_error_code(error.code()));
     }
+
     let mut records = Vec::from_iter(skip_producer_ids(view, request));
     let mut response = AlterPartitionResponse::default();
     let resolver = Resolver::new(view);
@@ -42,15 +44,18 @@ pub(super) fn alter(view: View<'_>, version: i16, request: &AlterPartitionReques
         let partitions = partitions.collect();
         response.topics.push(TopicData::default().with_topic_id(topic.topic_id).with_partitions(partitions));
     }
+
     Decision::write(records, response)
 }
 
+/// Moves the next producer id to the range of a restore, if the request reports a leader epoch from one.
 fn skip_producer_ids(view: View<'_>, request: &AlterPartitionRequest) -> Option<Record> {
     let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     let reports =
         partitions.filter(|partition| partition.partition_epoch == -1 && partition.leader_epoch < i32::MAX);
     let next_producer_id =
         Restore::of_epoch(reports.map(|report| report.leader_epoch).max()?).first_producer_id();
+
     let record = ProducerIdsRecord {
         broker_id: request.broker_id.0,
         broker_epoch: request.broker_epoch,
@@ -69,32 +74,36 @@ fn alter_one(
 ) -> Result<PartitionResult, ErrorCode> {
     let id = request.partition_index;
     let partition = rules.topic.partition(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
+
+    // The broker reports a leader epoch that the restored metadata does not know.
     if request.partition_epoch == -1 && request.leader_epoch > partition.leader_epoch {
-        let after =
-            overtake(view, broker, partition, request.leader_epoch).ok_or(ErrorCode::INVALID_REQUEST)?;
+        let after = exceed_reported_epoch(view, broker, partition, request.leader_epoch)
+            .ok_or(ErrorCode::INVALID_REQUEST)?;
         let version = partition_record_version(view.image.features.metadata_version());
-        // A change record can raise the leader epoch only by one.
+        // A PartitionChangeRecord can raise the leader epoch only by one, so write the whole partition.
         records.push(Record::Partition(after.to_record(rules.topic.id, id, version)));
         return Ok(state_of(&after));
     }
+
     let isr = proposed_isr(version, request);
     if !view.rules.leaders_see_every_change && is_repeated(broker, partition, request, &isr) {
         return Ok(state_of(partition));
     }
     let recovery = validate(view, broker, partition, request, &isr)?;
+
     let mut change = PartitionChange::new(view, rules, id, partition);
     change.is_proposal = true;
     change.election = rules.election();
     change.isr = isr.iter().map(|state| state.broker_id.0).collect();
     change.recovery = recovery;
+
     let mut after = partition.clone();
     if let Some(record) = change.build() {
         if let Record::PartitionChange(change) = &record {
             after = partition.merge(change).map_err(|_| ErrorCode::UNKNOWN_SERVER_ERROR)?;
-            let moved = change.leader != NO_LEADER_CHANGE && change.leader != broker;
-            if moved {
-                // The change completed a reassignment that took the leadership away. The record is written, although
-                // the leader gets an error.
+            if change.leader != NO_LEADER_CHANGE && change.leader != broker {
+                // The new ISR completed a reassignment that moves the leadership. The record is written even though the
+                // old leader gets an error.
                 records.push(record);
                 return Err(ErrorCode::NEW_LEADER_ELECTED);
             }
@@ -104,9 +113,10 @@ fn alter_one(
     Ok(state_of(&after))
 }
 
-/// The partition with a leader epoch above the one that `broker` reports. The old ISR says nothing about the records written
-/// since, so this is an unclean election of `broker`, which hands over if another replica has more records.
-fn overtake(
+/// Returns the partition with a leader epoch above the one that `broker` reports. The restored ISR says nothing about
+/// later records, so this is an unclean election of `broker`. It hands over leadership if another replica has more
+/// records.
+fn exceed_reported_epoch(
     view: View<'_>,
     broker: i32,
     partition: &PartitionRegistration,
@@ -135,8 +145,9 @@ fn state_of(partition: &PartitionRegistration) -> PartitionResult {
         .with_partition_epoch(partition.partition_epoch)
 }
 
-/// Whether the leader proposes what is written already. The first response was lost, and nothing else tells it of the new
-/// partition epoch (Kafka's `LeaderAndIsr.equalsAllowStalePartitionEpoch`).
+/// Whether the request repeats a change that is already written. This happens when the first response was lost, since
+/// the leader has no other way to learn the new partition epoch (Kafka's
+/// `LeaderAndIsr.equalsAllowStalePartitionEpoch`).
 fn is_repeated(
     broker: i32,
     partition: &PartitionRegistration,
@@ -150,6 +161,7 @@ fn is_repeated(
         && isr.iter().map(|state| &state.broker_id.0).eq(&partition.isr)
 }
 
+/// The proposed ISR. Before version 3, the request has no broker epochs, and -1 stands in for them.
 fn proposed_isr(version: i16, request: &PartitionData) -> Vec<BrokerState> {
     if version >= 3 {
         return request.new_isr_with_epochs.clone();
@@ -159,6 +171,7 @@ fn proposed_isr(version: i16, request: &PartitionData) -> Vec<BrokerState> {
     states.collect()
 }
 
+/// Validates a proposed ISR, and returns the requested leader recovery state.
 fn validate(
     view: View<'_>,
     broker: i32,
@@ -167,9 +180,11 @@ fn validate(
     isr: &[BrokerState],
 ) -> Result<LeaderRecoveryState, ErrorCode> {
     if request.leader_epoch > partition.leader_epoch || request.partition_epoch > partition.partition_epoch {
-        // The leader knows more than this node: there must be another controller.
+        // The leader has seen newer metadata than this node, so another controller must be active.
         return Err(ErrorCode::NOT_CONTROLLER);
     }
+
+    // Only the current leader may change the ISR, and only starting from the current partition state.
     let is_stale = request.leader_epoch < partition.leader_epoch;
     let is_stale = is_stale && !planted::is(planted::Bug::StaleAlterPartition);
     if is_stale {
@@ -183,6 +198,8 @@ fn validate(
     if is_stale {
         return Err(ErrorCode::INVALID_UPDATE_VERSION);
     }
+
+    // The ISR must be a set of replicas that includes the leader.
     let mut ids: Vec<i32> = isr.iter().map(|state| state.broker_id.0).collect();
     let count = ids.len();
     ids.sort_unstable();
@@ -191,17 +208,22 @@ fn validate(
     if ids.is_empty() || ids.len() != count || !is_subset || !ids.contains(&partition.leader) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
+    // A recovering leader must be alone in the ISR, and a recovered leader cannot go back to recovering.
     let recovery = LeaderRecoveryState::from_code(request.leader_recovery_state);
     let recovery = recovery.ok_or(ErrorCode::INVALID_REQUEST)?;
     let recovering = recovery == LeaderRecoveryState::Recovering;
     if recovering && (count > 1 || partition.leader_recovery_state == LeaderRecoveryState::Recovered) {
         return Err(ErrorCode::INVALID_REQUEST);
     }
+
+    // Every member must be active. An old broker epoch means that the broker has restarted since the leader saw it in
+    // sync, so it may have lost records.
     let is_eligible = |state: &BrokerState| {
         let registration = view.image.cluster.broker(state.broker_id.0);
         registration.is_some_and(|known| {
-            let is_this_life = state.broker_epoch == -1 || state.broker_epoch == known.epoch;
-            known.is_active() && is_this_life
+            let is_current_epoch = state.broker_epoch == -1 || state.broker_epoch == known.epoch;
+            known.is_active() && is_current_epoch
         })
     };
     if !isr.iter().all(is_eligible) {

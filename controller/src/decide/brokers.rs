@@ -26,19 +26,21 @@ use crate::liveness::LivenessUpdate;
 
 pub(super) fn register(view: View<'_>, version: i16, request: &BrokerRegistrationRequest) -> Decision {
     match registration_records(view, request) {
-        Ok(Registration::CleansUp(records)) => {
+        Ok(Registration::CleanupStep(records)) => {
             Decision::step(records, Event::Request { version, request: request.clone().into() })
         }
-        Ok(Registration::Registers(records, broker_epoch)) => {
+        Ok(Registration::Complete(records, broker_epoch)) => {
             let broker = request.broker_id.0;
             let registered = view.image.cluster.broker(broker);
             let same_process = registered.is_some_and(|old| old.incarnation_id == request.incarnation_id);
+            // A retry from the same process keeps its session. A new process gets a fresh one.
             let update = match registered {
                 Some(old) if same_process => {
                     LivenessUpdate::Touch { broker, fenced: old.fenced, metadata_offset: -1 }
                 }
                 _ => LivenessUpdate::Register(broker),
             };
+
             let response = BrokerRegistrationResponse::default().with_broker_epoch(broker_epoch);
             Decision { liveness: vec![update], ..Decision::atomic(records, response) }
         }
@@ -48,7 +50,7 @@ pub(super) fn register(view: View<'_>, version: i16, request: &BrokerRegistratio
     }
 }
 
-/// Takes a restarted broker out of the ISR of these partitions, like one that registers after a crash.
+/// Removes a restarted broker from the ISR of these partitions, as if it had registered after an unclean shutdown.
 pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -> Decision {
     let change = |(topic, id): &(Uuid, i32)| {
         let rules = TopicRules::of(view, view.image.topics.by_id(*topic)?);
@@ -61,18 +63,20 @@ pub(super) fn restarted(view: View<'_>, broker: i32, replicas: &[(Uuid, i32)]) -
     Decision { records: replicas.iter().filter_map(change).collect(), ..Decision::default() }
 }
 
-/// Gives replicas of a broker the same roles again, with new leader epochs. The broker may have noted the last epochs although it
-/// has refused the roles. Then it would ignore them from now on.
+/// Bumps the leader epochs of partitions whose LeaderAndIsr request a broker has rejected. The broker may have recorded
+/// the epochs anyway, and would then ignore a retry with the same ones.
 pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas: &[(Uuid, i32)]) -> Decision {
     if view.broker_with_epoch(broker, epoch).is_err() {
         return Decision::default();
     }
+
     let renewed = |(topic_id, partition_id): &(Uuid, i32)| {
         let partition = view.image.topics.partition(*topic_id, *partition_id)?;
         partition.replicas.contains(&broker).then(|| {
             Record::PartitionChange(PartitionChangeRecord {
                 topic_id: *topic_id,
                 partition_id: *partition_id,
+                // Setting the leader, even to the current one, bumps the leader epoch.
                 leader: partition.leader,
                 ..PartitionChangeRecord::default()
             })
@@ -81,12 +85,12 @@ pub(super) fn renew_roles(view: View<'_>, (broker, epoch): (i32, i64), replicas:
     Decision { records: replicas.iter().filter_map(renewed).collect(), ..Decision::default() }
 }
 
-/// The records of a registration.
+/// The outcome of a valid registration request.
 enum Registration {
-    /// One step of cleaning up after the process that had this broker id before. The registration comes later.
-    CleansUp(Vec<Record>),
-    /// The last of those steps, and the registration with this broker epoch.
-    Registers(Vec<Record>, i64),
+    /// One step of removing the broker's previous process from its partitions. The request is decided again afterwards.
+    CleanupStep(Vec<Record>),
+    /// The last cleanup records, followed by the registration, and the broker epoch.
+    Complete(Vec<Record>, i64),
 }
 
 fn registration_records(
@@ -101,6 +105,9 @@ fn registration_records(
         );
         return Err(ApiError::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message));
     }
+
+    // Another process may take over a broker id only after the previous one is fenced or its session has expired. The
+    // broker in this process is exempt, since it holds the lock on the directories.
     let existing = view.image.cluster.broker(broker);
     let same_process = existing.is_some_and(|old| old.incarnation_id == request.incarnation_id);
     let alive = existing.is_some_and(|old| !old.fenced)
@@ -110,6 +117,7 @@ fn registration_records(
         let message = "Another broker is registered with that broker id.";
         return Err(ApiError::new(ErrorCode::DUPLICATE_BROKER_REGISTRATION, message));
     }
+
     if request.is_migrating_zk_broker {
         let message = "Controller does not support registering ZK brokers.";
         return Err(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
@@ -118,6 +126,7 @@ fn registration_records(
     if has_directories {
         check_directories(view, request)?;
     }
+
     let mut record = RegisterBrokerRecord {
         broker_id: broker,
         incarnation_id: request.incarnation_id,
@@ -131,6 +140,9 @@ fn registration_records(
         cordoned_log_dirs: None,
         ..RegisterBrokerRecord::default()
     };
+
+    // A retry from the same process keeps its state and epoch. For a new process, the previous one is first removed
+    // from its partitions. That process shut down cleanly if the request has its epoch.
     let mut records = Vec::new();
     match existing {
         Some(old) if same_process => {
@@ -141,31 +153,35 @@ fn registration_records(
         Some(old) => {
             let changes = shutdown_changes(view, broker, old.epoch == request.previous_broker_epoch);
             if !changes.is_last {
-                return Ok(Registration::CleansUp(changes.records));
+                return Ok(Registration::CleanupStep(changes.records));
             }
             records = changes.records;
         }
         None => {}
     }
-    // The epoch is the offset of the record that registers the broker, after those that clean up.
+
+    // A new broker epoch is the offset of the registration record, which follows the cleanup records.
     if !same_process {
         record.broker_epoch += records.len() as i64;
     }
     let epoch = record.broker_epoch;
     records.push(Record::RegisterBroker(record));
-    Ok(Registration::Registers(records, epoch))
+    Ok(Registration::Complete(records, epoch))
 }
 
-/// What becomes of the partitions of the process that had this broker id before.
+/// The partition changes for the shutdown of a broker's previous process.
 fn shutdown_changes(view: View<'_>, broker: i32, clean: bool) -> Changes {
     if planted::is(planted::Bug::UncleanRestartForgiven) {
         return Changes::default();
     }
+
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker);
     if clean || !view.image.features.metadata_version().is_elr_supported() {
         let transition = Transition { leaving: Some(broker), ..Transition::default() };
         return leader_and_isr_updates(view, transition, in_isr);
     }
+
+    // After an unclean shutdown, the broker may have lost committed records, so it leaves the ELR too.
     let transition = Transition { unclean: Some(broker), ..Transition::default() };
     leader_and_isr_updates(view, transition, |partition| in_isr(partition) || partition.elr.contains(&broker))
 }
@@ -191,6 +207,8 @@ fn check_directories(view: View<'_>, request: &BrokerRegistrationRequest) -> Res
     if !request.log_dirs.iter().all(|id| seen.insert(*id)) {
         return refused("Duplicate directory ID in request".to_owned());
     }
+
+    // A directory id must be unique in the whole cluster.
     for other in view.image.cluster.brokers.values().filter(|other| other.id != request.broker_id.0) {
         if let Some(taken) = other.directories.iter().find(|id| seen.contains(id)) {
             let id = protocol::base64_id(*taken);
@@ -200,7 +218,7 @@ fn check_directories(view: View<'_>, request: &BrokerRegistrationRequest) -> Res
     Ok(())
 }
 
-/// The broker's feature ranges; each must contain the level that is finalized.
+/// The feature ranges that the broker supports. Fails if a range excludes the cluster's finalized level.
 fn supported_features(
     view: View<'_>,
     request: &BrokerRegistrationRequest,
@@ -210,8 +228,10 @@ fn supported_features(
         check_feature(view, request.broker_id.0, feature)?;
         features.push(broker_feature(feature));
     }
-    let names = |name: &str| request.features.iter().any(|feature| feature.name.as_str() == name);
-    if !names(METADATA_VERSION) {
+
+    // A broker that does not list `metadata.version` supports only level 1.
+    let is_listed = |name: &str| request.features.iter().any(|feature| feature.name.as_str() == name);
+    if !is_listed(METADATA_VERSION) {
         let oldest = Feature::default()
             .with_name(StrBytes::from_static_str(METADATA_VERSION))
             .with_min_supported_version(1)
@@ -219,8 +239,10 @@ fn supported_features(
         check_feature(view, request.broker_id.0, &oldest)?;
         features.push(broker_feature(&oldest));
     }
+
+    // Any other feature that the broker does not list must be disabled in the cluster.
     for (name, _) in view.image.features.finalized() {
-        if name != METADATA_VERSION && !names(&name) {
+        if name != METADATA_VERSION && !is_listed(&name) {
             let off = Feature::default().with_name(StrBytes::from_string(name));
             check_feature(view, request.broker_id.0, &off)?;
         }
@@ -238,13 +260,16 @@ fn broker_feature(feature: &Feature) -> BrokerFeature {
 
 fn check_feature(view: View<'_>, broker: i32, feature: &Feature) -> Result<(), ApiError> {
     let name = feature.name.as_str();
-    // Finalized in the Raft layer, not in the image.
+    // `kraft.version` is finalized in the Raft layer, not in the image.
     let level =
         if name == KRAFT_VERSION { view.rules.kraft_version } else { view.image.features.level(name) };
-    let (min, max) = (feature.min_supported_version, feature.max_supported_version);
-    if (min..=max).contains(&level) || (level == 0 && min > 0 && name != METADATA_VERSION) {
+    let min = feature.min_supported_version;
+    let max = feature.max_supported_version;
+    let is_disabled = level == 0 && min > 0 && name != METADATA_VERSION;
+    if (min..=max).contains(&level) || is_disabled {
         return Ok(());
     }
+
     let message = format!(
         "Unable to register because the broker does not support finalized version {level} of {name}. The broker \
          wants a version between {min} and {max}, inclusive."
@@ -262,12 +287,15 @@ pub(super) fn unregister(view: View<'_>, version: i16, request: &UnregisterBroke
         let response = UnregisterBrokerResponse::default().with_error_code(code).with_error_message(message);
         return Decision::reply(response);
     };
+
+    // Move the broker's leaderships and remove it from the ISRs first, which may take several steps.
     let transition = Transition { leaving: Some(broker), ..Transition::default() };
     let Changes { mut records, is_last } =
         leader_and_isr_updates(view, transition, |partition| partition.may_elect(broker));
     if !is_last {
         return Decision::step(records, Event::Request { version, request: request.clone().into() });
     }
+
     let broker_epoch = registration.epoch;
     records.push(Record::UnregisterBroker(UnregisterBrokerRecord { broker_id: broker, broker_epoch }));
     Decision::write(records, UnregisterBrokerResponse::default())

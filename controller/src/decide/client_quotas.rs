@@ -1,9 +1,9 @@
-//! AlterClientQuotas: limits of users, clients and addresses (KIP-546, KIP-612).
+//! AlterClientQuotas: quotas for users, client ids and IP addresses (KIP-546, KIP-612).
 //!
-//! - An entity succeeds or fails as a whole. An entity that the request names twice gets one
-//!   answer, with its last error.
-//! - A value that does not change makes no record.
-//! - What the modes accept differs ([`AcceptedQuotas`]).
+//! - An entity succeeds or fails as a whole. If the request lists an entity twice, it gets one result, with its last
+//!   error.
+//! - No record is written for an unchanged value.
+//! - KRaft mode and ZooKeeper mode accept different quotas ([`AcceptedQuotas`]).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -27,7 +27,7 @@ const IP: &str = "ip";
 #[derive(Clone, Copy)]
 enum Range {
     Any,
-    /// Whole numbers up to the limit of a Java type. The name of the type comes second.
+    /// Whole numbers, with the maximum and the name of their Java type.
     Whole(f64, &'static str),
 }
 
@@ -44,14 +44,14 @@ const IP_KEYS: &[(&str, Range)] = &[("connection_creation_rate", INT)];
 /// The quotas that a mode accepts.
 #[derive(Debug)]
 pub struct AcceptedQuotas {
-    /// The names of addresses.
+    /// Validates the name of an `ip` entity.
     is_address: fn(&str) -> bool,
-    /// The end of the message for any other name.
+    /// The end of the error message for an invalid name.
     not_an_address: &'static str,
-    /// A quota of 0, with which nothing is allowed.
+    /// Whether a quota of 0 is accepted.
     zero: bool,
-    /// A whole number is stored as Java converts it. So a value that is not a number becomes 0. Otherwise
-    /// every value must be finite.
+    /// Whether whole numbers are converted as by a Java cast, which turns NaN into 0. Otherwise every value must be
+    /// finite.
     converted: bool,
 }
 
@@ -63,9 +63,9 @@ pub(super) const OF_ANY_HOST: AcceptedQuotas = AcceptedQuotas {
     converted: false,
 };
 
-/// For clusters in ZooKeeper mode, where a broker of Apache Kafka 3.9 must be able to start with every accepted value. It
-/// resolves the names of the znodes, and does not start if it cannot. It finds no IPv6 address, as colons are escaped there.
-/// Other names are refused because another machine may not know them.
+/// What ZooKeeper mode accepts. An Apache Kafka 3.9 broker resolves the name of each `ip` znode, and fails to start if
+/// it cannot. IPv6 addresses fail because their colons are escaped in znode names, and a host name might not resolve on
+/// another machine.
 pub(super) const OF_IPV4_ADDRESSES: AcceptedQuotas = AcceptedQuotas {
     is_address: |name| name.parse::<Ipv4Addr>().is_ok(),
     not_an_address: "is not an IPv4 address. Only IPv4 addresses can have quotas here.",
@@ -74,6 +74,7 @@ pub(super) const OF_IPV4_ADDRESSES: AcceptedQuotas = AcceptedQuotas {
 };
 
 pub(super) fn alter(view: View<'_>, request: &AlterClientQuotasRequest) -> Decision {
+    // Decide each entry, and merge the results of entries for the same entity.
     let mut results: Vec<(QuotaEntity, Result<Vec<Record>, ApiError>)> = Vec::new();
     for entry in &request.entries {
         let entity = entity_of(entry);
@@ -82,7 +83,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterClientQuotasRequest) -> Decis
             Some((_, result)) if result.is_err() => {
                 *result = Err(duplicate(&entity));
             }
-            // Like in Kafka, the first entry counts, and a valid second entry is added to it.
+            // As in Kafka, a second valid entry for an entity is applied after the first.
             Some((_, result)) => {
                 let more = alter_entity(view, &entity, entry);
                 match (result, more) {
@@ -94,6 +95,8 @@ pub(super) fn alter(view: View<'_>, request: &AlterClientQuotasRequest) -> Decis
             None => results.push((entity.clone(), alter_entity(view, &entity, entry))),
         }
     }
+
+    // Only the entities without an error get records.
     let mut records = Vec::new();
     let mut response = AlterClientQuotasResponse::default();
     for (entity, result) in results {
@@ -111,6 +114,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterClientQuotasRequest) -> Decis
                 .with_entity(parts.collect()),
         );
     }
+
     if request.validate_only {
         return Decision::reply(response);
     }
@@ -122,7 +126,7 @@ pub(crate) fn entity_of(entry: &EntryData) -> QuotaEntity {
     let part = |part: &protocol::messages::alter_client_quotas_request::EntityData| {
         (part.entity_type.to_string(), part.entity_name.as_ref().map(|name| name.to_string()))
     };
-    // A type that comes twice counts once, with its last name, because Kafka reads the parts into a map.
+    // Kafka reads the parts into a map, so the last name wins if a type is repeated.
     let parts: BTreeMap<String, Option<String>> = entry.entity.iter().map(part).collect();
     QuotaEntity::new(parts.into_iter().collect())
 }
@@ -131,6 +135,7 @@ fn alter_entity(view: View<'_>, entity: &QuotaEntity, entry: &EntryData) -> Resu
     let accepted = view.rules.accepted_quotas;
     let keys = keys_of(entity, accepted)?;
     let current = view.image.quotas.get(entity);
+
     let mut changes: BTreeMap<&str, Option<f64>> = BTreeMap::new();
     for op in &entry.ops {
         let value = (!op.remove).then_some(op.value);
@@ -138,13 +143,15 @@ fn alter_entity(view: View<'_>, entity: &QuotaEntity, entry: &EntryData) -> Resu
             return Err(duplicate(entity));
         }
     }
+
     let mut records = Vec::new();
     for (key, value) in changes {
-        let is = current.and_then(|values| values.get(key)).copied();
+        let old_value = current.and_then(|values| values.get(key)).copied();
         let value = value.map(|value| check(keys, key, value, accepted)).transpose()?;
-        if is == value {
+        if old_value == value {
             continue;
         }
+
         let part = |(kind, name): &(String, Option<String>)| RecordEntity {
             entity_type: kind.clone(),
             entity_name: name.clone(),
@@ -159,7 +166,7 @@ fn alter_entity(view: View<'_>, entity: &QuotaEntity, entry: &EntryData) -> Resu
     Ok(records)
 }
 
-/// Kafka's error for an entity that failed before, and for an entity with the same key twice.
+/// Kafka's error for a repeated entity whose first entry failed, and for a repeated key within an entry.
 fn duplicate(entity: &QuotaEntity) -> ApiError {
     let part =
         |(kind, name): &(String, Option<String>)| format!("{kind}={}", name.as_deref().unwrap_or("null"));
@@ -184,6 +191,7 @@ fn keys_of(
             return Err(invalid(format!("Empty {kind} not supported")));
         }
     }
+
     match parts.iter().find(|(kind, _)| kind == IP) {
         None => Ok(USER_AND_CLIENT_KEYS),
         Some(_) if parts.len() > 1 => Err(invalid(
@@ -197,8 +205,8 @@ fn keys_of(
     }
 }
 
-/// An address, or a name that a resolver may know. Kafka asks one; here the form is enough, as a decision does not wait.
-/// No resolver knows a name that ends in `.invalid` (RFC 6761).
+/// Whether `name` is an IP address or a plausible host name. Kafka resolves the name, but a decision cannot wait for
+/// DNS, so this checks only the syntax. Names ending in `.invalid` never resolve (RFC 6761).
 fn is_host(name: &str) -> bool {
     let is_label = |label: &str| {
         !label.is_empty()
@@ -212,11 +220,12 @@ fn is_host(name: &str) -> bool {
     name.parse::<IpAddr>().is_ok() || is_name()
 }
 
-/// The value to store.
+/// Validates a quota, and returns the value to store.
 fn check(keys: &[(&str, Range)], key: &str, value: f64, accepted: &AcceptedQuotas) -> Result<f64, ApiError> {
     let Some((_, range)) = keys.iter().find(|(known, _)| *known == key) else {
         return Err(invalid(format!("Invalid configuration key {key}")));
     };
+
     if !value.is_finite() && !accepted.converted {
         return Err(invalid(format!("Quota {key} must be a finite number")));
     }
@@ -224,6 +233,7 @@ fn check(keys: &[(&str, Range)], key: &str, value: f64, accepted: &AcceptedQuota
         let least = if accepted.zero { "at least" } else { "greater than" };
         return Err(invalid(format!("Quota {key} must be {least} 0")));
     }
+
     match *range {
         Range::Whole(limit, kind) if value > limit => {
             Err(invalid(format!("Proposed value for {key} is too large for {kind}.")))

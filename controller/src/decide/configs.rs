@@ -1,8 +1,7 @@
 //! AlterConfigs and IncrementalAlterConfigs, and the configuration values that decisions depend on.
 //!
-//! [`metadata::config`] says which values are valid. This module says who may set them, and where. A
-//! resource succeeds or fails as a whole. If eligible leader replicas are enabled, a change of
-//! `min.insync.replicas` clears them (KIP-966).
+//! [`metadata::config`] validates the values. This module checks which resources may have them. A resource succeeds or
+//! fails as a whole. If eligible leader replicas are enabled, changing `min.insync.replicas` clears them (KIP-966).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,12 +29,12 @@ use crate::event::{Decision, Response};
 /// The key whose change clears eligible leader replicas.
 pub(super) const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
-/// The error in a response for a refused configuration.
+/// Converts a validation error into the error for the response.
 pub(super) fn refused(error: ConfigError) -> ApiError {
     ApiError::new(ErrorCode(error.code()), error.to_string())
 }
 
-/// Calls `f` with the configuration of this node. Topics inherit from it.
+/// Calls `f` with this node's configuration layers, from which topics inherit their defaults.
 pub(super) fn with_layers<T>(view: View<'_>, f: impl FnOnce(&Layers<'_>) -> T) -> T {
     let resources = &view.image.configs.resources;
     let broker = resources.get(&ConfigResource::broker(view.rules.node_id));
@@ -43,13 +42,13 @@ pub(super) fn with_layers<T>(view: View<'_>, f: impl FnOnce(&Layers<'_>) -> T) -
     f(&Layers { broker: &broker, cluster: &cluster, fixed: &view.rules.fixed })
 }
 
-/// True if eligible leader replicas are kept.
+/// Whether eligible leader replicas (ELR) are enabled.
 pub(super) fn elr_enabled(view: View<'_>) -> bool {
     let features = &view.image.features;
     features.metadata_version().is_elr_supported() && features.level(ELR_VERSION) > 0
 }
 
-/// The node's own value of `min.insync.replicas`, which the cluster gets when ELR is switched on.
+/// This node's static `min.insync.replicas`, which becomes the cluster default when ELR is enabled.
 pub(super) fn default_min_insync_replicas(view: View<'_>) -> String {
     let value = view.rules.fixed.value(MIN_INSYNC_REPLICAS);
     value.map_or_else(|| "1".to_owned(), |value| value.to_string())
@@ -58,6 +57,7 @@ pub(super) fn default_min_insync_replicas(view: View<'_>) -> String {
 pub(super) fn alter_incrementally(view: View<'_>, request: &IncrementalAlterConfigsRequest) -> Decision {
     let duplicates =
         duplicates(request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())));
+
     let mut records = Vec::new();
     let mut response = IncrementalAlterConfigsResponse::default();
     for resource in &request.resources {
@@ -73,12 +73,14 @@ pub(super) fn alter_incrementally(view: View<'_>, request: &IncrementalAlterConf
                 .with_resource_name(resource.resource_name.clone()),
         );
     }
+
     finish(view, request.validate_only, records, response.into())
 }
 
 pub(super) fn alter(view: View<'_>, request: &AlterConfigsRequest) -> Decision {
     let duplicates =
         duplicates(request.resources.iter().map(|r| (r.resource_type, r.resource_name.as_str())));
+
     let mut records = Vec::new();
     let mut response = AlterConfigsResponse::default();
     for resource in &request.resources {
@@ -94,6 +96,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterConfigsRequest) -> Decision {
                 .with_resource_name(resource.resource_name.clone()),
         );
     }
+
     finish(view, request.validate_only, records, response.into())
 }
 
@@ -109,13 +112,16 @@ fn finish(view: View<'_>, validate_only: bool, mut records: Vec<Record>, reply: 
     Decision { records, atomic: true, reply: Some(reply), ..Decision::default() }
 }
 
+/// Clears the ELRs that a change of `min.insync.replicas` invalidates.
 fn clear_elr_records(view: View<'_>, records: &[Record]) -> Vec<Record> {
     if !elr_enabled(view) {
         return Vec::new();
     }
+
     let cleared = records.iter().filter_map(|record| match record {
         Record::Config(config) if config.name == MIN_INSYNC_REPLICAS => {
             let of_topic = config.resource_type == resource_type::TOPIC;
+            // An empty topic name clears the ELRs of all topics.
             let topic_name = if of_topic { config.resource_name.clone() } else { String::new() };
             Some(Record::ClearElr(ClearElrRecord { topic_name }))
         }
@@ -147,6 +153,7 @@ fn incremental(view: View<'_>, request: &AlterConfigsResource) -> Result<Vec<Rec
         alterations.push(Alteration { name: &config.name, operation, value: config.value.as_deref() });
     }
     alter::check_form(&alterations).map_err(refused)?;
+
     let resource = ConfigResource { kind: request.resource_type, name: request.resource_name.to_string() };
     let current = view.image.configs.of(&resource);
     let changes = alter::incremental(kind, &current, &alterations).map_err(refused)?;
@@ -163,6 +170,7 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
     });
     let alterations: Vec<_> = alterations.collect();
     alter::check_form(&alterations).map_err(refused)?;
+
     let wanted: Vec<(&str, &str)> =
         alterations.iter().filter_map(|alteration| Some((alteration.name, alteration.value?))).collect();
     let resource = ConfigResource { kind: request.resource_type, name: request.resource_name.to_string() };
@@ -171,7 +179,8 @@ fn replace(view: View<'_>, request: &LegacyResource) -> Result<Vec<Record>, ApiE
     check_and_write(view, kind, &resource, &current, changes)
 }
 
-/// Checks the resource as it would be after `changes`: first its values, then whether it exists.
+/// Validates the resource as it would be after `changes`, and returns their records. Invalid values are reported before
+/// a missing resource.
 fn check_and_write(
     view: View<'_>,
     kind: ResourceType,
@@ -182,16 +191,18 @@ fn check_and_write(
     if view.rules.has_features {
         changes.iter().filter_map(|change| change.value.as_deref()).try_for_each(check_length)?;
     }
+
+    // Validate the new values together with the unchanged ones.
     let mut all = alter::merged(current, &changes);
     if kind == ResourceType::Topic {
-        // Another version of Kafka may have stored a key that this one lacks. It must not block changes of other keys.
+        // Another Kafka version may have stored a key that is unknown here. That must not block changes to other keys.
         all.retain(|key, value| view.rules.fixed.topic_key(key).is_some() || current.get(key) != Some(value));
     }
     let name = resource.name.as_str();
     with_layers(view, |layers| {
         alter::validate(kind, name, &all, layers)?;
-        // A broker checks its own changes before it forwards them. This check is for requests that
-        // did not pass that broker.
+        // A broker validates changes to its own configuration before it forwards them. This check covers requests that
+        // bypassed it.
         let own = name.is_empty() || name == view.rules.node_id.to_string();
         match kind {
             ResourceType::Broker if own => alter::broker_change(view.rules.node_id, name, &all, layers),
@@ -199,6 +210,8 @@ fn check_and_write(
         }
     })
     .map_err(refused)?;
+
+    // These checks depend on the state of the cluster.
     match kind {
         ResourceType::Topic if view.image.topics.by_name(name).is_none() => {
             let message = format!("The topic '{name}' does not exist.");
@@ -210,13 +223,14 @@ fn check_and_write(
         }
         ResourceType::Broker => check_broker(view, name, &changes)?,
         ResourceType::Group
-            if view.image.features.level(SHARE_VERSION) < 2 && changes.iter().any(names_queue) =>
+            if view.image.features.level(SHARE_VERSION) < 2 && changes.iter().any(sets_dead_letter_topic) =>
         {
             let message = "Dead-letter queues need share.version 2. Run: kafka-features upgrade --feature share.version=2";
             return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
         }
         _ => {}
     }
+
     Ok(changes.into_iter().map(|change| config_record(resource, change.name, change.value)).collect())
 }
 
@@ -229,8 +243,9 @@ fn check_length(value: &str) -> Result<(), ApiError> {
     Err(ApiError::new(ErrorCode::INVALID_CONFIG, message))
 }
 
-/// Apache Kafka takes this key at any level, and then drops the letters without a word.
-fn names_queue(change: &Change) -> bool {
+/// Whether the change sets a dead-letter topic. Apache Kafka accepts that at any `share.version`, but below 2 it
+/// silently drops the dead-letter records.
+fn sets_dead_letter_topic(change: &Change) -> bool {
     change.name == "errors.deadletterqueue.topic.name"
         && change.value.as_ref().is_some_and(|name| !name.trim().is_empty())
 }
@@ -242,6 +257,7 @@ fn sets_password(view: View<'_>, changes: &[Change]) -> bool {
 }
 
 fn check_broker(view: View<'_>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
+    // The node must be a known broker, controller or voter.
     if let Ok(id) = name.parse::<i32>()
         && view.image.cluster.broker(id).is_none()
         && !view.image.cluster.controllers.contains_key(&id)
@@ -250,16 +266,18 @@ fn check_broker(view: View<'_>, name: &str, changes: &[Change]) -> Result<(), Ap
         let message = format!("No node with id {id} found.");
         return Err(ApiError::new(ErrorCode::BROKER_ID_NOT_REGISTERED, message));
     }
+
     let invalid = |message: &str| Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
     let cordons = changes.iter().any(|change| change.name == "cordoned.log.dirs" && change.value.is_some());
-    if cordons
-        && !(view.rules.has_features
-            && view.image.features.metadata_version().is_cordoned_log_dirs_supported())
-    {
+    let can_cordon =
+        view.rules.has_features && view.image.features.metadata_version().is_cordoned_log_dirs_supported();
+    if cordons && !can_cordon {
         return invalid(
             "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0",
         );
     }
+
+    // With ELR, leaders and the controller must agree on `min.insync.replicas`, so its default has to be cluster-wide.
     let min_isr = changes.iter().find(|change| change.name == MIN_INSYNC_REPLICAS);
     let Some(min_isr) = min_isr.filter(|_| elr_enabled(view)) else { return Ok(()) };
     if !name.is_empty() {
@@ -292,7 +310,8 @@ pub(super) fn describe_new_topic(view: View<'_>, topic: &CreatableTopic) -> Vec<
         .filter_map(|config| config.value.as_ref().map(|value| (config.name.as_str(), value.as_str())));
     let given: BTreeMap<&str, &str> = given.collect();
     let entries = with_layers(view, |layers| describe::topic(&given, layers, None));
-    let answers = entries.into_iter().map(|entry| {
+
+    let configs = entries.into_iter().map(|entry| {
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_string(entry.name))
             .with_value(entry.value.map(StrBytes::from_string))
@@ -300,10 +319,14 @@ pub(super) fn describe_new_topic(view: View<'_>, topic: &CreatableTopic) -> Vec<
             .with_config_source(entry.source.code())
             .with_is_sensitive(entry.is_sensitive)
     });
-    answers.collect()
+    configs.collect()
 }
 
 fn config_record(resource: &ConfigResource, name: String, value: Option<String>) -> Record {
-    let (resource_type, resource_name) = (resource.kind, resource.name.clone());
-    Record::Config(ConfigRecord { resource_type, resource_name, name, value })
+    Record::Config(ConfigRecord {
+        resource_type: resource.kind,
+        resource_name: resource.name.clone(),
+        name,
+        value,
+    })
 }

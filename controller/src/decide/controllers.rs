@@ -1,5 +1,5 @@
-//! ControllerRegistration: a controller says where it listens and what it supports (KIP-919). UnregisterController removes that
-//! again (KIP-1312).
+//! ControllerRegistration records a controller's listeners and supported features (KIP-919). UnregisterController
+//! removes the registration (KIP-1312).
 
 use protocol::ErrorCode;
 use protocol::messages::{
@@ -22,6 +22,7 @@ pub(super) fn register(view: View<'_>, request: &ControllerRegistrationRequest) 
         let response = response.with_error_code(error.code()).with_error_message(error.wire_message());
         return Decision::reply(response);
     }
+
     let end_points = request.listeners.iter().map(|listener| ControllerEndpoint {
         name: listener.name.to_string(),
         host: listener.host.to_string(),
@@ -33,6 +34,7 @@ pub(super) fn register(view: View<'_>, request: &ControllerRegistrationRequest) 
         min_supported_version: feature.min_supported_version,
         max_supported_version: feature.max_supported_version,
     });
+
     let record = RegisterControllerRecord {
         controller_id: request.controller_id,
         incarnation_id: request.incarnation_id,
@@ -59,6 +61,10 @@ pub(super) fn unregister(view: View<'_>, request: &UnregisterControllerRequest) 
         let record = UnregisterControllerRecord { controller_id };
         return Decision::atomic(vec![record.into()], UnregisterControllerResponse::default());
     };
-    let (error_code, error_message) = (code.code(), Some(message));
-    Decision::reply(UnregisterControllerResponse { error_code, error_message, ..Default::default() })
+
+    Decision::reply(UnregisterControllerResponse {
+        error_code: code.code(),
+        error_message: Some(message),
+        ..Default::default()
+    })
 }

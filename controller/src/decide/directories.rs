@@ -1,13 +1,14 @@
-//! AssignReplicasToDirs: a broker says in which directory a replica is (KIP-858).
+//! AssignReplicasToDirs: a broker reports which log directory holds each replica (KIP-858).
 //!
-//! In ZooKeeper mode, a broker only says which replicas are offline. They count as lost until it says otherwise.
+//! In ZooKeeper mode, a broker reports only which replicas are offline. They are marked as lost until it reports them
+//! online.
 
 use metadata::directory::{LOST, MIGRATING};
 use metadata::image::BrokerRegistration;
 use metadata::partition::PartitionRegistration;
 use protocol::ErrorCode;
 use protocol::messages::assign_replicas_to_dirs_request::TopicData;
-use protocol::messages::assign_replicas_to_dirs_response as answer;
+use protocol::messages::assign_replicas_to_dirs_response as response_types;
 use protocol::messages::{AssignReplicasToDirsRequest, AssignReplicasToDirsResponse};
 use protocol::records::Record;
 use uuid::Uuid;
@@ -28,19 +29,20 @@ pub(super) fn assign(view: View<'_>, request: &AssignReplicasToDirsRequest) -> D
         Ok(registration) => registration,
         Err(error) => return refuse(error.code),
     };
+
     let mut records = Vec::new();
     let mut response = AssignReplicasToDirsResponse::default();
     for directory in &request.directories {
-        let mut answered = answer::DirectoryData::default().with_id(directory.id);
+        let mut result = response_types::DirectoryData::default().with_id(directory.id);
         for topic in &directory.topics {
-            answered.topics.push(assign_topic(view, registration, directory.id, topic, &mut records));
+            result.topics.push(assign_topic(view, registration, directory.id, topic, &mut records));
         }
-        response.directories.push(answered);
+        response.directories.push(result);
     }
     Decision::write(records, response)
 }
 
-/// Notes which replicas of a broker are offline, and finds other leaders.
+/// Records which replicas of a broker are offline or online again, and elects new leaders where needed.
 pub(super) fn report(
     view: View<'_>,
     (broker, epoch): (i32, i64),
@@ -50,12 +52,14 @@ pub(super) fn report(
     if view.broker_with_epoch(broker, epoch).is_err() {
         return Decision::default();
     }
+
     let change = |(topic, id): &(Uuid, i32), directory: Uuid| {
         let rules = TopicRules::of(view, view.image.topics.by_id(*topic)?);
         let partition = rules.topic.partition(*id)?;
         if !partition.replicas.contains(&broker) || partition.directory(broker) == Some(directory) {
             return None;
         }
+
         let mut change = PartitionChange::new(view, &rules, *id, partition).with_directory(broker, directory);
         if directory == LOST {
             change = change.with_transition(Transition { leaving: Some(broker), ..Transition::default() });
@@ -63,6 +67,7 @@ pub(super) fn report(
         change.election = rules.election();
         change.build()
     };
+
     let gone = offline.iter().filter_map(|replica| change(replica, LOST));
     let back = online.iter().filter_map(|replica| change(replica, MIGRATING));
     Decision { records: gone.chain(back).collect(), ..Decision::default() }
@@ -74,42 +79,46 @@ fn assign_topic(
     directory: Uuid,
     request: &TopicData,
     records: &mut Vec<Record>,
-) -> answer::TopicData {
+) -> response_types::TopicData {
     let broker = registration.id;
     let online = registration.has_online_directory(directory);
     let rules = view.image.topics.by_id(request.topic_id).map(|topic| TopicRules::of(view, topic));
+
     let mut assign_one = |id: i32| -> ErrorCode {
         let Some(rules) = &rules else { return ErrorCode::UNKNOWN_TOPIC_ID };
         let Some(partition) = rules.topic.partition(id) else { return ErrorCode::UNKNOWN_TOPIC_OR_PARTITION };
         if !partition.replicas.contains(&broker) {
             return ErrorCode::NOT_LEADER_OR_FOLLOWER;
         }
+
         let mut change = PartitionChange::new(view, rules, id, partition).with_directory(broker, directory);
         if directory == LOST {
-            // The replica itself says that it lacks committed records.
+            // The broker reports that this replica has lost committed records.
             change = change.with_transition(Transition { unclean: Some(broker), ..Transition::default() });
             change.election = rules.election();
         } else if !online {
+            // The directory has failed, so the replica cannot lead or stay in sync.
             change = change.with_transition(Transition { leaving: Some(broker), ..Transition::default() });
             change.election = rules.election();
-        } else if is_begun_anew(partition, registration) {
+        } else if is_recreated_empty(partition, registration) {
             change = change.with_transition(Transition { unclean: Some(broker), ..Transition::default() });
         }
         records.extend(change.build());
         ErrorCode::NONE
     };
+
     let partitions = request.partitions.iter().map(|partition| {
         let index = partition.partition_index;
         let code = assign_one(index);
-        answer::PartitionData::default().with_partition_index(index).with_error_code(code.code())
+        response_types::PartitionData::default().with_partition_index(index).with_error_code(code.code())
     });
     let partitions = partitions.collect();
-    answer::TopicData::default().with_topic_id(request.topic_id).with_partitions(partitions)
+    response_types::TopicData::default().with_topic_id(request.topic_id).with_partitions(partitions)
 }
 
-/// Whether a replica starts anew in another directory, because its own directory is missing, while others lead. It must
-/// first fetch the committed records from them, and may not lead before that.
-fn is_begun_anew(partition: &PartitionRegistration, registration: &BrokerRegistration) -> bool {
+/// Whether the replica is recreated in another directory because its own is gone, while other replicas form the ISR. It
+/// must not lead until it has fetched the committed records from them.
+fn is_recreated_empty(partition: &PartitionRegistration, registration: &BrokerRegistration) -> bool {
     let is_gone = |directory| !registration.has_online_directory(directory);
     let others_lead = !partition.isr.is_empty() && !partition.isr.contains(&registration.id);
     others_lead && partition.directory(registration.id).is_some_and(is_gone)

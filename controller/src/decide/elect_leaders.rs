@@ -16,7 +16,7 @@ use crate::api_error::{ApiError, code_and_message};
 use crate::error_response::refuse_elections;
 use crate::event::{Decision, Event};
 
-/// The most elections of one round, so that a large cluster is rebalanced in steps.
+/// The maximum number of preferred elections in one step, so that a large cluster is rebalanced gradually.
 const MAX_ELECTIONS_PER_ROUND: usize = 1_000;
 
 pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> Decision {
@@ -25,17 +25,20 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
         1 => Election::Unclean,
         other => {
             let error = ApiError::new(ErrorCode::INVALID_REQUEST, format!("Unknown election type {other}"));
-            // Version 0 has no election type: there is a top-level error where this can happen.
+            // Only version 1 and later have an election type, and they also have a top-level error code.
             return Decision::reply(refuse_elections(1, request, &error));
         }
     };
+
     let resolver = Resolver::new(view);
     let mut records = Vec::new();
     let mut elect = |rules: &TopicRules<'_>, partition: i32| {
         elect(view, rules, partition, election).map(|record| records.push(record))
     };
+
     let mut response = ElectLeadersResponse::default();
     match &request.topic_partitions {
+        // A request for all partitions leaves those that need no election out of the response.
         None => {
             for topic in view.image.topics.iter() {
                 let rules = resolver.rules(topic);
@@ -63,6 +66,7 @@ pub(super) fn elect_leaders(view: View<'_>, request: &ElectLeadersRequest) -> De
             }
         }
     }
+
     Decision::write(records, response)
 }
 
@@ -89,11 +93,14 @@ fn elect(
     let state = topic
         .partition(partition)
         .ok_or_else(|| unknown(format!("No such partition as {}-{partition}", topic.name.as_str())))?;
+
     let preferred = election == Election::Preferred;
-    if (preferred && state.has_preferred_leader()) || (!preferred && state.leader != NO_LEADER) {
+    let is_needed = if preferred { !state.has_preferred_leader() } else { state.leader == NO_LEADER };
+    if !is_needed {
         let message = "Leader election not needed for topic partition.";
         return Err(ApiError::new(ErrorCode::ELECTION_NOT_NEEDED, message));
     }
+
     let mut change = PartitionChange::new(view, rules, partition, state);
     change.election = election;
     if !preferred && let Some(broker) = replica_to_recreate(view, state) {
@@ -103,6 +110,7 @@ fn elect(
         );
         change = change.with_directory(broker, UNASSIGNED);
     }
+
     change.build().ok_or_else(|| {
         if preferred {
             let message = "The preferred leader was not available.";
@@ -114,8 +122,9 @@ fn elect(
     })
 }
 
-/// The replica that starts again with an empty log, if every replica's broker runs without the replica's log directory.
-/// Only an administrator's request may do this, not `unclean.leader.election.enable`: a disk may just not be mounted.
+/// Chooses a replica to restart with an empty log, if every replica's broker is running without the replica's log
+/// directory. Only an explicit request may do this, not `unclean.leader.election.enable`, because a disk may simply not
+/// be mounted.
 fn replica_to_recreate(view: View<'_>, state: &PartitionRegistration) -> Option<i32> {
     let has_lost_directory = |id: &i32| {
         let known = view.image.cluster.broker(*id).zip(state.directory(*id));
@@ -123,7 +132,10 @@ fn replica_to_recreate(view: View<'_>, state: &PartitionRegistration) -> Option<
             broker.is_active() && !is_reserved(dir) && !broker.has_online_directory(dir)
         })
     };
-    state.replicas.first().copied().filter(|_| state.replicas.iter().all(has_lost_directory))
+    if !state.replicas.iter().all(has_lost_directory) {
+        return None;
+    }
+    state.replicas.first().copied()
 }
 
 /// Moves leaders back to the preferred replicas.
@@ -131,10 +143,11 @@ pub(super) fn elect_preferred_everywhere(view: View<'_>) -> Decision {
     if view.image.topics.counts().imbalanced == 0 {
         return Decision::default();
     }
+
     let is_imbalanced = |state: &PartitionRegistration| !state.has_preferred_leader();
     let most = view.rules.partitions_per_step.min(MAX_ELECTIONS_PER_ROUND);
     let changes =
-        step(view, most, is_imbalanced, |_, change| Some(electing(view, change, Election::Preferred)));
+        step(view, most, is_imbalanced, |_, change| Some(with_election(view, change, Election::Preferred)));
     one_round(changes, Event::RebalanceDue)
 }
 
@@ -143,26 +156,28 @@ pub(super) fn elect_uncleanly_where_allowed(view: View<'_>) -> Decision {
     if view.image.topics.counts().leaderless == 0 {
         return Decision::default();
     }
+
     let is_leaderless = |state: &PartitionRegistration| state.leader == NO_LEADER;
     let changes = step(view, view.rules.partitions_per_step, is_leaderless, |rules, change| {
-        rules.values.is_unclean_allowed.then(|| electing(view, change, Election::Unclean))
+        rules.values.is_unclean_allowed.then(|| with_election(view, change, Election::Unclean))
     });
     one_round(changes, Event::UncleanElectionDue)
 }
 
-/// Gives leaderless partitions a leader, as when one of their replicas comes back. In ZooKeeper mode a broker can be gone
-/// before the controller hears of it. It leaves every ISR here.
+/// Elects leaders for leaderless partitions, and removes unregistered brokers from every ISR. In ZooKeeper mode, a
+/// broker's registration can disappear without the broker being fenced first.
 pub(super) fn elect_where_there_is_no_leader(view: View<'_>) -> Decision {
     let counts = view.image.topics.counts();
     let gone: Vec<i32> = counts.brokers_in_sync().filter(|id| !is_registered(view, *id)).collect();
     if counts.leaderless == 0 && gone.is_empty() {
         return Decision::default();
     }
+
     let concerned = |state: &PartitionRegistration| {
         state.leader == NO_LEADER || gone.iter().any(|id| state.isr.contains(id))
     };
     let changes = step(view, view.rules.partitions_per_step, concerned, |rules, change| {
-        Some(electing(view, change, rules.election()))
+        Some(with_election(view, change, rules.election()))
     });
     one_round(changes, Event::ElectionDue)
 }
@@ -171,13 +186,18 @@ fn is_registered(view: View<'_>, broker: i32) -> bool {
     view.image.cluster.broker(broker).is_some() || view.rules.awaits_all_brokers()
 }
 
-fn electing<'a>(view: View<'_>, mut change: PartitionChange<'a>, election: Election) -> PartitionChange<'a> {
+/// Sets the election type of a change, and removes unregistered brokers from its ISR.
+fn with_election<'a>(
+    view: View<'_>,
+    mut change: PartitionChange<'a>,
+    election: Election,
+) -> PartitionChange<'a> {
     change.election = election;
     change.isr.retain(|id| is_registered(view, *id));
     change
 }
 
-/// What one round leaves is for the next, which `again` asks for.
+/// The decision for one round of elections. If partitions remain, the event `again` starts the next round.
 fn one_round(Changes { records, is_last }: Changes, again: Event) -> Decision {
     Decision { records, rest: (!is_last).then_some(again), ..Decision::default() }
 }

@@ -1,4 +1,4 @@
-//! UpdateFeatures: finalized levels (KIP-584, KIP-1022).
+//! UpdateFeatures: changes the finalized feature levels (KIP-584, KIP-1022).
 //!
 //! Any error fails the whole request.
 
@@ -18,7 +18,7 @@ use super::{View, configs};
 use crate::api_error::{ApiError, code_and_message};
 use crate::event::Decision;
 
-/// The highest levels of Kafka 4.1, for the features that have higher ones now.
+/// The highest levels that Kafka 4.1 supports, for the features that have gained levels since.
 const LEVELS_OF_4_1: [(&str, i16); 2] = [(METADATA_VERSION, 27), (SHARE_VERSION, 1)];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,10 +32,14 @@ pub(super) fn update(view: View<'_>, version: i16, request: &UpdateFeaturesReque
     if !view.rules.has_features {
         return Decision::reply(without_features(request));
     }
+
+    // One update can depend on another in the same request, so collect all requested levels first.
     let effective =
         request.feature_updates.iter().filter(|update| !is_outdated_upgrade(view, version, update));
     let updates: BTreeMap<&str, i16> =
         effective.clone().map(|update| (update.feature.as_str(), update.max_version_level)).collect();
+
+    // Validate the updates, and stop at the first error.
     let mut records = Vec::new();
     let mut result = Ok(());
     for update in effective {
@@ -53,19 +57,24 @@ pub(super) fn update(view: View<'_>, version: i16, request: &UpdateFeaturesReque
     if request.validate_only || code != 0 {
         records.clear();
     }
+
     let mut response = UpdateFeaturesResponse::default().with_error_code(code).with_error_message(message);
+    // Before version 2, the response also has a result for each feature.
     if version < 2 && code == 0 {
         let results = request.feature_updates.iter().map(|update| {
-            // For "no error", Apache Kafka sends the name of the code here.
+            // Apache Kafka sends the name of the error code as the message, even for NONE.
             let message = Some(StrBytes::from_static_str(ErrorCode::NONE.name()));
             UpdatableFeatureResult::default().with_feature(update.feature.clone()).with_error_message(message)
         });
         response.results = results.collect();
     }
+
+    // The store upgrades `kraft.version` through the Raft layer.
     let kraft_version = updates.get(KRAFT_VERSION).filter(|level| **level > view.rules.kraft_version);
     let kraft_version = kraft_version.filter(|_| code == 0).map(|level| (*level, request.validate_only));
     if kraft_version.is_some_and(|(_, validate_only)| !validate_only) {
-        // The response needs a record to wait for. The records of the quorum are not part of this decision.
+        // The quorum's control records are not part of this decision, so add a record whose commit the response can
+        // wait for.
         records.push(Record::NoOp(NoOpRecord::default()));
     }
     Decision { kraft_version, ..Decision::atomic(records, response) }
@@ -80,7 +89,7 @@ fn is_outdated_upgrade(view: View<'_>, version: i16, update: &FeatureUpdateKey) 
         && matches!(upgrade_type(version, update), Ok(UpgradeType::Upgrade))
 }
 
-/// Apache Kafka 3.9 refuses each feature by itself in ZooKeeper mode.
+/// The response in ZooKeeper mode, where Apache Kafka 3.9 rejects each feature separately.
 fn without_features(request: &UpdateFeaturesRequest) -> UpdateFeaturesResponse {
     let why = "Could not apply finalized feature update because the provided feature is not supported.";
     let refused = request.feature_updates.iter().map(|update| {
@@ -119,13 +128,16 @@ fn update_one(
     kind: UpgradeType,
     updates: &BTreeMap<&str, i16>,
 ) -> Result<(), ApiError> {
-    let (name, level) = (update.feature.as_str(), update.max_version_level);
+    let name = update.feature.as_str();
+    let level = update.max_version_level;
     if level < 0 {
         return Err(invalid(update, "A feature version cannot be less than 0."));
     }
     if let Some(reason) = reason_not_supported(view, name, level) {
         return Err(invalid(update, &reason));
     }
+
+    // The direction of the change must match the upgrade type.
     let is_kraft = name == KRAFT_VERSION;
     let current = if is_kraft { view.rules.kraft_version } else { view.image.features.level(name) };
     if level < current && kind == UpgradeType::Upgrade {
@@ -136,6 +148,7 @@ fn update_one(
     if level > current && kind != UpgradeType::Upgrade {
         return Err(invalid(update, "Can't downgrade to a newer version."));
     }
+
     match name {
         METADATA_VERSION => check_metadata_version(view, level, kind),
         // The store checks whether the voters support the level.
@@ -145,6 +158,8 @@ fn update_one(
             let Some(feature) = feature(name) else {
                 return Err(invalid(update, &format!("Feature {name} not found.")));
             };
+
+            // The required `metadata.version` may be set by the same request.
             let needed = feature.needs_metadata_version(level);
             let proposed = updates.get(METADATA_VERSION).copied();
             let proposed = proposed.unwrap_or_else(|| view.image.features.level(METADATA_VERSION));
@@ -164,7 +179,9 @@ fn check_metadata_version(view: View<'_>, level: i16, kind: UpgradeType) -> Resu
         let message = format!("Invalid metadata.version {level}. {reason}");
         Err(ApiError::new(ErrorCode::INVALID_UPDATE_VERSION, message))
     };
-    let (current, new) = (view.image.features.metadata_version(), MetadataVersion(level));
+
+    let current = view.image.features.metadata_version();
+    let new = MetadataVersion(level);
     if new < MetadataVersion::MINIMUM {
         return refused("Unable to set a metadata.version less than 3.3-IV3".to_owned());
     }
@@ -182,19 +199,25 @@ fn check_metadata_version(view: View<'_>, level: i16, kind: UpgradeType) -> Resu
     Ok(())
 }
 
-/// Why some member of the cluster does not support the level; `None` if all do.
+/// The reason why some node does not support the level; `None` if all nodes do.
 fn reason_not_supported(view: View<'_>, name: &str, level: i16) -> Option<String> {
+    // Check this controller and the brokers. The other controllers can be checked only if they are able to register.
     let local = feature(name).map(|feature| (feature.min, feature.max));
     let node_id = view.rules.node_id;
-    let local = outside(&format!("Local controller {node_id}"), level, local);
+    let local = unsupported_by(&format!("Local controller {node_id}"), level, local);
     let brokers = view.image.cluster.brokers.values().filter_map(|broker| {
         let range = broker.features.iter().find(|feature| feature.name == name);
-        outside(&format!("Broker {}", broker.id), level, range.map(|feature| (feature.min, feature.max)))
+        unsupported_by(
+            &format!("Broker {}", broker.id),
+            level,
+            range.map(|feature| (feature.min, feature.max)),
+        )
     });
     let first = local.or_else(|| brokers.into_iter().next());
     if first.is_some() || !view.image.features.metadata_version().is_controller_registration_supported() {
         return first;
     }
+
     let mut registered = BTreeSet::from([node_id]);
     for controller in view.image.cluster.controllers.values() {
         registered.insert(controller.controller_id);
@@ -203,15 +226,20 @@ fn reason_not_supported(view: View<'_>, name: &str, level: i16) -> Option<String
         }
         let range = controller.features.iter().find(|feature| feature.name == name);
         let range = range.map(|feature| (feature.min_supported_version, feature.max_supported_version));
-        if let Some(reason) = outside(&format!("Controller {}", controller.controller_id), level, range) {
+        if let Some(reason) =
+            unsupported_by(&format!("Controller {}", controller.controller_id), level, range)
+        {
             return Some(reason);
         }
     }
+
+    // Nothing is known about the features of a voter that has not registered.
     let missing = view.rules.quorum.iter().find(|id| !registered.contains(id))?;
     Some(format!("controller {missing} has not registered, and may not support this feature"))
 }
 
-fn outside(who: &str, level: i16, range: Option<(i16, i16)>) -> Option<String> {
+/// The error message if `level` is outside the range that a node supports.
+fn unsupported_by(who: &str, level: i16, range: Option<(i16, i16)>) -> Option<String> {
     let (min, max) = range.unwrap_or((0, 0));
     if (min..=max).contains(&level) {
         return None;
@@ -224,14 +252,18 @@ fn outside(who: &str, level: i16, range: Option<(i16, i16)>) -> Option<String> {
 }
 
 fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
-    let (name, feature_level) = (update.feature.as_str(), update.max_version_level);
+    let name = update.feature.as_str();
+    let feature_level = update.max_version_level;
     if name == KRAFT_VERSION {
         return Vec::new();
     }
+
     let mut records = vec![Record::FeatureLevel(FeatureLevelRecord { name: name.to_owned(), feature_level })];
     if name == ELR_VERSION && feature_level > 0 {
         records.extend(elr_min_isr_record(view));
-        // A leader with a lower minimum than the controller's would commit records that the eligible replicas lack.
+
+        // Remove per-broker values. A leader with a lower minimum than the controller's would commit records that the
+        // ELR lacks.
         let overrides = view.image.configs.resources.iter().filter(|(resource, values)| {
             resource.kind == resource_type::BROKER
                 && !resource.name.is_empty()
@@ -249,12 +281,14 @@ fn feature_records(view: View<'_>, update: &FeatureUpdateKey) -> Vec<Record> {
     records
 }
 
-/// With ELR the cluster needs a `min.insync.replicas` of its own: the controller's value, unless there is one.
+/// ELR requires a cluster-wide `min.insync.replicas`. If there is none, this record sets it to the controller's static
+/// value.
 pub(super) fn elr_min_isr_record(view: View<'_>) -> Option<Record> {
     let default = metadata::image::ConfigResource::cluster_default();
     if view.image.configs.value(&default, configs::MIN_INSYNC_REPLICAS).is_some() {
         return None;
     }
+
     Some(Record::Config(ConfigRecord {
         resource_type: resource_type::BROKER,
         resource_name: String::new(),

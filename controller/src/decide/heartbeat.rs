@@ -38,20 +38,26 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
             return Decision::reply(BrokerHeartbeatResponse::default().with_error_code(error.code()));
         }
     };
+
+    // Run the state machine, and collect the partition changes of the transition.
     let current = current_state(view, broker);
     let next = next_state(view, broker, current, request);
-    let (mut changes, mut rest) = (Changes::default(), None);
+    let mut changes = Changes::default();
+    let mut rest = None;
     if current != next {
         changes = match next {
             State::Fenced | State::ShutdownNow => fence(view, broker),
             State::ControlledShutdown => enter_controlled_shutdown(view, broker),
             State::Unfenced => {
+                // Unfencing takes effect in its first step, so the response does not wait for the remaining elections.
                 let Changes { records, is_last } = unfence(view, broker);
                 rest = (!is_last).then_some(Event::ElectionDue);
                 Changes { records, is_last: true }
             }
         };
     }
+
+    // Log directory changes are handled after the last step of the transition.
     let has_directories = view.image.features.metadata_version().is_directory_assignment_supported();
     if has_directories && changes.is_last && !request.offline_log_dirs.is_empty() {
         let offline = take_directories_offline(view, broker, &request.offline_log_dirs);
@@ -61,17 +67,21 @@ pub(super) fn heartbeat(view: View<'_>, version: i16, request: &BrokerHeartbeatR
     if changes.is_last {
         changes.records.extend(cordon(view, broker, request.cordoned_log_dirs.clone()));
     }
+
+    // If steps remain, the same request is decided again. The heartbeat still renews the session now.
     let metadata_offset = request.current_metadata_offset;
     let touch = |fenced| LivenessUpdate::Touch { broker: id, fenced, metadata_offset };
     if !changes.is_last {
         let again = Event::Request { version, request: request.clone().into() };
         return Decision { liveness: vec![touch(broker.fenced)], ..Decision::step(changes.records, again) };
     }
+
     let fenced = matches!(next, State::Fenced | State::ShutdownNow);
     let mut liveness = vec![touch(fenced)];
     if next == State::ControlledShutdown {
         liveness.push(LivenessUpdate::EnterControlledShutdown(id));
     }
+
     let response = BrokerHeartbeatResponse::default()
         .with_is_caught_up(is_caught_up(view, broker, request))
         .with_is_fenced(fenced)
@@ -101,7 +111,7 @@ fn next_state(
         State::Fenced => State::Fenced,
         State::Unfenced if request.want_fence && request.want_shut_down => State::ShutdownNow,
         State::Unfenced if request.want_fence => State::Fenced,
-        // A shutdown that has begun continues, although the broker leads no partition any more.
+        // A controlled shutdown that has begun continues even after the broker has lost its last leadership.
         State::Unfenced
             if request.want_shut_down
                 && (broker.in_controlled_shutdown || leads_anything(view, broker.id)) =>
@@ -111,6 +121,7 @@ fn next_state(
         State::Unfenced if request.want_shut_down => State::ShutdownNow,
         State::Unfenced => State::Unfenced,
         State::ControlledShutdown => {
+            // The broker may stop once it leads nothing and all active brokers know the new leaders.
             let others_know = view
                 .liveness
                 .shutdown_offset(broker.id)
@@ -134,14 +145,16 @@ fn leads_anything(view: View<'_>, broker: i32) -> bool {
     view.image.topics.counts().of(broker).leads > 0
 }
 
-/// Takes the broker out of every ISR, then fences it.
+/// Removes the broker from every ISR, and fences it in the last step.
 fn fence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
-    let (id, epoch) = (broker.id, broker.epoch);
+    let id = broker.id;
+    let epoch = broker.epoch;
     let transition = Transition { leaving: Some(id), ..Transition::default() };
     let mut changes = leader_and_isr_updates(view, transition, |partition| partition.isr.contains(&id));
     if planted::is(planted::Bug::FencedStaysInIsr) {
         changes = Changes::default();
     }
+
     if changes.is_last {
         changes.records.push(
             if view.image.features.metadata_version().is_broker_registration_change_supported() {
@@ -159,9 +172,10 @@ fn fence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     changes
 }
 
-/// Unfences the broker, then elects leaders where there is none.
+/// Unfences the broker, then elects leaders for leaderless partitions.
 fn unfence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
-    let (id, epoch) = (broker.id, broker.epoch);
+    let id = broker.id;
+    let epoch = broker.epoch;
     let unfenced = if view.image.features.metadata_version().is_broker_registration_change_supported() {
         Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
             broker_id: id,
@@ -172,18 +186,22 @@ fn unfence(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     } else {
         Record::UnfenceBroker(UnfenceBrokerRecord { id, epoch })
     };
+
     let transition = Transition { arriving: Some(id), ..Transition::default() };
     let mut changes = leader_and_isr_updates(view, transition, |partition| partition.leader == NO_LEADER);
     changes.records.insert(0, unfenced);
     changes
 }
 
+/// Moves the broker's leaderships away, and removes it from every ISR.
 fn enter_controlled_shutdown(view: View<'_>, broker: &BrokerRegistration) -> Changes {
     let transition = Transition { leaving: Some(broker.id), ..Transition::default() };
     let in_isr = |partition: &PartitionRegistration| partition.isr.contains(&broker.id);
     let mut changes = leader_and_isr_updates(view, transition, in_isr);
-    let can_say = view.image.features.metadata_version().is_in_controlled_shutdown_supported();
-    if can_say && !broker.in_controlled_shutdown {
+
+    // The flag comes first, so that the broker cannot be elected again between two steps.
+    let has_flag = view.image.features.metadata_version().is_in_controlled_shutdown_supported();
+    if has_flag && !broker.in_controlled_shutdown {
         let entered = Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
             broker_id: broker.id,
             broker_epoch: broker.epoch,
@@ -195,16 +213,19 @@ fn enter_controlled_shutdown(view: View<'_>, broker: &BrokerRegistration) -> Cha
     changes
 }
 
+/// Moves leaderships away from the failed log directories, then removes the directories from the registration.
 fn take_directories_offline(view: View<'_>, broker: &BrokerRegistration, offline: &[Uuid]) -> Changes {
     let newly_offline: Vec<Uuid> =
         broker.directories.iter().copied().filter(|id| offline.contains(id)).collect();
     if newly_offline.is_empty() {
         return Changes::default();
     }
+
     let transition = Transition { leaving: Some(broker.id), ..Transition::default() };
     let mut changes = leader_and_isr_updates(view, transition, |partition| {
         partition.directory(broker.id).is_some_and(|id| newly_offline.contains(&id))
     });
+
     if changes.is_last {
         let log_dirs = broker.directories.iter().copied().filter(|id| !offline.contains(id)).collect();
         changes.records.push(Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
@@ -217,22 +238,28 @@ fn take_directories_offline(view: View<'_>, broker: &BrokerRegistration, offline
     changes
 }
 
-/// Notes the directories that get no new replicas, if they have changed.
-fn cordon(view: View<'_>, broker: &BrokerRegistration, told: Option<Vec<Uuid>>) -> Option<Record> {
-    let mut cordoned =
-        told.filter(|_| view.image.features.metadata_version().is_cordoned_log_dirs_supported())?;
+/// The record that updates the broker's cordoned log directories, which get no new replicas. `None` if they are
+/// unchanged.
+fn cordon(view: View<'_>, broker: &BrokerRegistration, reported: Option<Vec<Uuid>>) -> Option<Record> {
+    if !view.image.features.metadata_version().is_cordoned_log_dirs_supported() {
+        return None;
+    }
+
+    let mut cordoned = reported?;
     cordoned.sort();
-    (broker.cordoned_directories.as_ref() != Some(&cordoned)).then(|| {
-        Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
-            broker_id: broker.id,
-            broker_epoch: broker.epoch,
-            cordoned_log_dirs: Some(cordoned),
-            ..BrokerRegistrationChangeRecord::default()
-        })
-    })
+    if broker.cordoned_directories.as_ref() == Some(&cordoned) {
+        return None;
+    }
+
+    Some(Record::BrokerRegistrationChange(BrokerRegistrationChangeRecord {
+        broker_id: broker.id,
+        broker_epoch: broker.epoch,
+        cordoned_log_dirs: Some(cordoned),
+        ..BrokerRegistrationChangeRecord::default()
+    }))
 }
 
-/// Cuts the session of a broker short that looks dead, if `epoch` is still its epoch.
+/// Shortens the session of a broker that looks dead, unless it is fenced or has registered again.
 pub(super) fn suspect(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     match view.broker_with_epoch(broker, epoch) {
         Ok(registered) if !registered.fenced => {
@@ -242,8 +269,8 @@ pub(super) fn suspect(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     }
 }
 
-/// Fences the broker whose session ended first, if any has ended. One at a time, so that each decision sees the effect
-/// of the last.
+/// Fences the broker whose session expired first, if there is one. Brokers are fenced one at a time, so that each
+/// decision sees the result of the previous one.
 pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     let due = view.liveness.next_expiry(view.image, view.rules.session_timeout_ms);
     let broker =
@@ -251,12 +278,13 @@ pub(super) fn fence_one_silent_broker(view: View<'_>) -> Decision {
     broker.map_or_else(Decision::default, |broker| expire(view, broker.id, broker.epoch))
 }
 
-/// One step of the fencing of a silent broker. A heartbeat between two steps does not stop it: the first steps may have
-/// left partitions without a leader, and these get the broker back only when it is unfenced.
+/// One step of fencing a broker whose session has expired. A heartbeat between steps does not cancel the fencing.
+/// Earlier steps may have left partitions leaderless, and they elect the broker again only when it is unfenced.
 pub(super) fn expire(view: View<'_>, broker: i32, epoch: i64) -> Decision {
     let Some(registered) = view.broker_with_epoch(broker, epoch).ok().filter(|known| !known.fenced) else {
         return Decision::default();
     };
+
     let Changes { records, is_last } = fence(view, registered);
     if !is_last {
         return Decision::step(records, Event::SessionExpired { broker, epoch });

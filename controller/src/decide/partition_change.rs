@@ -1,7 +1,7 @@
-//! One change of one partition: election, eligible leader replicas, and the record that says so.
+//! Builds the change record for one partition, including its leader election and eligible leader replicas.
 //!
-//! The order of the steps is Kafka's (`PartitionChangeBuilder`), and every cause of a change goes through it:
-//! complete the reassignment, keep the ELR, elect, bump the leader epoch where needed, name changed fields only.
+//! Every partition change goes through [`PartitionChange::build`], whatever its cause. The steps follow the same order
+//! as in Kafka's `PartitionChangeBuilder`.
 //!
 //! If a replica leaves the ISR and the remaining ISR is smaller than `min.insync.replicas`, the high watermark stops,
 //! so that replica still has every committed record. It becomes an eligible leader replica (ELR, KIP-966), which can be
@@ -14,14 +14,14 @@ use uuid::Uuid;
 use super::View;
 use super::topic_rules::{Election, TopicRules};
 
-/// Brokers whose state is about to change with the same records.
+/// Brokers whose state changes in the same decision, which the image does not show yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Transition {
-    /// Leaves every ISR and leads nothing.
+    /// A broker that is removed from the ISR and may not lead.
     pub(super) leaving: Option<i32>,
-    /// Counts as active already.
+    /// A broker that is being unfenced, and is already treated as active.
     pub(super) arriving: Option<i32>,
-    /// Restarted without a clean shutdown: leaves every ISR and ELR.
+    /// A broker that may have lost records in an unclean shutdown. It is removed from both the ISR and the ELR.
     pub(super) unclean: Option<i32>,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct PartitionChange<'a> {
     min_isr: usize,
     elr_enabled: bool,
     pub(super) election: Election,
-    /// The leader has asked for this change, and learns of it from the response.
+    /// Whether the leader requested this change, and therefore learns of it from the response.
     pub(super) is_proposal: bool,
     pub(super) isr: Vec<i32>,
     pub(super) replicas: Vec<i32>,
@@ -49,7 +49,7 @@ pub(super) struct PartitionChange<'a> {
 }
 
 impl<'a> PartitionChange<'a> {
-    /// A change of nothing so far, with an online election.
+    /// Starts from the partition's current state, with [`Election::Online`].
     pub(super) fn new(
         view: View<'a>,
         rules: &TopicRules<'_>,
@@ -77,14 +77,14 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Takes into account the brokers that come or go with the same records.
+    /// Applies the broker state changes that belong to the same decision.
     pub(super) fn with_transition(mut self, transition: Transition) -> Self {
         self.transition = transition;
         self.isr.retain(|id| Some(*id) != transition.leaving && Some(*id) != transition.unclean);
         self
     }
 
-    /// Says in which directory `broker` keeps the replica.
+    /// Assigns the replica on `broker` to a log directory.
     pub(super) fn with_directory(mut self, broker: i32, directory: Uuid) -> Self {
         self.moved = Some((broker, directory));
         self
@@ -98,13 +98,20 @@ impl<'a> PartitionChange<'a> {
             ..PartitionChangeRecord::default()
         };
         let mut record = unchanged.clone();
+
+        // Compute the new replicas, ISR and ELR first, because the election depends on them.
         self.complete_reassignment();
-        self.leave_out_unregistered();
-        self.keep_elr();
+        self.remove_unregistered_from_isr();
+        self.update_elr();
         self.elect(&mut record);
+
+        // Removing a replica requires a new leader epoch. Setting the leader, even to the current one, bumps it.
         if record.leader == NO_LEADER_CHANGE && !contains_all(&self.replicas, &self.partition.replicas) {
             record.leader = self.partition.leader;
         }
+
+        // The record has only the fields that change. Without ELR, the ISR never becomes empty: its last member stays,
+        // so that it can be elected again.
         self.write_elr(&mut record);
         let isr_may_be_written = self.elr_enabled || !self.isr.is_empty();
         if record.isr.is_none() && isr_may_be_written && self.isr != self.partition.isr {
@@ -119,26 +126,29 @@ impl<'a> PartitionChange<'a> {
         if record == unchanged {
             return None;
         }
+
+        // If the leader would not learn of the change otherwise, bump the leader epoch.
         if record.leader == NO_LEADER_CHANGE && !self.is_seen_by_leader(&record) {
             record.leader = self.partition.leader;
         }
         Some(Record::PartitionChange(record))
     }
 
-    /// Whether the leader learns of the change although it keeps its epoch.
+    /// Whether the leader learns of the change even without a new leader epoch.
     fn is_seen_by_leader(&self, record: &PartitionChangeRecord) -> bool {
-        let is_assigned = record.replicas.is_some()
+        let changes_assignment = record.replicas.is_some()
             || record.adding_replicas.is_some()
             || record.removing_replicas.is_some();
-        self.view.rules.leaders_see_every_change || (self.is_proposal && !is_assigned)
+        self.view.rules.leaders_see_every_change || (self.is_proposal && !changes_assignment)
     }
 
-    /// True if `broker` is or becomes active and its directory is online.
+    /// Whether `broker` is active or being unfenced, and the replica's log directory is online.
     fn is_acceptable(&self, broker: i32) -> bool {
         let transition = self.transition;
         if transition.leaving == Some(broker) || transition.unclean == Some(broker) {
             return false;
         }
+
         let cluster = &self.view.image.cluster;
         let Some(registration) = cluster.broker(broker) else { return false };
         let active = transition.arriving == Some(broker) || registration.is_active();
@@ -147,61 +157,73 @@ impl<'a> PartitionChange<'a> {
         active && directory.is_none_or(|directory| registration.has_online_directory(directory))
     }
 
+    /// Whether `broker` can be elected cleanly: it is in the ISR, or in the ELR while the ISR is empty.
     fn is_valid_leader(&self, broker: i32) -> bool {
         let eligible = self.isr.contains(&broker) || (self.isr.is_empty() && self.elr.contains(&broker));
         eligible && self.is_acceptable(broker)
     }
 
+    /// Completes an ongoing reassignment if the target replicas have caught up.
     fn complete_reassignment(&mut self) {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
         }
+
         let staying = |list: &[i32]| -> Vec<i32> {
             list.iter().copied().filter(|id| !self.removing.contains(id)).collect()
         };
-        let (isr, replicas) = (staying(&self.isr), staying(&self.replicas));
-        // If each removed replica is replaced, the ISR is no smaller than without the reassignment. But a recovering leader
-        // may still have to hand over to a removed replica that has more records.
+        let isr = staying(&self.isr);
+        let replicas = staying(&self.replicas);
+
+        // If an in-sync replica replaces each removed one, the ISR does not shrink, so there is no need to wait for the
+        // other replicas. That excludes a recovering leader, which may still have to hand over to a removed replica
+        // with more records.
         let is_replaced = !self.view.rules.reassignments_await_all_replicas
             && self.adding.len() >= self.removing.len()
             && contains_all(&isr, &self.adding)
             && self.recovery == LeaderRecoveryState::Recovered;
-        if isr.is_empty() || replicas.is_empty() || !(is_replaced || contains_all(&isr, &replicas)) {
+        let is_caught_up = is_replaced || contains_all(&isr, &replicas);
+        if isr.is_empty() || replicas.is_empty() || !is_caught_up {
             return;
         }
+
         self.isr = isr;
         self.replicas = replicas;
         self.removing.clear();
         self.adding.clear();
     }
 
-    /// A new leader begins without members that the cluster does not know: their brokers have not started since a migration.
-    /// Nobody would notice that such a member is down, and the leader would wait for it.
-    fn leave_out_unregistered(&mut self) {
+    /// Removes unregistered brokers from the ISR of a leaderless partition that is about to get a leader. These brokers
+    /// have not started since a migration. They have no session that could expire, so the new leader would wait for
+    /// them.
+    fn remove_unregistered_from_isr(&mut self) {
         if self.partition.leader == NO_LEADER && self.isr.iter().any(|id| self.is_acceptable(*id)) {
             let cluster = &self.view.image.cluster;
             self.isr.retain(|id| cluster.broker(*id).is_some());
         }
     }
 
-    /// Members that fall out of the ISR stay eligible while it is below the minimum (KIP-966).
-    fn keep_elr(&mut self) {
+    /// Replicas that leave the ISR stay eligible while the ISR is smaller than `min.insync.replicas` (KIP-966).
+    fn update_elr(&mut self) {
         if !self.elr_enabled || self.isr.len() >= self.min_isr {
             self.elr.clear();
             return;
         }
+
+        // The candidates are the old ELR and the old ISR, except a broker that may have lost records.
         let old = std::mem::take(&mut self.elr);
         for id in old.into_iter().chain(self.partition.isr.iter().copied()) {
             if !self.isr.contains(&id) && self.transition.unclean != Some(id) && !self.elr.contains(&id) {
                 self.elr.push(id);
             }
         }
+
         // A replica that a reassignment removes deletes its log.
         self.elr.retain(|id| self.replicas.contains(id));
         self.elr.sort_unstable();
     }
 
-    /// The chosen leader, and whether it was chosen from outside ISR and ELR.
+    /// Returns the new leader, and whether the election is unclean.
     fn choose_leader(&self) -> (i32, bool) {
         let preferred = match self.election {
             Election::Preferred => self.replicas.first().copied(),
@@ -211,14 +233,21 @@ impl<'a> PartitionChange<'a> {
             }
             Election::Forced(_) | Election::Online | Election::Unclean => None,
         };
+
+        // Try a clean election: the requested replica, then the current leader, then the replicas in assignment order.
         let candidates =
             preferred.into_iter().chain([self.partition.leader]).chain(self.replicas.iter().copied());
         if let Some(leader) = candidates.into_iter().find(|id| self.is_valid_leader(*id)) {
             return (leader, false);
         }
+
+        // If the ISR and the ELR are both empty, the last known leader is the best guess, even without unclean
+        // elections.
         if let Some(leader) = self.last_known_leader() {
             return (leader, true);
         }
+
+        // As a last resort, an unclean election takes any live replica.
         let is_unclean = self.election == Election::Unclean;
         let is_unclean = is_unclean || planted::is(planted::Bug::UncleanElection);
         if is_unclean && let Some(leader) = self.replicas.iter().copied().find(|id| self.is_acceptable(*id)) {
@@ -241,11 +270,14 @@ impl<'a> PartitionChange<'a> {
         if leader == self.partition.leader {
             return;
         }
+
         record.leader = leader;
         if self.elr.contains(&leader) {
+            // A leader from the ELR has all committed records, and starts a new ISR.
             self.isr = vec![leader];
             self.elr.retain(|id| *id != leader);
         } else if unclean {
+            // A leader from an unclean election must recover before other replicas may join its ISR.
             record.isr = Some(vec![leader]);
             if self.partition.leader_recovery_state != LeaderRecoveryState::Recovering {
                 record.leader_recovery_state = LeaderRecoveryState::Recovering.code();
@@ -254,6 +286,7 @@ impl<'a> PartitionChange<'a> {
     }
 
     fn write_elr(&mut self, record: &mut PartitionChangeRecord) {
+        // At this point, only an unclean election has set the record's ISR. It invalidates the ELR.
         if record.isr.is_some() {
             self.elr.clear();
         }
@@ -262,6 +295,7 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
+    /// Bumps the leader epoch when the ISR shrinks, which older metadata versions require.
     fn bump_epoch_on_shrink(&self, record: &mut PartitionChangeRecord) {
         let needed = !self.view.image.features.metadata_version().is_leader_epoch_kept_on_isr_shrink();
         let shrinks = record.isr.as_ref().is_some_and(|isr| !contains_all(isr, &self.partition.isr));
@@ -270,21 +304,23 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Remembers the last leader when the ISR runs empty, and forgets it once there is a leader again.
+    /// Records the last leader when the ISR becomes empty, and clears it once there is a leader again.
     ///
-    /// A member that may not lead (it is shutting down) can be alone in an ISR without a leader. It is remembered then,
-    /// because it has all committed records. Kafka writes -1, and no leader is ever elected.
+    /// A leaderless partition can have a single ISR member that may not lead because it is shutting down. That member
+    /// is recorded instead, since it has all committed records. Kafka records -1 here, and then never elects a leader.
     fn write_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.elr_enabled {
             return;
         }
+
         let known = &self.partition.last_known_elr;
-        let isr_runs_empty = record.isr.as_ref().is_some_and(Vec::is_empty);
+        let isr_becomes_empty = record.isr.as_ref().is_some_and(Vec::is_empty);
         let has_leader =
             record.leader >= 0 || (self.partition.leader != NO_LEADER && record.leader != NO_LEADER);
         let leader = Some(self.partition.leader).filter(|leader| *leader != NO_LEADER);
         let last = leader.or(self.partition.isr.first().copied());
-        if isr_runs_empty && let Some(last) = last {
+
+        if isr_becomes_empty && let Some(last) = last {
             if known.as_slice() != [last] {
                 record.last_known_elr = Some(vec![last]);
             }
@@ -306,6 +342,7 @@ impl<'a> PartitionChange<'a> {
                 record.replicas = Some(self.replicas.clone());
             }
         }
+
         if self.removing != partition.removing_replicas {
             record.removing_replicas = Some(self.removing.clone());
         }

@@ -15,9 +15,11 @@ use crate::entropy::Entropy;
 use crate::event::Decision;
 
 pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreatePartitionsRequest) -> Decision {
+    // A topic that is listed more than once gets a single error.
     let mut seen = BTreeSet::new();
     let repeated = request.topics.iter().filter(|topic| !seen.insert(topic.name.as_str()));
     let duplicates: BTreeSet<&str> = repeated.map(|topic| topic.name.as_str()).collect();
+
     let mut response = CreatePartitionsResponse::default();
     let mut records = Vec::new();
     for name in &duplicates {
@@ -29,6 +31,7 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreatePart
                 .with_error_message(error.wire_message()),
         );
     }
+
     let distinct = request.topics.iter().filter(|topic| !duplicates.contains(topic.name.as_str()));
     let size = check_size(view, distinct.clone());
     for topic in distinct {
@@ -42,6 +45,7 @@ pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreatePart
         );
         records.extend(result.into_iter().flatten());
     }
+
     if request.validate_only {
         records.clear();
     }
@@ -72,6 +76,7 @@ fn grow(
     let name = request.name.as_str();
     let unknown = || ApiError { code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, message: None };
     let topic = view.image.topics.by_name(name).ok_or_else(unknown)?;
+
     let current = topic.partitions.len();
     let wanted = usize::try_from(request.count).unwrap_or(0);
     let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
@@ -84,6 +89,8 @@ fn grow(
             request.count
         ));
     }
+
+    // The new partitions get the replication factor of the first existing one.
     let additional = wanted - current;
     let factor = topic.partitions.values().next().map_or(0, |partition| partition.replicas.len());
     let placements = match &request.assignments {
@@ -95,6 +102,7 @@ fn grow(
                 );
                 return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
             }
+
             let mut placements = Vec::with_capacity(additional);
             for assignment in assignments {
                 let replicas: Vec<i32> = assignment.broker_ids.iter().map(|id| id.0).collect();
@@ -105,6 +113,7 @@ fn grow(
         }
         None => placement::place(view, entropy, additional, factor as i16)?,
     };
+
     let version = partition_record_version(view.image.features.metadata_version());
     let mut records = Vec::with_capacity(additional);
     for (replicas, index) in placements.into_iter().zip(current as i32..) {

@@ -1,4 +1,4 @@
-//! Where the replicas of new partitions go (Kafka's `StripedReplicaPlacer`).
+//! Places the replicas of new partitions, like Kafka's `StripedReplicaPlacer`.
 //!
 //! Leaders are assigned round-robin across racks and within each rack, from a random start. Followers go to the other racks
 //! first. Unfenced brokers are preferred to fenced ones.
@@ -11,7 +11,8 @@ use super::View;
 use crate::api_error::ApiError;
 use crate::entropy::Entropy;
 
-/// Brokers of one kind in one rack. Each partition takes them in turn, from an offset that moves on.
+/// The fenced or the unfenced brokers of one rack. Each partition takes them in turn, starting one further than the
+/// last.
 #[derive(Default)]
 struct Ring {
     brokers: Vec<i32>,
@@ -28,19 +29,25 @@ impl Ring {
 
     fn shuffle(&mut self, entropy: &mut Entropy) {
         entropy.shuffle(&mut self.brokers);
-        (self.offset, self.taken, self.epoch) = (entropy.below(self.brokers.len()), 0, 0);
+        self.offset = entropy.below(self.brokers.len());
+        self.taken = 0;
+        self.epoch = 0;
     }
 
-    /// The next broker for the partition `epoch`; `None` if that partition has taken them all.
+    /// The next broker for the partition numbered `epoch`; `None` if that partition already has them all.
     fn next(&mut self, epoch: usize) -> Option<i32> {
         let len = self.brokers.len();
         if len == 0 {
             return None;
         }
+
+        // A new partition starts at the next broker.
         if self.epoch != epoch {
-            (self.epoch, self.taken) = (epoch, 0);
+            self.epoch = epoch;
+            self.taken = 0;
             self.offset = (self.offset + 1) % len;
         }
+
         if self.taken >= len {
             return None;
         }
@@ -74,13 +81,16 @@ struct Racks {
 impl Racks {
     fn new(view: View<'_>, entropy: &mut Entropy) -> Self {
         let mut by_name: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
-        let (mut unfenced, mut total) = (0, 0);
+        let mut unfenced = 0;
+        let mut total = 0;
         for broker in view.image.cluster.brokers.values() {
+            // Skip brokers that are shutting down, or whose log directories are all cordoned.
             let is_leaving = view.liveness.is_shutting_down(broker.id)
                 || (broker.in_controlled_shutdown && !broker.fenced);
             if is_leaving || !broker.has_uncordoned_directory() {
                 continue;
             }
+
             let rack = by_name.entry(broker.rack.as_deref()).or_default();
             total += 1;
             if broker.fenced {
@@ -90,6 +100,7 @@ impl Racks {
                 rack.unfenced.brokers.push(broker.id);
             }
         }
+
         let mut racks: Vec<_> = by_name.into_values().collect();
         for rack in &mut racks {
             rack.unfenced.initialize(entropy);
@@ -102,10 +113,13 @@ impl Racks {
     /// The replicas of the next partition. The caller has checked that there is an unfenced broker, and at
     /// least `replicas` brokers.
     fn place(&mut self, replicas: usize, entropy: &mut Entropy) -> Vec<i32> {
+        // Reshuffle after each full round, so that the same replica sets do not repeat.
         if self.epoch == self.unfenced && self.unfenced > 1 {
             self.shuffle(entropy);
         }
         self.offset %= self.racks.len();
+
+        // The leader comes from the first rack that has an unfenced broker.
         let mut placed = Vec::with_capacity(replicas);
         let mut leader_rack = self.offset;
         while placed.is_empty() {
@@ -114,6 +128,8 @@ impl Racks {
                 leader_rack = (leader_rack + 1) % self.racks.len();
             }
         }
+
+        // The followers come from the racks in turn. The leader's rack is skipped once, since it already has a replica.
         let mut skip = Some(leader_rack);
         let mut rack = self.offset;
         while placed.len() < replicas {
@@ -124,6 +140,7 @@ impl Racks {
             }
             rack = (rack + 1) % self.racks.len();
         }
+
         self.epoch += 1;
         self.offset += 1;
         placed
@@ -156,18 +173,20 @@ pub(super) fn place(
             "Invalid replication factor {replication_factor}: the replication factor must be positive."
         ));
     };
-    // Only KRaft mode knows of cordons.
-    let or = |reason| if view.rules.has_features { reason } else { "" };
+
+    // Only KRaft mode has cordoned log directories.
+    let if_kraft = |reason| if view.rules.has_features { reason } else { "" };
     if racks.unfenced == 0 {
-        let or = or(", or have all their log directories cordoned");
+        let or = if_kraft(", or have all their log directories cordoned");
         return invalid(format!("All brokers are currently fenced{or}."));
     }
     if replicas > racks.total {
         return invalid(format!(
             "The target replication factor of {replicas} cannot be reached because only {} broker(s) are registered{}.",
             racks.total,
-            or(" or some brokers have all their log directories cordoned")
+            if_kraft(" or some brokers have all their log directories cordoned")
         ));
     }
+
     Ok((0..partitions).map(|_| racks.place(replicas, entropy)).collect())
 }

@@ -27,9 +27,10 @@ use crate::event::Decision;
 
 pub(super) fn alter(view: View<'_>, request: &AlterPartitionReassignmentsRequest) -> Decision {
     let mut records = Vec::new();
-    // Kafka says null, but the empty text if there was nothing to do.
+    // Kafka sends a null message, except for an empty request, which gets an empty string.
     let message = request.topics.is_empty().then(StrBytes::default);
     let mut response = AlterPartitionReassignmentsResponse::default().with_error_message(message);
+
     for topic in &request.topics {
         let mut results = Vec::with_capacity(topic.partitions.len());
         for partition in &topic.partitions {
@@ -48,6 +49,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterPartitionReassignmentsRequest
             ReassignableTopicResponse::default().with_name(topic.name.clone()).with_partitions(results),
         );
     }
+
     let allow = request.allow_replication_factor_change;
     Decision::atomic(records, response.with_allow_replication_factor_change(allow))
 }
@@ -65,6 +67,7 @@ fn alter_one(
     let id = request.partition_index;
     let partition =
         topic.partition(id).ok_or_else(|| unknown(format!("Unable to find partition {name}:{id}.")))?;
+
     match &request.replicas {
         None => cancel(view, topic, id, partition),
         Some(target) => {
@@ -74,6 +77,7 @@ fn alter_one(
     }
 }
 
+/// Starts a reassignment to the `target` replicas, or redirects the one in progress.
 fn change(
     view: View<'_>,
     topic: &TopicImage,
@@ -88,21 +92,25 @@ fn change(
         None,
         view.rules.replicas_on_absent_brokers,
     )?;
-    // A replica may stay on a broker that is not registered, but none moves there.
+    // A replica may stay on an unregistered broker, but none may move to one.
     let new = without(target, &without(&partition.replicas, &partition.adding_replicas));
     if !new.is_empty() {
         topics::validate_assignment(view, (&new, &[]), None, false)?;
     }
+
     // During a reassignment, the replication factor is that of its target (KIP-860).
     let factor = without(&partition.replicas, &partition.removing_replicas).len();
     if !allow_factor_change && factor != target.len() {
         let message = format!("The replication factor is changed from {factor} to {}", target.len());
         return Err(ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message));
     }
+
+    // Until the reassignment completes, the partition has both the target replicas and the ones being removed.
     let removing = difference(&partition.replicas, target);
     let adding = difference(target, &partition.replicas);
     let mut replicas = target.to_vec();
     replicas.extend(&removing);
+
     let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), id, partition);
     change.replicas = replicas;
     if !removing.is_empty() {
@@ -114,6 +122,7 @@ fn change(
     Ok(change.build())
 }
 
+/// Cancels a reassignment by removing the replicas that it added.
 fn cancel(
     view: View<'_>,
     topic: &TopicImage,
@@ -123,10 +132,13 @@ fn cancel(
     if !partition.is_reassigning() {
         return Err(ApiError { code: ErrorCode::NO_REASSIGNMENT_IN_PROGRESS, message: None });
     }
+
     let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     let replicas = without(&partition.replicas, &partition.adding_replicas);
     let mut isr = without(&partition.isr, &partition.adding_replicas);
     let rules = TopicRules::of(view, topic);
+
+    // If only the added replicas are in sync, going back to the original ones needs an unclean election.
     if isr.is_empty() {
         let Some(first) = replicas.first() else {
             return refused("Invalid replica assignment: addingReplicas contains all replicas.".to_owned());
@@ -139,9 +151,11 @@ fn cancel(
         }
         isr.push(*first);
     }
+
     let mut change = PartitionChange::new(view, &rules, id, partition);
     change.election = rules.election();
-    (change.isr, change.replicas) = (isr, replicas);
+    change.isr = isr;
+    change.replicas = replicas;
     change.removing.clear();
     change.adding.clear();
     Ok(change.build())
@@ -191,7 +205,10 @@ fn ongoing(topic: &TopicImage, partitions: impl Iterator<Item = i32>) -> Option<
         )
     });
     let partitions: Vec<_> = partitions.collect();
+    if partitions.is_empty() {
+        return None;
+    }
+
     let name = topics::topic_name(&topic.name);
-    (!partitions.is_empty())
-        .then(|| OngoingTopicReassignment::default().with_name(name).with_partitions(partitions))
+    Some(OngoingTopicReassignment::default().with_name(name).with_partitions(partitions))
 }

@@ -1,4 +1,4 @@
-//! What differs between controllers and modes, as data.
+//! The settings that decisions depend on, including the differences between KRaft mode and ZooKeeper mode.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,13 +11,13 @@ use super::client_quotas::{self, AcceptedQuotas};
 use crate::reset::ResetEpochs;
 use crate::store::MAX_RECORDS_PER_BATCH;
 
-/// The most partitions of one step. The changes of a step, and the record that completes them, fit one atomic batch.
+/// The maximum number of partitions in one step. Their changes and the final record must fit into one atomic batch.
 const PARTITIONS_PER_STEP: usize = 9_000;
 
-/// In ZooKeeper mode, the sessions of brokers end in ZooKeeper. Only a liveness probe ends one earlier.
+/// In ZooKeeper mode, ZooKeeper expires broker sessions. The controller expires one only after a failed liveness probe.
 const NO_SESSION_TIMEOUT_MS: i64 = i64::MAX / 4;
 
-/// In ZooKeeper mode, nothing must fit one batch. This bounds the memory and the time of a decision.
+/// ZooKeeper mode has no batch size limit, so this bounds the memory and the duration of a decision instead.
 const ATOMIC_RECORDS_WITHOUT_A_LOG: usize = 100_000;
 
 /// Settings that decisions depend on. Differences between the modes are values here, not branches in the code.
@@ -25,12 +25,13 @@ const ATOMIC_RECORDS_WITHOUT_A_LOG: usize = 100_000;
 pub struct Rules {
     /// Id of this node.
     pub node_id: i32,
-    /// Incarnation of the broker in this process, if there is one. Because the directories are locked, every other
-    /// process that had its id is gone. Without this rule, a killed node would wait for its own old session to end.
+    /// The incarnation id of the broker in this process, if there is one. It holds the directory locks, so any earlier
+    /// process with its broker id is gone. This lets a killed node register without waiting for its old session to
+    /// expire.
     pub local_incarnation: Option<Uuid>,
     /// Cluster id, compared exactly.
     pub cluster_id: String,
-    /// Ids of the voters of the quorum, this node among them.
+    /// The ids of the quorum's voters, including this node.
     pub quorum: Vec<i32>,
     /// Finalized `kraft.version`, which the Raft layer holds.
     pub kraft_version: i16,
@@ -46,19 +47,21 @@ pub struct Rules {
     pub has_authorizer: bool,
     /// The settings of delegation tokens. `None`: there are no tokens.
     pub tokens: Option<TokenSettings>,
-    /// The node's own configuration by key, as in its properties file: below all dynamic values, above the defaults.
+    /// The node's static configuration from its properties file. Dynamic values override it, and it overrides the
+    /// defaults.
     pub fixed: Arc<StaticConfig>,
-    /// Whether a leader learns of every change of its partition. In ZooKeeper mode, brokers ignore a LeaderAndIsr without a new
-    /// leader epoch. So every change has one, except a new ISR that the leader has proposed: it reads that in the response.
-    /// Otherwise a leader of Apache Kafka would keep an old partition epoch, and could never propose an ISR again.
+    /// Whether a leader learns of every change to its partition. In ZooKeeper mode, brokers ignore a LeaderAndIsr
+    /// request without a new leader epoch, so every change must bump it. Otherwise an Apache Kafka leader would keep a
+    /// stale partition epoch, and could never change the ISR again. The exception is an ISR that the leader proposed,
+    /// since it gets the result in the response.
     pub leaders_see_every_change: bool,
     /// The names of deleted topics that still have replicas. In KRaft mode there are none.
     pub names_in_deletion: BTreeSet<String>,
-    /// Whether the broker of this node has a log directory that ignores letter case. There the topics `a` and `A` would need
-    /// the same folders.
+    /// Whether this node's broker has a log directory on a case-insensitive file system, where the topics `a` and `A`
+    /// would share their directories.
     pub folders_ignore_case: bool,
-    /// The epoch of a broker is the offset of its registration. So the broker is unfenced when it has applied that. In
-    /// ZooKeeper mode every sign of life is enough.
+    /// Whether a broker's epoch is the offset of its registration, which it must apply before it is unfenced. In
+    /// ZooKeeper mode, any heartbeat unfences it.
     pub broker_epochs_are_offsets: bool,
     /// Whether a new topic may have replicas on brokers that are not registered, and a reassignment may keep them there. In
     /// ZooKeeper, a broker that is down is not registered.
@@ -71,15 +74,16 @@ pub struct Rules {
     pub accepted_quotas: &'static AcceptedQuotas,
     /// Whether the name of a resource with ACLs must fit a znode.
     pub acl_names_are_znodes: bool,
-    /// Whether dynamic configurations may have passwords. Everybody can read a znode.
+    /// Whether dynamic configurations may contain passwords. They may not in ZooKeeper mode, where anyone can read a
+    /// znode.
     pub keeps_passwords: bool,
-    /// Whether there are features with finalized levels.
+    /// Whether the cluster has finalized feature levels, which only KRaft mode does.
     pub has_features: bool,
     /// `feature.accept.outdated.upgrades`.
     pub accepts_4_1_upgrades: bool,
     /// The most partitions that one step of a large change touches. Other requests wait for one step only.
     pub partitions_per_step: usize,
-    /// The most records that are written together or not at all. So one request cannot create more partitions.
+    /// The maximum number of records in an atomic write. It also limits the partitions that one request can create.
     pub atomic_records: usize,
     /// What clients remember from before a reset of the cluster.
     pub reset_epochs: ResetEpochs,
@@ -91,12 +95,13 @@ impl Rules {
         Self { local_incarnation: incarnation, ..self }
     }
 
-    /// The same rules for a cluster that was reset beneath its clients.
+    /// The same rules for a cluster that was reset while its clients kept running.
     pub(crate) fn with_floors(self, reset_epochs: &ResetEpochs) -> Self {
         Self { reset_epochs: reset_epochs.clone(), ..self }
     }
 
-    /// Whether a broker that is not registered keeps its roles. The metadata log of a reset has no broker, and all will come.
+    /// Whether unregistered brokers keep their leaderships and ISR membership. After a reset, the metadata log has no
+    /// registrations, but all brokers are about to register.
     pub(crate) fn awaits_all_brokers(&self) -> bool {
         self.broker_epochs_are_offsets && self.reset_epochs.together.is_some()
     }

@@ -25,7 +25,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) 
             Entry::Vacant(first) => {
                 first.insert(result);
             }
-            // The response has the first error of a user.
+            // Only a user's first error is reported.
             Entry::Occupied(mut again) if again.get().is_ok() => {
                 *again.get_mut() = Err(ApiError::new(
                     ErrorCode::DUPLICATE_RESOURCE,
@@ -35,6 +35,7 @@ pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) 
             Entry::Occupied(_) => {}
         }
     }
+
     let mut records = Vec::new();
     let mut response = AlterUserScramCredentialsResponse::default();
     for (user, result) in users {
@@ -51,18 +52,19 @@ pub(super) fn alter(view: View<'_>, request: &AlterUserScramCredentialsRequest) 
 }
 
 fn delete(view: View<'_>, deletion: &ScramCredentialDeletion) -> Result<Record, ApiError> {
-    let mechanism = known(view, &deletion.name, deletion.mechanism)?;
+    let mechanism = validate(view, &deletion.name, deletion.mechanism)?;
     let name = deletion.name.to_string();
     if !view.image.scram.contains_key(&(mechanism.code(), name.clone())) {
         let message = "Attempt to delete a user credential that does not exist";
         return Err(ApiError::new(ErrorCode::RESOURCE_NOT_FOUND, message));
     }
+
     let mechanism = mechanism.code();
     Ok(Record::RemoveUserScramCredential(RemoveUserScramCredentialRecord { name, mechanism }))
 }
 
 fn upsert(view: View<'_>, upsertion: &ScramCredentialUpsertion) -> Result<Record, ApiError> {
-    let mechanism = known(view, &upsertion.name, upsertion.mechanism)?;
+    let mechanism = validate(view, &upsertion.name, upsertion.mechanism)?;
     let iterations = upsertion.iterations;
     let unacceptable = |message: &str| Err(ApiError::new(ErrorCode::UNACCEPTABLE_CREDENTIAL, message));
     if iterations < ITERATIONS.0 {
@@ -71,16 +73,23 @@ fn upsert(view: View<'_>, upsertion: &ScramCredentialUpsertion) -> Result<Record
     if iterations > ITERATIONS.1 {
         return unacceptable("Too many iterations");
     }
+
     // Java's HMAC refuses an empty key, and so does Kafka.
     if upsertion.salted_password.is_empty() {
         return Err(ApiError::new(ErrorCode::UNKNOWN_SERVER_ERROR, "Empty key"));
     }
-    let (name, salt) = (upsertion.name.to_string(), upsertion.salt.clone());
-    let credential = mechanism.credential(name, salt, &upsertion.salted_password, iterations);
+
+    let credential = mechanism.credential(
+        upsertion.name.to_string(),
+        upsertion.salt.clone(),
+        &upsertion.salted_password,
+        iterations,
+    );
     Ok(Record::UserScramCredential(credential))
 }
 
-fn known(view: View<'_>, name: &str, mechanism: i8) -> Result<ScramMechanism, ApiError> {
+/// The checks that deletions and upsertions share. Returns the mechanism.
+fn validate(view: View<'_>, name: &str, mechanism: i8) -> Result<ScramMechanism, ApiError> {
     if !view.image.features.metadata_version().is_scram_supported() {
         let message = "The current metadata.version does not support SCRAM";
         return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));

@@ -1,7 +1,7 @@
 //! Sets a partition's leader and ISR for the control API, as an ordinary partition change.
 //!
-//! Invariant: unless the test asks for an unclean election, no replica joins the ISR here, and the leader comes from it. So no
-//! committed record is lost.
+//! Invariant: unless the request asks for an unclean election, no replica joins the ISR and the leader comes from the
+//! ISR, so no committed record is lost.
 
 use metadata::partition::{NO_LEADER, PartitionRegistration};
 use protocol::ErrorCode;
@@ -29,21 +29,28 @@ fn change(
     let refused = |why| ApiError::new(ErrorCode::ELIGIBLE_LEADERS_NOT_AVAILABLE, why);
     let topic = view.image.topics.by_id(request.topic_id).ok_or_else(deleted)?;
     let state = topic.partition(request.partition).ok_or_else(deleted)?;
+
+    // Every replica in the request must be in the ISR, except the leader of an unclean election.
     let forced = request.leader.filter(|id| request.is_unclean && state.replicas.contains(id));
     let mut named = request.leader.iter().filter(|_| forced.is_none()).chain(request.isr.iter().flatten());
     if let Some(id) = named.find(|id| !state.isr.contains(id)) {
         return Err(refused(format!("node {id} has just left the ISR, which is {:?}", state.isr)));
     }
+
     let mut change = PartitionChange::new(view, &TopicRules::of(view, topic), request.partition, state);
     change.election =
         forced.map(Election::Forced).or(request.leader.map(Election::Chosen)).unwrap_or(Election::Online);
     change.isr.retain(|id| request.isr.as_ref().is_none_or(|isr| isr.contains(id)));
+
+    // If replicas must stay out of the ISR, bump the partition epoch even when nothing else changes.
     let keeps_out = request.isr.as_ref().is_some_and(|isr| isr.len() < state.replicas.len());
-    let record = change.build().or_else(|| keeps_out.then(|| renewal(view, request, state)));
+    let record = change.build().or_else(|| keeps_out.then(|| bump_partition_epoch(view, request, state)));
     let after = match &record {
         Some(Record::PartitionChange(change)) => state.merge(change).map_err(|e| refused(e.to_string()))?,
         _ => state.clone(),
     };
+
+    // The election falls back to another replica if the requested one cannot lead. Report that as an error.
     if after.leader == NO_LEADER || request.leader.is_some_and(|leader| leader != after.leader) {
         return Err(refused(
             "that replica cannot become leader: its broker is shutting down, or its disk has failed".into(),
@@ -52,8 +59,12 @@ fn change(
     Ok((record, after))
 }
 
-/// The same ISR in a new partition epoch. The leader may have proposed a larger one, which must not be accepted later.
-fn renewal(view: View<'_>, request: &SteerPartitionRequest, state: &PartitionRegistration) -> Record {
+/// Rewrites the same ISR with a new partition epoch, which fences any ISR expansion that the leader has in flight.
+fn bump_partition_epoch(
+    view: View<'_>,
+    request: &SteerPartitionRequest,
+    state: &PartitionRegistration,
+) -> Record {
     let mut record = PartitionChangeRecord {
         topic_id: request.topic_id,
         partition_id: request.partition,

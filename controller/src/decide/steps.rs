@@ -1,4 +1,4 @@
-//! One step of a change that may concern all partitions.
+//! Splits a change that may affect all partitions into bounded steps.
 //!
 //! Each step resumes where the last one stopped, and wraps around to the first partition. Together, the steps visit each
 //! partition about twice, and the last one sees all partitions of one image, so changes between steps are not missed.
@@ -15,14 +15,14 @@ use super::View;
 use super::partition_change::{PartitionChange, Transition};
 use super::topic_rules::{Resolver, TopicRules};
 
-/// The most states whose changes a step remembers.
-const REMEMBERED_MAX: usize = 4_096;
+/// The maximum number of partition states whose change a step caches.
+const CACHED_CHANGES_MAX: usize = 4_096;
 
 /// The changes of one step.
 #[derive(Debug)]
 pub(super) struct Changes {
     pub(super) records: Vec<Record>,
-    /// Nothing is left to change.
+    /// Whether this is the last step.
     pub(super) is_last: bool,
 }
 
@@ -32,51 +32,59 @@ impl Default for Changes {
     }
 }
 
-/// One step of the changes that `transition` causes in the partitions that `concerned` selects.
+/// One step of the changes that `transition` causes in the partitions that `is_affected` selects.
 pub(super) fn leader_and_isr_updates(
     view: View<'_>,
     transition: Transition,
-    concerned: impl Fn(&PartitionRegistration) -> bool,
+    is_affected: impl Fn(&PartitionRegistration) -> bool,
 ) -> Changes {
-    step(view, view.rules.partitions_per_step, concerned, |rules, mut change| {
+    step(view, view.rules.partitions_per_step, is_affected, |rules, mut change| {
         change.election = rules.election();
         Some(change.with_transition(transition))
     })
 }
 
-/// Changes at most `most` of the partitions that `concerned` selects. `adjust` says how. It must not depend on the name
-/// or the id of a partition: partitions that share their state and the values of their rules get the same change.
+/// Changes up to `limit` of the partitions that `is_affected` selects, as `adjust` specifies. `adjust` must not depend
+/// on the topic name or the partition id, because partitions with the same state and rules share one cached change.
 pub(super) fn step<'a>(
     view: View<'a>,
-    most: usize,
-    concerned: impl Fn(&PartitionRegistration) -> bool,
+    limit: usize,
+    is_affected: impl Fn(&PartitionRegistration) -> bool,
     adjust: impl Fn(&TopicRules<'_>, PartitionChange<'a>) -> Option<PartitionChange<'a>>,
 ) -> Changes {
     let resolver = Resolver::new(view);
-    let (mut records, mut remembered) = (Vec::new(), BTreeMap::new());
+    let mut records = Vec::new();
+    let mut cache = BTreeMap::new();
+
     for (topic, first, last) in round(&view.image.topics, view.resume_at) {
         let mut rules = None;
         for (id, state) in topic.partitions.range(first..) {
             if *id > last {
                 break;
             }
-            if !concerned(state) {
+            if !is_affected(state) {
                 continue;
             }
+
+            // Partitions with equal states can share one `Arc`. Build the change only once for all of them.
             let rules = &*rules.get_or_insert_with(|| resolver.rules(topic));
             let build = || adjust(rules, PartitionChange::new(view, rules, *id, state))?.build();
-            if remembered.len() == REMEMBERED_MAX {
-                remembered.clear();
+            if cache.len() == CACHED_CHANGES_MAX {
+                cache.clear();
             }
             let mut record = match Arc::strong_count(state) {
                 1 => build(),
-                _ => remembered.entry((Arc::as_ptr(state), rules.values)).or_insert_with(build).clone(),
+                _ => cache.entry((Arc::as_ptr(state), rules.values)).or_insert_with(build).clone(),
             };
+
+            // A cached record has the ids of another partition.
             if let Some(Record::PartitionChange(change)) = &mut record {
-                (change.topic_id, change.partition_id) = (topic.id, *id);
+                change.topic_id = topic.id;
+                change.partition_id = *id;
             }
             records.extend(record);
-            if records.len() >= most {
+
+            if records.len() >= limit {
                 return Changes { records, is_last: false };
             }
         }
@@ -84,12 +92,15 @@ pub(super) fn step<'a>(
     Changes { records, is_last: true }
 }
 
-/// Every partition once, from the one after `after` on: topics with a first and a last id.
+/// Visits every partition once, starting behind `after` and wrapping around. Each item is a topic with an inclusive
+/// range of partition ids.
 fn round(topics: &TopicsImage, after: Option<(Uuid, i32)>) -> impl Iterator<Item = (&TopicImage, i32, i32)> {
     let split = after.and_then(|(topic, id)| Some((&**topics.by_id(topic)?, id)));
     let name = split.map_or("", |(topic, _)| topic.name.as_str());
     let later = topics.iter_from(name).skip(usize::from(split.is_some()));
     let earlier = topics.iter().take_while(move |topic| topic.name.as_str() < name);
+
+    // The topic where the previous step stopped comes twice: its later partitions first, and its earlier ones last.
     let rest = split.and_then(|(topic, id)| Some((topic, id.checked_add(1)?, i32::MAX)));
     let others = later.chain(earlier).map(|topic| (&**topic, i32::MIN, i32::MAX));
     rest.into_iter().chain(others).chain(split.map(|(topic, id)| (topic, i32::MIN, id)))
@@ -138,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_visit_each_partition_twice_and_decide_once_for_equal_ones() {
+    fn steps_resume_where_they_stopped_and_decide_equal_partitions_once() {
         let (mut delta, rules) = (cluster(), Rules::default());
         let liveness = Liveness::new(delta.after(), 0);
         let (visits, decisions, mut steps) = (Cell::new(0), Cell::new(0), 0);
@@ -146,11 +157,11 @@ mod tests {
         loop {
             let view =
                 View { image: delta.after(), liveness: &liveness, rules: &rules, now_ms: 0, resume_at };
-            let concerned = |state: &PartitionRegistration| {
+            let is_affected = |state: &PartitionRegistration| {
                 visits.set(visits.get() + 1);
                 state.isr.contains(&2)
             };
-            let Changes { records, is_last } = step(view, 70, concerned, |_, mut change| {
+            let Changes { records, is_last } = step(view, 70, is_affected, |_, mut change| {
                 decisions.set(decisions.get() + 1);
                 change.isr.retain(|id| *id != 2);
                 Some(change)

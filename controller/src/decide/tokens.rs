@@ -14,7 +14,7 @@ use crate::event::{Asked, Decision, Event};
 
 /// The only type of principals that may renew a token.
 const USER: &str = "User";
-/// The most tokens that one step removes.
+/// The maximum number of tokens that one step removes.
 const REMOVED_AT_ONCE: usize = 1_000;
 
 /// Creates a token.
@@ -26,6 +26,7 @@ pub(super) fn create(
 ) -> Decision {
     let owner = owner(&asked.request, &asked.by);
     let response = created(version, &owner, &asked.by);
+
     let new =
         settings(view).and_then(|settings| Ok((settings, new_token(settings, entropy, asked, &owner)?)));
     match new {
@@ -42,7 +43,7 @@ pub(super) fn create(
     }
 }
 
-/// The settings, if the cluster can have tokens.
+/// The token settings, or an error if tokens are disabled or the metadata version does not support them.
 fn settings(view: View<'_>) -> Result<&TokenSettings, ErrorCode> {
     let settings = view.rules.tokens.as_ref().ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)?;
     let version = view.image.features.metadata_version();
@@ -59,7 +60,8 @@ fn new_token(
         USER => Ok(Principal::user(&*renewer.principal_name).to_string()),
         _ => Err(ErrorCode::INVALID_PRINCIPAL_TYPE),
     });
-    let lifetime = shorter(settings.max_lifetime_ms, asked.request.max_lifetime_ms);
+
+    let lifetime = capped(settings.max_lifetime_ms, asked.request.max_lifetime_ms);
     let max_timestamp = asked.at_ms.saturating_add(lifetime);
     Ok(DelegationTokenRecord {
         owner: owner.to_string(),
@@ -72,17 +74,18 @@ fn new_token(
     })
 }
 
-/// The time that a client asks for, if it is positive and not too long.
-fn shorter(most: i64, asked: i64) -> i64 {
-    if asked > 0 { most.min(asked) } else { most }
+/// The requested duration, capped at `limit`. A duration that is not positive means `limit`.
+fn capped(limit: i64, requested: i64) -> i64 {
+    if requested > 0 { limit.min(requested) } else { limit }
 }
 
-/// Gives a token more time.
+/// Extends a token's expiry time.
 pub(super) fn renew(view: View<'_>, asked: &Asked<RenewDelegationTokenRequest>) -> Decision {
     let renewed = find(view, asked, &asked.request.hmac).map(|(settings, token)| {
-        let period = shorter(settings.expiry_time_ms, asked.request.renew_period_ms);
-        until(token, asked.at_ms.saturating_add(period))
+        let period = capped(settings.expiry_time_ms, asked.request.renew_period_ms);
+        with_expiry(token, asked.at_ms.saturating_add(period))
     });
+
     let response = RenewDelegationTokenResponse::default();
     match renewed {
         Ok(token) => {
@@ -93,7 +96,7 @@ pub(super) fn renew(view: View<'_>, asked: &Asked<RenewDelegationTokenRequest>) 
     }
 }
 
-/// Ends a token, now or later.
+/// Sets a token's expiry time, or removes the token immediately if the period is negative.
 pub(super) fn expire(view: View<'_>, asked: &Asked<ExpireDelegationTokenRequest>) -> Decision {
     let period = asked.request.expiry_time_period_ms;
     let response = ExpireDelegationTokenResponse::default();
@@ -102,7 +105,7 @@ pub(super) fn expire(view: View<'_>, asked: &Asked<ExpireDelegationTokenRequest>
             Decision::atomic(vec![removed(token)], response.with_expiry_timestamp_ms(period))
         }
         Ok((_, token)) => {
-            let token = until(token, asked.at_ms.saturating_add(period));
+            let token = with_expiry(token, asked.at_ms.saturating_add(period));
             let response = response.with_expiry_timestamp_ms(token.expiration_timestamp);
             Decision::atomic(vec![token.into()], response)
         }
@@ -110,7 +113,7 @@ pub(super) fn expire(view: View<'_>, asked: &Asked<ExpireDelegationTokenRequest>
     }
 }
 
-/// The token with this secret, if it is valid and the client may change it.
+/// The token with this HMAC, if it has not expired and the principal may change it.
 fn find<'a, Q>(
     view: View<'a>,
     asked: &Asked<Q>,
@@ -132,7 +135,8 @@ fn has_expired(token: &DelegationTokenRecord, now_ms: i64) -> bool {
     token.max_timestamp.min(token.expiration_timestamp) < now_ms
 }
 
-fn until(token: &DelegationTokenRecord, expiry_ms: i64) -> DelegationTokenRecord {
+/// The token with a new expiry time, capped at its maximum lifetime.
+fn with_expiry(token: &DelegationTokenRecord, expiry_ms: i64) -> DelegationTokenRecord {
     DelegationTokenRecord { expiration_timestamp: expiry_ms.min(token.max_timestamp), ..token.clone() }
 }
 
@@ -164,7 +168,7 @@ mod tests {
     use crate::kraft::format::bootstrap_records;
     use crate::liveness::Liveness;
 
-    /// A controller with the image that its decisions have made.
+    /// A minimal controller that replays each decision on its image.
     struct Bench {
         image: MetadataImage,
         rules: Rules,
@@ -216,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_lives_until_nobody_renews_it() {
+    fn renewer_can_extend_a_token_until_it_expires() {
         let mut bench = Bench::new(MetadataVersion::LATEST_PRODUCTION);
         let made: CreateDelegationTokenResponse = bench.ask("ann", 1, renewer("User"));
         assert_eq!((made.error_code, made.expiry_timestamp_ms, made.max_timestamp_ms), (0, 101, 1001));
@@ -237,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_can_end_earlier() {
+    fn expire_request_sets_the_expiry_time_or_removes_the_token() {
         let mut bench = Bench::new(MetadataVersion::LATEST_PRODUCTION);
         let made: CreateDelegationTokenResponse = bench.ask("ann", 0, renewer("User"));
         let expire = |period| {
@@ -253,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals() {
+    fn token_creation_needs_user_renewers_a_secret_key_and_a_recent_metadata_version() {
         let mut bench = Bench::new(MetadataVersion::LATEST_PRODUCTION);
         let code = |bench: &mut Bench, kind| {
             let made: CreateDelegationTokenResponse = bench.ask("ann", 0, renewer(kind));

@@ -2,30 +2,34 @@
 
 use metadata::image::TopicsImage;
 
-/// A topic that exists and differs from `name` only in `.` and `_`, which metric names do not tell apart.
+/// An existing topic whose name differs from `name` only in `.` and `_`, which metric names do not distinguish.
 pub(super) fn collision(topics: &TopicsImage, name: &str) -> Option<String> {
-    spelled(topics, name, |letter| if matches!(letter, '.' | '_') { ['.', '_'] } else { [letter; 2] })
+    find_spelling(topics, name, |letter| if matches!(letter, '.' | '_') { ['.', '_'] } else { [letter; 2] })
 }
 
-/// A topic that has this name if letter case is ignored.
+/// An existing topic whose name equals `name` if case is ignored.
 pub(super) fn in_any_case(topics: &TopicsImage, name: &str) -> Option<String> {
-    spelled(topics, name, |letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()])
+    find_spelling(topics, name, |letter| [letter.to_ascii_lowercase(), letter.to_ascii_uppercase()])
 }
 
-/// A topic that has one of the `forms` of each letter of `name`. The search follows only those spellings with which some topic begins.
-fn spelled(topics: &TopicsImage, name: &str, forms: impl Fn(char) -> [char; 2]) -> Option<String> {
+/// Finds a topic whose name has one of the two `forms` of each letter of `name`.
+fn find_spelling(topics: &TopicsImage, name: &str, forms: impl Fn(char) -> [char; 2]) -> Option<String> {
     let is_used =
-        |start: &String| topics.iter_from(start).next().is_some_and(|topic| topic.name.starts_with(start));
-    let mut starts = vec![String::new()];
+        |prefix: &String| topics.iter_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix));
+
+    // Extend the prefixes letter by letter. Keeping only those that some topic starts with avoids trying every
+    // combination.
+    let mut prefixes = vec![String::new()];
     for [one, other] in name.chars().map(forms) {
         if one == other {
-            starts.iter_mut().for_each(|start| start.push(one));
+            prefixes.iter_mut().for_each(|prefix| prefix.push(one));
         } else {
-            let longer = starts.iter().flat_map(|start| [one, other].map(|form| format!("{start}{form}")));
-            starts = longer.filter(is_used).collect();
+            let longer =
+                prefixes.iter().flat_map(|prefix| [one, other].map(|form| format!("{prefix}{form}")));
+            prefixes = longer.filter(is_used).collect();
         }
     }
-    starts.into_iter().find(|spelling| topics.by_name(spelling).is_some())
+    prefixes.into_iter().find(|spelling| topics.by_name(spelling).is_some())
 }
 
 #[cfg(test)]
@@ -37,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_found_in_any_spelling() {
+    fn names_that_differ_only_in_case_or_separators_collide() {
         let topic = |(name, id): (&str, u128)| {
             Record::Topic(TopicRecord { name: name.into(), topic_id: Uuid::from_u128(id) })
         };

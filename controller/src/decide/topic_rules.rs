@@ -1,5 +1,5 @@
-//! What a topic's configuration says about elections: resolved once for all partitions of the topic, and once for all
-//! topics that have no configuration of their own.
+//! The topic configuration that elections depend on. It is resolved once per topic, and only once for all topics
+//! without overrides.
 
 use metadata::config::{Layers, NoOverrides, Overrides, Value};
 use metadata::image::{ConfigResource, TopicImage};
@@ -13,33 +13,33 @@ pub(crate) const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Which leaders an election may choose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// The first replica if it is in the ISR, else as `Online`.
+    /// The first replica if it is in the ISR, otherwise like `Online`.
     Preferred,
-    /// This replica if it is in the ISR, else as `Online`.
+    /// This replica if it is in the ISR, otherwise like `Online`.
     Chosen(i32),
-    /// This replica if it is alive, even from outside the ISR, else as `Online`.
+    /// This replica if it is alive, even if it is not in the ISR, otherwise like `Online`.
     Forced(i32),
-    /// A member of the ISR, the current leader first.
+    /// A member of the ISR, preferably the current leader.
     Online,
-    /// As `Online`, else any replica that is alive.
+    /// Like `Online`, but falls back to any live replica.
     Unclean,
 }
 
-/// A topic with what its elections depend on.
+/// A topic, and the configuration that its elections depend on.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicRules<'a> {
     pub(super) topic: &'a TopicImage,
     pub(super) values: Values,
 }
 
-/// The values in force.
+/// The effective configuration values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Values {
-    /// `min.insync.replicas`, not capped by the replicas of a partition.
+    /// `min.insync.replicas`, before it is capped at a partition's replication factor.
     pub(super) min_insync_replicas: usize,
     /// `unclean.leader.election.enable`.
     pub(super) is_unclean_allowed: bool,
-    /// Eligible leader replicas are kept.
+    /// Whether eligible leader replicas are enabled.
     pub(super) is_elr_enabled: bool,
 }
 
@@ -49,7 +49,7 @@ impl<'a> TopicRules<'a> {
         Resolver::new(view).rules(topic)
     }
 
-    /// The kind of election that happens without a request.
+    /// The election type for automatic elections.
     pub(super) fn election(&self) -> Election {
         if self.values.is_unclean_allowed { Election::Unclean } else { Election::Online }
     }

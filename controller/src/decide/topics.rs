@@ -22,10 +22,10 @@ use crate::api_error::{ApiError, code_and_message};
 use crate::entropy::Entropy;
 use crate::event::Decision;
 
-/// The topic of the metadata log, which no client may touch.
+/// The name of the metadata log's topic, which clients may not create.
 const CLUSTER_METADATA: &str = "__cluster_metadata";
 
-/// The partitions of a new topic, from partition 0 on.
+/// A topic that is about to be created. Its partitions are in index order.
 struct NewTopic {
     id: Uuid,
     partitions: Vec<PartitionRegistration>,
@@ -35,32 +35,37 @@ struct NewTopic {
 pub(super) fn create(view: View<'_>, entropy: &mut Entropy, request: &CreateTopicsRequest) -> Decision {
     let mut response = CreateTopicsResponse::default();
     let mut records = Vec::new();
-    let oversized = check_size(view, request);
+    let size_check = check_size(view, request);
+
     let mut seen = BTreeSet::new();
     let repeated = request.topics.iter().filter(|topic| !seen.insert(topic.name.as_str()));
     let duplicates: BTreeSet<&str> = repeated.map(|topic| topic.name.as_str()).collect();
+
     let mut folders = BTreeMap::from([(CLUSTER_METADATA.to_owned(), CLUSTER_METADATA)]);
     for topic in request.topics.iter().filter(|topic| !duplicates.contains(topic.name.as_str())) {
-        let mut created = oversized.clone().and_then(|()| create_topic(view, entropy, topic));
+        let mut created = size_check.clone().and_then(|()| create_topic(view, entropy, topic));
         if view.rules.folders_ignore_case {
             created = created.and_then(|new| claim_folders(view, &mut folders, &topic.name).map(|()| new));
         }
         response.topics.push(created_result(view, topic, &created));
         records.extend(created.into_iter().flat_map(|created| created.records));
     }
+
+    // A topic that is listed more than once gets a single error.
     for name in duplicates {
         let error = ApiError::new(ErrorCode::INVALID_REQUEST, "Duplicate topic name.");
         let topic = CreatableTopic::default().with_name(topic_name(name));
         response.topics.push(created_result(view, &topic, &Err(error)));
     }
+
     if request.validate_only {
         records.clear();
     }
     Decision::atomic(records, response)
 }
 
-/// Refuses a topic that differs from another one only in letter case. `claimed` has the names that are taken but not in the
-/// image, by their lower case.
+/// Rejects a topic whose name differs from another only in case. `claimed` maps lowercase names to the names that are
+/// taken but not in the image yet, and gains this one.
 fn claim_folders<'a>(
     view: View<'_>,
     claimed: &mut BTreeMap<String, &'a str>,
@@ -68,6 +73,7 @@ fn claim_folders<'a>(
 ) -> Result<(), ApiError> {
     let key = name.to_ascii_lowercase();
     let in_deletion = || view.rules.names_in_deletion.iter().find(|other| other.eq_ignore_ascii_case(name));
+
     let other = claimed.get(&key).map(|other| (*other).to_owned());
     let other = other.or_else(|| topic_names::in_any_case(&view.image.topics, name));
     if let Some(other) = other.or_else(|| in_deletion().cloned()) {
@@ -77,10 +83,12 @@ fn claim_folders<'a>(
         );
         return Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
     }
+
     claimed.insert(key, name);
     Ok(())
 }
 
+/// Rejects a request with more partitions than one atomic write can hold.
 fn check_size(view: View<'_>, request: &CreateTopicsRequest) -> Result<(), ApiError> {
     let count = |topic: &CreatableTopic| match topic.num_partitions {
         _ if !topic.assignments.is_empty() => topic.assignments.len(),
@@ -102,6 +110,8 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
         return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
     }
     validate_topic_name(name).map_err(configs::refused)?;
+
+    // The name must be free. A deleted topic keeps its name until its replicas are gone.
     if view.image.topics.by_name(name).is_some() {
         let message = format!("Topic '{name}' already exists.");
         return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
@@ -114,12 +124,16 @@ fn create_topic(view: View<'_>, entropy: &mut Entropy, topic: &CreatableTopic) -
         let message = format!("Topic '{name}' collides with existing topic: {other}");
         return Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
     }
+
     let values = creation_configs(topic)?;
     let config_records = configs::new_topic_records(view, name, &values)?;
     let partitions =
         if topic.assignments.is_empty() { placed(view, entropy, topic)? } else { assigned(view, topic)? };
+
+    // A topic that a reset removed gets its old id back, because some clients never accept a new id for a known topic.
     let former = view.rules.reset_epochs.topic_id(name).filter(|id| view.image.topics.by_id(*id).is_none());
     let id = former.unwrap_or_else(|| entropy.id());
+
     let version = partition_record_version(view.image.features.metadata_version());
     let mut records = vec![Record::Topic(TopicRecord { name: name.to_owned(), topic_id: id })];
     records.extend(config_records);
@@ -143,6 +157,7 @@ fn creation_configs(topic: &CreatableTopic) -> Result<BTreeMap<String, String>, 
         let message = format!("Null value not supported for topic configs: {}", nulls.join(","));
         return Err(ApiError::new(ErrorCode::INVALID_CONFIG, message));
     }
+
     let values = topic
         .configs
         .iter()
@@ -150,6 +165,7 @@ fn creation_configs(topic: &CreatableTopic) -> Result<BTreeMap<String, String>, 
     Ok(values.collect())
 }
 
+/// Creates the partitions of a topic without a manual assignment.
 fn placed(
     view: View<'_>,
     entropy: &mut Entropy,
@@ -163,13 +179,16 @@ fn placed(
         let message = "Number of partitions was set to an invalid non-positive value.";
         return Err(ApiError::new(ErrorCode::INVALID_PARTITIONS, message));
     }
-    let or = |given: i32, default: i32| if given == -1 { default } else { given };
-    let count = usize::try_from(or(topic.num_partitions, view.rules.num_partitions)).unwrap_or(0);
-    let factor = or(topic.replication_factor.into(), view.rules.default_replication_factor.into()) as i16;
+
+    let or_default = |given: i32, default: i32| if given == -1 { default } else { given };
+    let count = usize::try_from(or_default(topic.num_partitions, view.rules.num_partitions)).unwrap_or(0);
+    let factor =
+        or_default(topic.replication_factor.into(), view.rules.default_replication_factor.into()) as i16;
     let unable = |message: &str| {
         let message = format!("Unable to replicate the partition {factor} time(s): {message}");
         ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message)
     };
+
     let placements = placement::place(view, entropy, count, factor)
         .map_err(|error| unable(error.message.as_deref().unwrap_or_default()))?;
     let partitions = placements.into_iter().map(|replicas| {
@@ -179,6 +198,7 @@ fn placed(
     partitions.collect()
 }
 
+/// Creates the partitions of a topic with a manual assignment.
 fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegistration>, ApiError> {
     let refused = |code, message: String| Err(ApiError::new(code, message));
     if topic.replication_factor != -1 {
@@ -190,6 +210,7 @@ fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegis
         let message = "A manual partition assignment was specified, but numPartitions was not set to -1.";
         return refused(ErrorCode::INVALID_REQUEST, message.to_owned());
     }
+
     let mut partitions = BTreeMap::new();
     let mut replication_factor = None;
     for assignment in &topic.assignments {
@@ -198,15 +219,17 @@ fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegis
             let message = format!("Found multiple manual partition assignments for partition {index}");
             return refused(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);
         }
+
         let replicas: Vec<i32> = assignment.broker_ids.iter().map(|id| id.0).collect();
-        let absent = view.rules.replicas_on_absent_brokers;
-        validate_assignment(view, (&replicas, &[]), replication_factor, absent)?;
+        let allow_unregistered = view.rules.replicas_on_absent_brokers;
+        validate_assignment(view, (&replicas, &[]), replication_factor, allow_unregistered)?;
         replication_factor = Some(replicas.len());
         let Some(partition) = new_partition(view, replicas) else {
             return Err(all_fenced(index));
         };
         partitions.insert(index, partition);
     }
+
     if !partitions.keys().copied().eq(0..partitions.len() as i32) {
         let message = "partitions should be a consecutive 0-based integer sequence";
         return refused(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message.to_owned());
@@ -214,7 +237,7 @@ fn assigned(view: View<'_>, topic: &CreatableTopic) -> Result<Vec<PartitionRegis
     Ok(partitions.into_values().collect())
 }
 
-/// The error of a manual assignment without any active broker.
+/// The error for a manual assignment that has no active broker.
 pub(super) fn all_fenced(partition: i32) -> ApiError {
     let message = format!(
         "All brokers specified in the manual partition assignment for partition {partition} are fenced or in \
@@ -223,41 +246,45 @@ pub(super) fn all_fenced(partition: i32) -> ApiError {
     ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message)
 }
 
-/// A new partition on `replicas`, led by the first that is active; `None` if none is.
+/// A new partition on `replicas`, led by the first active one. `None` if none is active.
 pub(super) fn new_partition(view: View<'_>, replicas: Vec<i32>) -> Option<PartitionRegistration> {
     let isr: Vec<i32> = replicas.iter().copied().filter(|id| view.image.cluster.is_active(*id)).collect();
     let directories = replicas.iter().map(|id| partition_change::default_directory(view, *id)).collect();
-    // After a restore, an absent broker may still have a log of a partition that is added again.
+
+    // After a restore, a broker that is down may still have a log for this partition, so start above its leader epochs.
     let first_epoch = Restore::of_producer_id(view.image.next_producer_id).first_epoch();
-    let (leader, leader_epoch) = (*isr.first()?, first_epoch.max(view.rules.reset_epochs.leader_epoch));
+    let leader = *isr.first()?;
+    let leader_epoch = first_epoch.max(view.rules.reset_epochs.leader_epoch);
     Some(PartitionRegistration { replicas, directories, isr, leader, leader_epoch, ..Default::default() })
 }
 
-/// Checks a manual assignment of one partition. `absent`: it may name brokers that are not registered.
-/// The brokers in `has` have a replica already, which they may keep in a cordoned directory.
+/// Validates the manual assignment of one partition. The brokers in `current` already have a replica, which they may
+/// keep even if all their directories are cordoned.
 ///
 /// # Errors
 /// INVALID_REPLICA_ASSIGNMENT with Kafka's message.
 pub(super) fn validate_assignment(
     view: View<'_>,
-    (replicas, has): (&[i32], &[i32]),
+    (replicas, current): (&[i32], &[i32]),
     replication_factor: Option<usize>,
-    absent: bool,
+    allow_unregistered: bool,
 ) -> Result<(), ApiError> {
     let refused = |message: String| Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     if replicas.is_empty() {
         return refused("The manual partition assignment includes an empty replica list.".to_owned());
     }
+
+    // Sorting puts duplicates next to each other.
     let mut sorted = replicas.to_vec();
     sorted.sort_unstable();
     let mut previous = None;
     for id in sorted {
-        if view.image.cluster.broker(id).is_none() && !(absent && id >= 0) {
+        if view.image.cluster.broker(id).is_none() && !(allow_unregistered && id >= 0) {
             return refused(format!(
                 "The manual partition assignment includes broker {id}, but no such broker is registered."
             ));
         }
-        if !has.contains(&id)
+        if !current.contains(&id)
             && view.image.cluster.broker(id).is_some_and(|broker| !broker.has_uncordoned_directory())
         {
             return refused(format!(
@@ -271,6 +298,7 @@ pub(super) fn validate_assignment(
         }
         previous = Some(id);
     }
+
     match replication_factor {
         Some(expected) if expected != replicas.len() => refused(format!(
             "The manual partition assignment includes a partition with {} replica(s), but this is not consistent \
@@ -292,6 +320,7 @@ fn created_result(
         .with_error_code(code)
         .with_error_message(message);
     let Ok(created) = created else { return result };
+
     let factor = created.partitions.first().map_or(-1, |partition| partition.replicas.len() as i16);
     result
         .with_topic_id(created.id)
@@ -301,43 +330,49 @@ fn created_result(
 }
 
 pub(super) fn delete(view: View<'_>, version: i16, request: &DeleteTopicsRequest) -> Decision {
+    // Count how often each topic is listed. Older versions list names, and newer ones list names or ids.
     let named = request.topic_names.iter().map(|name| (Some(name.as_str()), Uuid::nil()));
     let states =
         request.topics.iter().map(|topic| (topic.name.as_ref().map(|name| name.as_str()), topic.topic_id));
     let mut asked: BTreeMap<(Option<&str>, Uuid), usize> = BTreeMap::new();
     named.chain(states).for_each(|key| *asked.entry(key).or_default() += 1);
+
     let mut deleted = BTreeSet::new();
     let mut response = DeleteTopicsResponse::default();
     let repeats = view.rules.deletes_repeated_topics;
     for ((name, id), times) in asked {
         let mut id = id;
-        let (times, answers) = if repeats { (1, times) } else { (times, 1) };
+        // If repeats are allowed, each entry gets its own result. Otherwise they share one error.
+        let (times, result_count) = if repeats { (1, times) } else { (times, 1) };
         let result = check_deletion(view, version, name, id, times).and_then(|topic| {
             if deleted.insert(topic.id) || repeats {
                 return Ok(topic);
             }
-            // The request names the topic by its id as well. Neither entry deletes it, and both share one answer.
+
+            // The request also lists this topic by its id. Neither entry deletes it, and they share one error.
             id = topic.id;
             deleted.remove(&id);
             response.responses.retain(|earlier| earlier.topic_id != id);
             let message = "The provided topic name maps to an ID that was already supplied.";
             Err(ApiError::new(ErrorCode::INVALID_REQUEST, message))
         });
+
         let (code, message) = code_and_message(&result);
         let found = result.ok();
         let name = found.map_or(name, |topic| Some(topic.name.as_str()));
-        let answer = DeletableTopicResult::default()
+        let topic_result = DeletableTopicResult::default()
             .with_name(name.map(topic_name))
             .with_topic_id(found.map_or(id, |topic| topic.id))
             .with_error_code(code)
             .with_error_message(message);
-        response.responses.extend(std::iter::repeat_n(answer, answers));
+        response.responses.extend(std::iter::repeat_n(topic_result, result_count));
     }
+
     let records = deleted.into_iter().map(|topic_id| Record::RemoveTopic(RemoveTopicRecord { topic_id }));
     Decision::atomic(records.collect(), response)
 }
 
-/// The topic that one entry of a DeleteTopics request names. `times` is how often the request has that entry.
+/// Finds the topic for one entry of a DeleteTopics request. `times` is how often the entry occurs.
 fn check_deletion<'a>(
     view: View<'a>,
     version: i16,
@@ -350,6 +385,7 @@ fn check_deletion<'a>(
         let code = if version < 3 { ErrorCode::INVALID_REQUEST } else { ErrorCode::TOPIC_DELETION_DISABLED };
         return Err(ApiError::new(code, "Topic deletion is disabled."));
     }
+
     let topics = &view.image.topics;
     let (found, unknown) = match name {
         None if id.is_nil() => return invalid("Neither topic name nor id were specified."),

@@ -1,7 +1,7 @@
-//! Golden scripts of the decision core: commands, and the records and answers that follow from them.
+//! Golden scripts for `decide`: commands, and the records and responses that they produce.
 //!
 //! A script has blocks of commands, each followed by `---` and the expected output. Comments start with `#`.
-//! `UPDATE_SCRIPTS=1` writes the files anew with the current output.
+//! `UPDATE_SCRIPTS=1` rewrites the files with the current output.
 
 mod script;
 
@@ -14,13 +14,13 @@ use protocol::records::ConfigRecord;
 use script::World;
 
 #[test]
-fn scripts() {
+fn kraft_scripts_produce_their_recorded_output() {
     assert!(check("scripts", World::new) >= 5);
 }
 
-/// Where Apache Kafka 3.9 decides otherwise in ZooKeeper mode.
+/// The cases in which Apache Kafka 3.9 decides differently in ZooKeeper mode.
 #[test]
-fn scripts_of_zookeeper_mode() {
+fn zookeeper_scripts_produce_their_recorded_output() {
     assert!(check("zookeeper", World::in_zookeeper_mode) >= 1);
 }
 
@@ -47,12 +47,12 @@ fn check(folder: &str, world: fn() -> World) -> usize {
     count
 }
 
-/// The same events give the same records and answers in both modes. In ZooKeeper mode, more changes come with a new leader
-/// epoch, and thus name the leader.
+/// The same events produce the same records and responses in both modes, except that in ZooKeeper mode more changes
+/// bump the leader epoch, and therefore name the leader.
 #[test]
-fn both_modes_decide_alike() {
+fn both_modes_make_the_same_decisions_apart_from_leader_epochs() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/controller/decide/scripts");
-    // Both know directories of replicas, and nothing newer.
+    // Both modes support log directories of replicas, and nothing newer.
     let level = MetadataVersion(17);
     // Brokers register in ZooKeeper, so the epochs of their registrations are left out.
     let zookeeper = Rules { leaders_see_every_change: false, ..Rules::default() };
@@ -62,7 +62,7 @@ fn both_modes_decide_alike() {
             let words = line.split_whitespace().filter(|word| !names_epoch(word));
             words.collect::<Vec<_>>().join(" ")
         };
-        // A change of the leader epoch alone has no other word left.
+        // A change of only the leader epoch has no fields left, so drop it.
         let lines = text.lines().map(line).filter(|line| !is_bare_change(line));
         lines.collect::<Vec<_>>().join("\n")
     };
@@ -83,9 +83,9 @@ fn only_kraft_mode_refuses_a_topic_with_many_partitions() {
     assert_eq!((is_refused(World::new()), is_refused(World::in_zookeeper_mode())), (true, false));
 }
 
-/// A cluster from ZooKeeper: nobody has registered yet, and broker 3 does not come.
+/// After a migration from ZooKeeper, no broker is registered yet, and broker 3 never starts.
 #[test]
-fn a_leader_does_not_wait_for_a_broker_that_never_came() {
+fn first_election_after_a_migration_drops_unregistered_brokers_from_the_isr() {
     // The level after a migration.
     let mut world = World::with(Rules::default(), MetadataVersion(21));
     world.bring("orders", &[3, 1, 2]);
@@ -103,7 +103,7 @@ fn a_leader_does_not_wait_for_a_broker_that_never_came() {
 }
 
 #[test]
-fn a_heartbeat_between_two_steps_of_a_fencing_leaves_no_partition_without_a_leader() {
+fn heartbeat_during_a_multi_step_fencing_leaves_no_partition_leaderless() {
     let mut world = World::with(Rules { partitions_per_step: 1, ..Rules::default() }, MetadataVersion(21));
     for command in ["broker 1 unfence", "create-topic t partitions=2 factor=1", "wait 9001"] {
         world.run(command);
@@ -135,7 +135,7 @@ fn assert_after(world: &mut World, commands: &[&str], expected: &str) {
 }
 
 #[test]
-fn only_zookeeper_mode_waits_for_a_replica_that_does_not_move() {
+fn only_zookeeper_mode_delays_a_reassignment_for_an_offline_replica_that_stays() {
     let commands = ["reassign t-0 replicas=1,4,3", "alter-isr t-0 isr=1,2,4"];
     assert_after(&mut with_a_replica_down(World::new()), &commands, "replicas=[1, 4, 3] isr=[1, 4]");
     assert_after(
@@ -146,7 +146,7 @@ fn only_zookeeper_mode_waits_for_a_replica_that_does_not_move() {
 }
 
 #[test]
-fn a_removed_replica_is_not_eligible() {
+fn replica_removed_by_a_reassignment_leaves_the_elr() {
     let commands = ["heartbeat 2 want-fence", "reassign t-0 replicas=4,2,3", "alter-isr t-0 isr=1,4"];
     assert_after(&mut with_a_replica_down(World::new()), &commands, "replicas=[4, 2, 3] isr=[4] elr=[2] ");
 }

@@ -34,7 +34,7 @@ fn copy_of(name: &str) -> TempDir {
 }
 
 #[tokio::test]
-async fn goes_on_where_apache_kafka_stopped() {
+async fn controller_continues_a_metadata_log_written_by_apache_kafka() {
     let mut node = Node::on(copy_of("4.1.2-kraft-clean"), &[]);
     node.directory_id = protocol::parse_base64_id("OTtmkF93TEXhaGjVfvcQ7Q").unwrap();
     let controller = node.start();
@@ -59,7 +59,7 @@ async fn goes_on_where_apache_kafka_stopped() {
 }
 
 #[tokio::test]
-async fn snapshots_are_loaded_again() {
+async fn metadata_is_restored_from_a_snapshot_after_a_restart() {
     // With these small limits every commit makes a snapshot, and old snapshots are deleted.
     let limits = [
         ("metadata.log.max.record.bytes.between.snapshots", "200"),
@@ -99,7 +99,7 @@ fn without_times(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn formatting_writes_what_kafkas_tool_writes() {
+fn formatting_writes_the_same_files_as_kafka() {
     let dir = TempDir::new().unwrap();
     let directory_id = protocol::parse_base64_id("ZUdJqz-sTKu5NCD59Mr18A").unwrap();
     let log_dirs: Vec<(PathBuf, Uuid)> = vec![(dir.path().to_owned(), directory_id)];

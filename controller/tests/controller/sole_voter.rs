@@ -49,7 +49,7 @@ async fn topics_survive_a_restart() {
 }
 
 #[tokio::test]
-async fn subscribers_see_every_step() {
+async fn early_and_late_subscribers_get_contiguous_deltas() {
     let node = Node::format();
     let controller = node.start();
     let mut early = controller.subscribe();
@@ -108,7 +108,7 @@ async fn stopped_node() -> (Node, std::path::PathBuf) {
 }
 
 #[tokio::test]
-async fn a_torn_write_is_cut_off() {
+async fn torn_write_is_truncated_at_startup() {
     let (node, log) = stopped_node().await;
     let mut bytes = std::fs::read(&log).unwrap();
     let torn = bytes[..40].to_vec();
@@ -121,7 +121,7 @@ async fn a_torn_write_is_cut_off() {
 }
 
 #[tokio::test]
-async fn a_damaged_log_is_not_used() {
+async fn corrupt_metadata_log_fails_the_startup() {
     let (node, log) = stopped_node().await;
     let mut bytes = std::fs::read(&log).unwrap();
     bytes[200] ^= 1;
@@ -131,7 +131,7 @@ async fn a_damaged_log_is_not_used() {
 }
 
 #[tokio::test]
-async fn answers_on_the_wire() {
+async fn controller_listener_handles_valid_requests_and_rejects_invalid_ones() {
     use protocol::request::RequestHeader;
     use protocol::versions::ApiKey;
     use protocol::{Decodable, Encodable};
@@ -146,7 +146,7 @@ async fn answers_on_the_wire() {
         client_id: None,
         body_start: 0,
     };
-    // An unknown version of ApiVersions is answered in version 0. An unknown API gets no answer.
+    // An unknown version of ApiVersions gets a version 0 response. An unknown API gets none.
     let answer =
         controller.handle(client(), &header(ApiKey::API_VERSIONS, 99), bytes::Bytes::new()).await.unwrap();
     assert_eq!(&answer.bytes[..6], [0, 0, 0, 7, 0, 35]);
@@ -199,7 +199,7 @@ async fn a_silent_broker_is_fenced() {
 }
 
 #[tokio::test]
-async fn start_up_takes_milliseconds() {
+async fn broker_is_unfenced_within_two_seconds_of_startup() {
     let node = Node::format();
     let started = Instant::now();
     let controller = node.start();

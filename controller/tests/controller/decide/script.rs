@@ -1,4 +1,4 @@
-//! The commands of the scripts, and the output format of records and answers.
+//! The commands of the scripts, and the output format of records and responses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -116,7 +116,7 @@ impl World {
         world
     }
 
-    /// Brings a topic of one partition from ZooKeeper: it has an in-sync set, and no leader.
+    /// Adds a migrated topic with one partition, which has an ISR but no leader.
     pub(crate) fn bring(&mut self, name: &str, replicas: &[i32]) {
         let topic_id = Uuid::new_v5(&Uuid::nil(), name.as_bytes());
         let partition = PartitionRecord {
@@ -393,7 +393,7 @@ impl World {
         self.request(0, request)
     }
 
-    /// What a broker answers to LeaderAndIsr: its replica is offline or online, or it refuses the role.
+    /// A broker's response to LeaderAndIsr: its replica is offline or online, or it rejects the request.
     fn says(&mut self, args: &Args<'_>) -> Vec<String> {
         let broker = args.plain[0].parse().unwrap();
         let (name, id) = partition(args.plain[2]);
