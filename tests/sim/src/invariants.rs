@@ -1,5 +1,4 @@
-//! The invariants, which must hold after every event. A check is an assertion, and the name of its file is
-//! the name of the invariant.
+//! The invariants that must hold after every simulated event. Each file asserts the invariant that it is named after.
 
 pub(crate) mod quorum;
 pub(crate) mod replication;

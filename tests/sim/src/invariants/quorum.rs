@@ -14,17 +14,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use raft::memory_log::MemoryLog;
 use raft::{Log, Node, QuorumState, RoleName};
 
-/// The slow checks run once in this many events.
-const SELDOM: u64 = 50;
+/// The expensive checks run only once per this many events.
+const SLOW_CHECK_INTERVAL: u64 = 50;
 
 /// What the checks remember from earlier events.
 #[derive(Default)]
 pub(crate) struct Observed {
+    /// Whether the set of voters can change.
     pub(crate) dynamic: bool,
     events: u64,
     /// A hash of all committed records below each batch boundary.
     chain: BTreeMap<i64, u64>,
-    /// The leader of each epoch that any node ever had on disk or in memory.
+    /// The leader of each epoch, as any node has ever recorded it on disk or in memory.
     leaders: BTreeMap<i32, i32>,
     persisted_epochs: BTreeMap<i32, i32>,
     high_watermarks: BTreeMap<i32, i64>,
@@ -53,12 +54,12 @@ impl Observed {
         one_leader::note(&mut self.leaders, state.leader_epoch, state.leader_id);
     }
 
-    /// A process was started: the state of the old process is gone.
+    /// Forgets a node's in-memory state when its process restarts.
     pub(crate) fn started(&mut self, id: i32) {
         self.high_watermarks.remove(&id);
     }
 
-    /// A disk was replaced: everything that the node wrote is gone.
+    /// Forgets what a node has written when its disk is replaced.
     pub(crate) fn disk_replaced(&mut self, id: i32) {
         self.persisted_epochs.remove(&id);
         self.replaced.insert(id);
@@ -71,7 +72,8 @@ impl Observed {
         one_leader::check(&mut self.leaders, views);
         high_watermark::check(self, views);
         roles::check(views);
-        if self.events.is_multiple_of(SELDOM) {
+
+        if self.events.is_multiple_of(SLOW_CHECK_INTERVAL) {
             self.check_seldom(views);
         }
     }
@@ -84,7 +86,7 @@ impl Observed {
 
     /// Whether the slow checks are due after this event.
     pub(crate) fn is_seldom(&self) -> bool {
-        self.events.is_multiple_of(SELDOM)
+        self.events.is_multiple_of(SLOW_CHECK_INTERVAL)
     }
 }
 
@@ -104,8 +106,8 @@ pub(crate) struct UpView {
     epoch: i32,
     leader_id: Option<i32>,
     high_watermark: Option<i64>,
-    /// The high watermark that a leader tells others; -1 if it tells none.
-    told_high_watermark: i64,
+    /// The high watermark that a leader reports in DescribeQuorum; -1 if it reports none.
+    reported_high_watermark: i64,
     voters: Vec<i32>,
 }
 
@@ -118,7 +120,7 @@ impl UpView {
             epoch: node.epoch(),
             leader_id: node.leader_id(),
             high_watermark: node.high_watermark(),
-            told_high_watermark: quorum.map_or(-1, |quorum| quorum.high_watermark),
+            reported_high_watermark: quorum.map_or(-1, |quorum| quorum.high_watermark),
             voters: if leads { node.voters().ids().collect() } else { Vec::new() },
         }
     }

@@ -1,6 +1,7 @@
-//! The invariants of replicas, controllers, and the answers to clients.
+//! The invariants of replicas, controllers and the responses to clients.
 //!
-//! They have the names of the replication model of Kafka 3.5 and of the model of KIP-966.
+//! Their names come from the TLA+ models of Kafka 3.5's replication protocol and of KIP-966. The numbered
+//! client-side properties, such as P1, are those of `tests/src/verify/history/`.
 
 mod acknowledged;
 mod agreement;
@@ -28,11 +29,11 @@ use protocol::batch::BatchHeader;
 use super::quorum;
 use crate::cluster::{Key, Records, World, id_at, incarnation};
 
-/// A record in a log: its leader epoch, and the number that the client wrote.
+/// A record in a log: its leader epoch, and the unique id that the client gave it.
 pub(crate) type Held = (i32, u64);
 
-/// An offset without a record in a committed log. All replicas had died, the leader removed damaged
-/// records that were not committed yet, and then committed the records after them.
+/// A committed offset that has no record. This happens when all replicas have crashed, and the leader removes corrupt
+/// uncommitted records and then commits the ones after them.
 const REMOVED: Held = (-1, u64::MAX);
 
 /// The state of a replica at the last check.
@@ -48,11 +49,11 @@ struct Seen {
 /// What the checks remember from earlier events.
 #[derive(Default)]
 pub(crate) struct Observed {
-    /// The nodes that the last events changed.
+    /// The nodes that have changed since the last check.
     pub(crate) touched: BTreeSet<i32>,
     min_isr: usize,
     quorum: quorum::Observed,
-    /// The newest committed metadata of all nodes.
+    /// The newest committed metadata that any node has.
     image: Arc<MetadataImage>,
     topic: Option<&'static str>,
     /// All records that were ever committed, by offset.
@@ -60,7 +61,7 @@ pub(crate) struct Observed {
     /// The state of each replica at the last check.
     seen: BTreeMap<(i32, Key), Seen>,
     leaders: BTreeMap<(Key, i32), i32>,
-    /// Every batch that any log ever had at an offset, by leader epoch.
+    /// Every batch that any log has ever held, by partition, base offset and leader epoch.
     written: HashMap<(Key, i64, i32), log_matching::Written>,
     /// The highest log start of each partition.
     deleted: BTreeMap<Key, i64>,
@@ -73,7 +74,7 @@ impl Observed {
         Observed { min_isr, ..Observed::default() }
     }
 
-    /// A process was started: the state of the old process is gone.
+    /// Forgets a node's in-memory state when its process restarts.
     pub(crate) fn started(&mut self, id: i32) {
         self.quorum.started(id);
         self.metadata_marks.remove(&id);
@@ -84,33 +85,41 @@ impl Observed {
     /// Runs the checks. Call this after every event.
     pub(crate) fn check(&mut self, world: &mut World) {
         let touched = std::mem::take(&mut self.touched);
-        let mut is_news = false;
+        let mut has_changed = false;
+
+        // Check the metadata first, because the replicas are compared with the newest image.
         for id in &touched {
             for state in world.written_states(*id) {
                 self.quorum.persisted(*id, &state);
             }
             metadata_log::check(self, world, *id);
-            is_news |= self.learn_image(world, *id);
+            has_changed |= self.learn_image(world, *id);
         }
         if !touched.is_empty() {
             self.quorum.check(&world.quorum_views());
         }
+
         for id in &touched {
-            is_news |= self.check_logs(world, *id);
+            has_changed |= self.check_logs(world, *id);
             for (key, state) in world.passed_replicas(*id).into_iter().chain(world.replicas(*id)) {
-                is_news |= self.check_replica(world, *id, key, &state);
+                has_changed |= self.check_replica(world, *id, key, &state);
             }
         }
-        if is_news {
+
+        // Checking every partition is expensive, so do it only if the metadata, a log or the committed records have
+        // changed.
+        if has_changed {
             self.check_registrations(world);
         }
     }
 
+    /// Adopts a node's image if it is the newest so far. Returns whether it was.
     fn learn_image(&mut self, world: &World, id: i32) -> bool {
         let Some(image) = world.image(id) else { return false };
         if image.provenance.last_offset <= self.image.provenance.last_offset {
             return false;
         }
+
         let before = std::mem::replace(&mut self.image, image);
         for (key, now) in self.registrations() {
             let was = before.topics.by_id(key.0).and_then(|topic| topic.partition(key.1));
@@ -121,7 +130,7 @@ impl Observed {
         true
     }
 
-    /// Checks the appended records and the cuts of a node's logs. Returns whether a log was cut.
+    /// Checks what has changed in a node's logs since the last check. Returns whether any log has changed.
     fn check_logs(&mut self, world: &mut World, id: i32) -> bool {
         let is_known = |key: &Key| self.committed.contains_key(key) || self.registration(*key).is_some();
         let changed = world.changed_logs(id, is_known);
@@ -136,6 +145,7 @@ impl Observed {
         if state.leads {
             one_leader::note(&mut self.leaders, key, state.leader_epoch, id);
         }
+
         let now = Seen {
             high_watermark: state.high_watermark,
             leader_epoch: state.leader_epoch,
@@ -145,7 +155,10 @@ impl Observed {
         let before = self.seen.insert((id, key), now);
         let deleted = self.deleted.entry(key).or_default();
         *deleted = state.log_start.max(*deleted);
+
         high_watermark::check(id, state, before);
+
+        // These invariants apply only to the current leader. A deposed leader may not know yet that it was replaced.
         let registration = self.registration(key).cloned();
         if let Some(registration) = registration.filter(|r| r.leader == id && state.leads)
             && registration.leader_epoch == state.leader_epoch
@@ -156,6 +169,7 @@ impl Observed {
             }
             quorum_superset::check(id, key, state, &registration);
         }
+
         let before = before.unwrap_or_default();
         before.high_watermark < state.high_watermark && committed::extend(self, world, id, key, before, state)
     }
@@ -166,7 +180,7 @@ impl Observed {
             let committed = self.committed.get(&key).map_or(&[][..], Vec::as_slice);
             candidate_completeness::check(world, &self.image, key, registration, committed);
             eligible_replicas::check(key, registration, self.min_isr);
-            // In ZooKeeper, a broker can be gone before the controller hears of it.
+            // In ZooKeeper mode, a broker's registration can disappear before the controller removes it from the ISR.
             if !world.is_in_zookeeper() {
                 fenced_members::check(&self.image, key, registration);
             }
@@ -188,15 +202,15 @@ impl Observed {
         &self.image
     }
 
-    /// A producer got the answer that its records are committed from `offset` on.
+    /// Checks a produce response that acknowledges `records` at `offset`.
     pub(crate) fn acknowledged(&self, key: Key, offset: i64, records: &Records) {
         for at in 0..i64::from(records.count) {
             acknowledged::check(self.committed.get(&key), key, offset + at, id_at(records.first, at));
         }
     }
 
-    /// A producer got the answer that earlier records are missing, although these are the next ones after those
-    /// acknowledged up to `acked_to`. A leader can say so if it has not heard yet that it was replaced, as in Apache Kafka.
+    /// Checks an out-of-order sequence error for `records`, which directly follow those acknowledged up to `acked_to`.
+    /// As in Apache Kafka, a deposed leader may return this error wrongly, so it is exempt.
     pub(crate) fn refused(&self, key: Key, leader_epoch: i32, records: &Records, acked_to: Option<i64>) {
         if self.registration(key).is_none_or(|newest| newest.leader_epoch > leader_epoch) {
             return;
@@ -204,10 +218,11 @@ impl Observed {
         producers::check(self.deleted_to(key), key, records, acked_to);
     }
 
-    /// A consumer got a batch when it wanted to read from `offset`. Returns the next offset to read.
+    /// Checks a batch that a consumer got when it fetched from `offset`. Returns the next offset to fetch.
     pub(crate) fn consumed(&self, key: Key, offset: i64, header: &BatchHeader, first: u64) -> i64 {
         let next = header.next_offset();
-        // Nothing is left to read where the leader removed damaged records.
+
+        // The batch may start after `offset` only if the leader removed corrupt records there.
         let removed = self.committed.get(&key).into_iter().flatten().skip(offset as usize);
         let first_kept = offset + removed.take_while(|held| **held == REMOVED).count() as i64;
         assert!(
@@ -215,6 +230,7 @@ impl Observed {
             "{key:?}: a consumer that reads from {offset} on got {} to {next}",
             header.base_offset
         );
+
         for at in first_kept..next {
             let held = (header.partition_leader_epoch, id_at(first, at - header.base_offset));
             consistent_read::check(self.committed.get(&key), key, at, held);
@@ -227,7 +243,7 @@ impl Observed {
         self.deleted.get(&key).copied().unwrap_or(0)
     }
 
-    /// The administrator got the answer that the topic exists.
+    /// Checks a successful response to CreateTopics.
     pub(crate) fn topic_created(&mut self, topic: &'static str) {
         self.topic = Some(topic);
         assert!(
@@ -248,7 +264,7 @@ impl Observed {
         self.image.cluster.brokers.keys().copied().filter(in_sync).collect()
     }
 
-    /// Whether the metadata has the registration of this broker's process, by the number of its start.
+    /// Whether the metadata has the registration of this broker's process. `life` counts the broker's starts.
     pub(crate) fn is_registered(&self, id: i32, life: u64) -> bool {
         let registered = self.image.cluster.broker(id).map(|broker| broker.incarnation_id);
         registered == Some(incarnation(id, life))
@@ -268,7 +284,8 @@ impl Observed {
         format!("{:?}", self.image.topics.by_name(topic).map(|topic| &topic.partitions))
     }
 
-    /// The first replica that does not have exactly the committed records, or the first node with other metadata.
+    /// Describes the first node whose metadata differs, or the first replica that does not have exactly the committed
+    /// records.
     pub(crate) fn difference(&self, world: &World) -> Option<String> {
         let committed = |key| self.committed.get(&key).map_or(&[][..], Vec::as_slice);
         agreement::difference(world, &self.image, self.registrations(), committed)

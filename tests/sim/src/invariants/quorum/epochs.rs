@@ -1,4 +1,4 @@
-//! The epoch on a node's disk never goes down. Between events it is the epoch of the running node.
+//! The epoch on a node's disk never decreases, and between events it equals the epoch of the running node.
 //!
 //! Source: `RaftEventSimulationTest.MonotonicEpoch`.
 

@@ -1,5 +1,5 @@
-//! The high watermark never goes down, neither on one node nor from one leader to the next. A majority
-//! has all records below it.
+//! The high watermark never decreases, either on one node or from one leader to the next. A majority of the voters has
+//! all records below it.
 //!
 //! Source: `RaftEventSimulationTest.MonotonicHighWatermark` and `MajorityReachedHighWatermark`.
 
@@ -9,29 +9,39 @@ use super::{Observed, View};
 
 pub(super) fn check(observed: &mut Observed, views: &[View<'_>]) {
     for view in views {
-        let (id, Some(up)) = (view.id, &view.up) else { continue };
+        let id = view.id;
+        let Some(up) = &view.up else { continue };
         let Some(high_watermark) = up.high_watermark else { continue };
+
+        // On each node, the high watermark only advances, and stays within the log.
         let last = observed.high_watermarks.insert(id, high_watermark).unwrap_or(0);
         assert!(last <= high_watermark, "node {id}: high watermark {high_watermark} after {last}");
         assert!(high_watermark <= view.log.log_end_offset(), "node {id}: high watermark above its log end");
-        let told = up.told_high_watermark;
-        if up.role != RoleName::Leader || told < 0 {
+
+        // A leader must not report less than a leader of the same or an earlier epoch.
+        let reported = up.reported_high_watermark;
+        if up.role != RoleName::Leader || reported < 0 {
             continue;
         }
         let (epoch, before) = observed.leader_high_watermark;
         if up.epoch >= epoch {
-            assert!(before <= told, "leader {id}: high watermark {told}, but an earlier leader had {before}");
-            observed.leader_high_watermark = (up.epoch, told);
+            assert!(
+                before <= reported,
+                "leader {id}: high watermark {reported}, but an earlier leader had {before}"
+            );
+            observed.leader_high_watermark = (up.epoch, reported);
         }
+
+        // The majority is checked only for a static quorum, whose voters never change.
         if !observed.dynamic {
-            // A replaced disk had these records, and will get them again.
-            let has = |voter: &&i32| {
+            // A voter whose disk was replaced counts too: it had these records, and will fetch them again.
+            let has_records = |voter: &&i32| {
                 observed.replaced.contains(voter)
-                    || views.iter().any(|v| v.id == **voter && v.log.log_end_offset() >= told)
+                    || views.iter().any(|v| v.id == **voter && v.log.log_end_offset() >= reported)
             };
-            let count = up.voters.iter().filter(has).count();
+            let count = up.voters.iter().filter(has_records).count();
             let majority = up.voters.len() / 2 + 1;
-            assert!(count >= majority, "leader {id}: only {count} voters have all records below {told}");
+            assert!(count >= majority, "leader {id}: only {count} voters have all records below {reported}");
         }
     }
 }

@@ -13,6 +13,7 @@ pub(super) fn check(views: &[View<'_>]) {
         .iter()
         .map(|view| view.log.entries().map(|(base, _, epoch, bytes)| (base, (epoch, bytes))).collect())
         .collect();
+
     for (index, a) in logs.iter().enumerate() {
         for b in &logs[index + 1..] {
             compare(a, b);
@@ -21,6 +22,7 @@ pub(super) fn check(views: &[View<'_>]) {
 }
 
 fn compare(a: &BTreeMap<i64, (i32, &Bytes)>, b: &BTreeMap<i64, (i32, &Bytes)>) {
+    // Walk backwards. Once the logs have the same epoch at an offset, all earlier batches must match.
     let mut must_match = false;
     for (base, (epoch, bytes)) in a.iter().rev() {
         match b.get(base) {
@@ -35,6 +37,7 @@ fn compare(a: &BTreeMap<i64, (i32, &Bytes)>, b: &BTreeMap<i64, (i32, &Bytes)>) {
                 }
             }
             None => {
+                // The other log may have deleted this batch after a snapshot.
                 let before_start = b.first_key_value().is_none_or(|(first, _)| first > base);
                 assert!(!must_match || before_start, "the logs differ at offset {base}");
             }

@@ -1,5 +1,5 @@
-//! A node uses the last voters in its log. If the log has none, it uses those of the snapshot, or
-//! else the configured ones.
+//! A node uses the latest voter set in its log. If the log has none, it uses that of the snapshot, or else the
+//! configured one.
 
 use protocol::batch::control::ControlRecord;
 
@@ -8,7 +8,7 @@ use raft::voters::VoterSet;
 use raft::{Log, Node, batch, control};
 
 pub(crate) fn check(id: i32, node: &Node<MemoryLog>, configured: &VoterSet) {
-    // After a failed write the log is ahead of the node. The node is about to end.
+    // After a failed write, the log is ahead of the node, which is about to exit.
     if !node.log().is_blown() {
         let written = last_written(node.log()).unwrap_or_else(|| configured.clone());
         assert_eq!(node.voters(), &written, "node {id}: the current voters are not those of the log");
@@ -19,6 +19,7 @@ fn last_written(log: &MemoryLog) -> Option<VoterSet> {
     let snapshot = log.snapshots().last().map(|snapshot| log.read_snapshot(snapshot.id, 0, usize::MAX));
     let snapshot = snapshot.map(|chunk| chunk.unwrap().unwrap().bytes).unwrap_or_default();
     let records = log.read(log.log_start_offset(), usize::MAX).unwrap();
+
     let mut last = None;
     for batch in batch::batches(&snapshot).chain(batch::batches(&records)).map(Result::unwrap) {
         if batch.is_control() {

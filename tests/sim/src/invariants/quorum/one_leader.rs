@@ -1,4 +1,4 @@
-//! An epoch has at most one leader, in everything that any node ever had on disk or in memory.
+//! An epoch has at most one leader, across everything that any node has ever had on disk or in memory.
 //!
 //! Source: NeverTwoLeadersInSameEpoch of the model of KIP-853; `RaftEventSimulationTest.SingleLeader`.
 

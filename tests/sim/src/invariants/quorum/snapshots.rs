@@ -9,13 +9,16 @@ use super::View;
 
 pub(super) fn check(views: &[View<'_>]) {
     for view in views {
-        let (id, log) = (view.id, view.log);
+        let id = view.id;
+        let log = view.log;
         let start = log.log_start_offset();
         match log.snapshots().first().map(|snapshot| snapshot.id) {
             Some(first) if start > 0 => assert_eq!(first.offset, start, "node {id}: first snapshot"),
             Some(first) => assert!(first.offset >= start, "node {id}: first snapshot"),
             None => assert_eq!(start, 0, "node {id}: no snapshot for a log that starts above 0"),
         }
+
+        // A snapshot's epoch must reach at least to the snapshot's end in this log.
         for snapshot in log.snapshots() {
             if snapshot.id.offset > start
                 && let Some(end) = log.end_offset_for_epoch(snapshot.id.epoch)

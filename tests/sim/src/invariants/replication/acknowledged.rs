@@ -1,6 +1,6 @@
-//! If a record was acknowledged with acks=all, it is committed at the offset in the answer.
+//! A record that was acknowledged with acks=all is committed at the offset in the response.
 //!
-//! Source: NoCommittedRecordLost; P1 of the client-side properties (no acknowledged record is lost or moved).
+//! Source: NoCommittedRecordLost, and the client-side property P1.
 
 use super::Held;
 use crate::cluster::Key;

@@ -1,8 +1,7 @@
 //! After the failures have ended, all replicas of a partition have exactly the committed records, each record once, and
 //! all nodes have the same metadata.
 //!
-//! Source: P3 (no duplicates without a retry), P19 (what the controller acknowledged stays), P20 (replica agreement);
-//! liveness: metadata converges.
+//! Source: the client-side properties P3, P19 and P20, and the liveness property that the metadata converges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +11,7 @@ use metadata::partition::PartitionRegistration;
 use super::{Held, REMOVED};
 use crate::cluster::{DataLog, Key, World};
 
-/// The first difference, as text.
+/// Describes the first disagreement; `None` if the cluster has converged.
 pub(super) fn difference<'a>(
     world: &World,
     image: &MetadataImage,
@@ -26,6 +25,7 @@ pub(super) fn difference<'a>(
     if let Some(difference) = world.difference_to_znodes() {
         return Some(difference);
     }
+
     for (key, registration) in registrations {
         let committed = committed(key);
         for id in &registration.replicas {
@@ -49,6 +49,7 @@ fn first_difference(log: &DataLog, committed: &[Held]) -> Option<i64> {
             return Some(offset);
         }
     }
+
     let has_more = records.next().is_some() || log.end() != committed.len() as i64;
     has_more.then_some(committed.len() as i64)
 }
@@ -60,8 +61,8 @@ pub(super) fn check_images(world: &World, image: &MetadataImage) {
     }
 }
 
-/// Checks that no record is committed twice. Deleted records do not count: the leader may forget the producer with
-/// them, and the producer may then send them again.
+/// Checks that no record is committed twice. Deleted records are exempt: the leader may forget their producer, and then
+/// accept a retry as new.
 pub(super) fn check_once(committed: &BTreeMap<Key, Vec<Held>>, deleted: &BTreeMap<Key, i64>) {
     let mut seen = BTreeSet::new();
     for (key, records) in committed {

@@ -1,9 +1,9 @@
 //! Every replica that can be elected, from the ISR or the eligible leader replicas, has all committed records.
 //!
-//! Source: LeaderCandidateCompleteness and NoCommittedRecordLostGlobally of the models of 3.5 and KIP-966. There is
-//! one exception: a broker that lost its power, until the controller knows of its new process. The simulation allows
-//! one such broker at a time. Another is a leader that has yet to hear what others have: it
-//! serves nobody, and gives way.
+//! Source: LeaderCandidateCompleteness and NoCommittedRecordLostGlobally of the models of 3.5 and KIP-966. There are
+//! two exceptions:
+//! - A broker that has lost power, until the controller learns of its new process. The simulation allows one at a time.
+//! - A recovering replica, which serves no clients and hands over leadership if another replica has more records.
 
 use metadata::partition::{LeaderRecoveryState, PartitionRegistration};
 use metadata::{MetadataImage, directory};
@@ -27,10 +27,10 @@ pub(super) fn check(
     }
 }
 
-/// Whether it does not lead before it has heard what others have.
+/// Whether the replica is known to be incomplete, so that it compares its log with the others before it leads.
 fn gives_way(world: &World, id: i32, key: Key, registration: &PartitionRegistration) -> bool {
-    let knows = || world.replicas(id).iter().any(|(of, replica)| *of == key && replica.gives_way);
+    let replica_knows = || world.replicas(id).iter().any(|(of, replica)| *of == key && replica.gives_way);
     registration.leader_recovery_state == LeaderRecoveryState::Recovering
         || registration.directory(id) == Some(directory::LOST)
-        || knows()
+        || replica_knows()
 }

@@ -8,7 +8,8 @@ use broker::simulation::ReplicaState;
 use super::{Observed, REMOVED, Seen};
 use crate::cluster::{Key, World};
 
-/// Handles a high watermark that went up since `before`. Returns whether this commits more records.
+/// Checks the records that a replica's high watermark has passed since `before`. Returns whether any are newly
+/// committed.
 pub(super) fn extend(
     observed: &mut Observed,
     world: &World,
@@ -26,6 +27,8 @@ pub(super) fn extend(
             (below.collect(), log.gap)
         })
         .unwrap_or_default();
+
+    // A record that is already committed must match. Any other record extends the committed log.
     for (offset, held) in held {
         match committed.get(offset as usize) {
             Some(known) => {
@@ -40,6 +43,7 @@ pub(super) fn extend(
                     state.leads || before.leads,
                     "{key:?}: replica {id} treats {offset} as committed, but no leader has committed it"
                 );
+
                 let next = committed.len() as i64;
                 assert!(
                     offset == next || gap.is_some_and(|gap| gap <= next),
@@ -50,6 +54,7 @@ pub(super) fn extend(
             }
         }
     }
+
     let is_more = committed.len() > old_end;
     if is_more {
         let needed = observed.min_isr;

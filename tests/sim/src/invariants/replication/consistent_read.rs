@@ -1,7 +1,7 @@
 //! A consumer gets the committed records in order, from every replica.
 //!
-//! Source: ConsistentRead of the model of KIP-966; P2 and P9 (no record is read before it is
-//! committed, and none is skipped).
+//! Source: ConsistentRead of the model of KIP-966, and the client-side properties P2 and P9: no record is read before
+//! it is committed, and none is skipped.
 
 use super::Held;
 use crate::cluster::Key;

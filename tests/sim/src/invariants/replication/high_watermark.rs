@@ -1,7 +1,6 @@
-//! The high watermark of a leader never goes down within an epoch. The high watermark of a replica
-//! is always inside its log.
+//! A leader's high watermark never decreases within an epoch. A replica's high watermark is always within its log.
 //!
-//! Source: P12; `Partition.maybeIncrementLeaderHW`.
+//! Source: Kafka's `Partition.maybeIncrementLeaderHW`, and the client-side property P12.
 
 use broker::simulation::ReplicaState;
 
@@ -13,6 +12,7 @@ pub(super) fn check(id: i32, state: &ReplicaState, before: Option<Seen>) {
         (log_start..=log_end).contains(&high_watermark),
         "replica {id}: high watermark {high_watermark} of a log from {log_start} to {log_end}"
     );
+
     if let Some(before) = before
         && state.leads
         && before.leader_epoch == state.leader_epoch

@@ -10,9 +10,9 @@ pub(super) fn check(world: &World, id: i32, key: Key, committed: &[Held]) {
     assert!(lacks.is_none(), "{key:?}: leader {id} lacks committed records: {lacks:?}");
 }
 
-/// A committed record that the log lacks: its offset, the committed record, and the record that the log has there. It
-/// is enough to look at the last committed offset, or at the first gap before it, because logs that agree on one record
-/// agree on all earlier ones. Records below the log start were deleted and do not count.
+/// Finds a committed record that the replica lacks, and returns its offset, the committed record and the replica's
+/// record. Logs that agree on one record agree on all earlier ones, so it is enough to check the last committed offset,
+/// or the first gap before it. Deleted records are exempt.
 pub(super) fn lacks(
     world: &World,
     id: i32,
@@ -25,6 +25,7 @@ pub(super) fn lacks(
         let is_deleted = log.start() > at as i64 && log.end() > last as i64;
         (at, log.held(at as i64), is_deleted)
     });
+
     let (at, held, is_deleted) = looked.unwrap_or((last, None, false));
     (held.unwrap_or(REMOVED) != committed[at] && !is_deleted).then_some((at, committed[at], held))
 }

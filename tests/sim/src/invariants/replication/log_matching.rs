@@ -6,7 +6,7 @@
 use super::Observed;
 use crate::cluster::{Key, World};
 
-/// A batch, as the first check found it.
+/// A batch as it was first seen in any log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Written {
     next: i64,
@@ -22,7 +22,7 @@ pub(super) fn check(observed: &mut Observed, world: &World, id: i32, key: Key, f
             let before = log.batch_before(batch.base).map(|before| before.epoch);
             let now = Written { next: batch.next, first: batch.first, before };
             let known = written.entry((key, batch.base, batch.epoch)).or_insert(now);
-            // The batch before the first batch of a log is not known.
+            // The epoch before a log's first batch is unknown, so the first log that has it fills it in.
             known.before = known.before.or(before);
             assert_eq!(
                 *known,

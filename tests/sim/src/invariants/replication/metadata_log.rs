@@ -11,9 +11,10 @@ pub(super) fn check(observed: &mut Observed, world: &World, id: i32) {
     if from >= high_watermark {
         return;
     }
+
     for (base, next, epoch, bytes) in log.entries() {
         if base >= from && next <= high_watermark {
-            // The checksum represents the content. It does not cover the epoch.
+            // The CRC stands in for the content. It does not cover the epoch, so add that.
             let crc = u32::from_be_bytes(bytes[17..21].try_into().expect("four bytes"));
             observed.quorum.committed(id, next, u64::from(crc) << 32 | u64::from(epoch.unsigned_abs()));
         }

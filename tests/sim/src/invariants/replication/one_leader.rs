@@ -1,6 +1,6 @@
 //! A partition has at most one leader in each leader epoch.
 //!
-//! Source: P18; SingleLeader.
+//! Source: SingleLeader, and the client-side property P18.
 
 use std::collections::BTreeMap;
 

@@ -1,11 +1,11 @@
-//! If an idempotent producer sends its next batch, or repeats it, the answer is never that earlier batches are missing.
+//! An idempotent producer that sends or retries its next batch never gets an out-of-order sequence error.
 //!
-//! Source: KIP-98; the reverse of P4 of the client-side properties: a batch that is not a duplicate and
-//! leaves no gap is accepted.
+//! Source: KIP-98. This is the converse of the client-side property P4, which forbids duplicates.
 
 use crate::cluster::{Key, Records};
 
-/// The leader may forget a producer when the producer's records are deleted.
+/// Checks such an error. It is allowed only if the producer's records were deleted, since the leader may then forget
+/// the producer.
 pub(super) fn check(deleted_to: i64, key: Key, records: &Records, acked_to: Option<i64>) {
     assert!(
         acked_to.unwrap_or(0) < deleted_to,

@@ -1,8 +1,8 @@
-//! A broker that has followed a control request follows none of an older controller.
+//! Once a broker has accepted a control request, it accepts none from an older controller.
 //!
-//! Source: `KafkaApis.handleLeaderAndIsrRequest` and its relatives, STALE_CONTROLLER_EPOCH.
+//! Source: STALE_CONTROLLER_EPOCH in `KafkaApis.handleLeaderAndIsrRequest` and the other control request handlers.
 
-/// Checks a request that broker `id` has followed. `newest` is the highest controller epoch that its process has heard of.
+/// Checks a request that broker `id` has accepted. `newest` is the highest controller epoch that its process has seen.
 pub(crate) fn check(id: i32, newest: &mut i32, controller_epoch: i32) {
     assert!(
         *newest <= controller_epoch,
